@@ -1,16 +1,19 @@
 //! Creates and opens share links.
 //!
 //! The lab encodes and decodes links (`scenario::share`). This module builds a link from the model, and turns one into
-//! a scenario, a moment and the views.
+//! a scenario, a moment and the views. The link to a pair names the inspected run. Its layout holds the other scenario
+//! after the first line, and its branch is the inspected side.
 
+use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::scenario::share::{self, Link};
 
 use crate::document::Document;
 use crate::model::Model;
 use crate::model::cursor::{Place, instant};
+use crate::model::pair::Side;
 use crate::model::selection::Views;
 use crate::scenarios::Built;
-use crate::words::notice;
+use crate::words::{self, notice};
 
 /// The suffix of the views' name in a link that opens in lecture mode.
 const LECTURE: &str = ", lecture";
@@ -28,6 +31,8 @@ pub struct Opened {
     pub lecture: bool,
     /// The note attached to the link.
     pub note: String,
+    /// The other run of a pair, and the side of `scenario`.
+    pub pair: Option<(Document, Side)>,
     /// Whether another version made the link.
     pub other_engine: bool,
 }
@@ -42,6 +47,7 @@ impl Opened {
             views: Views::Both,
             lecture: false,
             note: String::new(),
+            pair: None,
             other_engine: false,
         }
     }
@@ -59,29 +65,36 @@ pub fn open(fragment: &str) -> Option<Result<Opened, String>> {
     if !fragment.starts_with("#v") {
         return Some(Err(notice::UNKNOWN_ADDRESS.into()));
     }
-    let opened = share::decode(fragment).map(|link| Opened {
+    Some(share::decode(fragment).map_err(|error| error.to_string()).and_then(read))
+}
+
+fn read(link: Link) -> Result<Opened, String> {
+    let (layout, other) = link.layout.split_once('\n').map_or((&*link.layout, None), |(own, other)| (own, Some(other)));
+    let other = other.map(Scenario::from_toml).transpose().map_err(|error| words::pair::bad_link(&error.message))?;
+    Ok(Opened {
         other_engine: link.is_of_another_engine(),
-        scenario: link.scenario.into(),
         place: Some(Place { time: link.cursor.0 as f64, position: link.position }),
-        views: Views::named(link.layout.trim_end_matches(LECTURE)),
-        lecture: link.layout.ends_with(LECTURE),
+        views: Views::named(layout.trim_end_matches(LECTURE)),
+        lecture: layout.ends_with(LECTURE),
+        pair: other.map(|other| (other.into(), if link.branch == 0 { Side::A } else { Side::B })),
+        scenario: link.scenario.into(),
         note: link.note,
-    });
-    Some(opened.map_err(|error| error.to_string()))
+    })
 }
 
 /// The link to this moment, optionally in lecture mode.
 #[must_use]
 pub fn make(model: &Model, lecture: bool) -> Option<String> {
     let scenario = model.scenario.parsed()?.clone();
+    let other = model.pair.as_ref().map(|pair| format!("\n{}", pair.other.scenario.text())).unwrap_or_default();
     let link = Link {
         scenario,
         engine: share::ENGINE.into(),
         cursor: instant(model.cursor.time),
         position: Some(model.cursor.position),
         note: model.note.clone(),
-        layout: format!("{}{}", model.views.name(), if lecture { LECTURE } else { "" }),
-        branch: 0,
+        layout: format!("{}{}{other}", model.views.name(), if lecture { LECTURE } else { "" }),
+        branch: model.pair.as_ref().map_or(0, |pair| pair.inspected as u32),
         digest: None,
     };
     Some(share::encode(&link))

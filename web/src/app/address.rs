@@ -14,6 +14,7 @@ use crate::js;
 use crate::link::{self, Opened};
 use crate::model::cursor::Place;
 use crate::model::lesson;
+use crate::model::pair::{Pairing, Side};
 use crate::model::selection::{Sheet, Views};
 use crate::model::{Action, Model, Notice};
 use crate::source::live;
@@ -39,13 +40,16 @@ struct Said {
     views: Views,
     lecture: bool,
     note: String,
+    /// The other run of a pair, and the inspected side.
+    pair: Option<(Document, Side)>,
 }
 
 impl Said {
     fn of(model: &Model) -> Self {
         let Model { scenario, views, lecture, note, .. } = model;
         let (scenario, note) = (scenario.clone(), note.clone());
-        Self { scenario, place: model.cursor.place(), views: *views, lecture: *lecture, note }
+        let pair = model.pair.as_ref().map(|pair| (pair.other.scenario.clone(), pair.inspected));
+        Self { scenario, place: model.cursor.place(), views: *views, lecture: *lecture, note, pair }
     }
 }
 
@@ -145,7 +149,8 @@ impl App {
 
     /// Whether there is a run that an address can name.
     fn is_addressed(&self) -> bool {
-        self.model.offers.past && self.model.computing().is_none() && !self.model.cursor.view.nodes.is_empty()
+        let is_open = self.model.computing().is_none() && self.model.pair.as_ref().is_none_or(|pair| pair.is_open());
+        self.model.offers.past && is_open && !self.model.cursor.view.nodes.is_empty()
     }
 
     fn write_address(&mut self, as_another: bool) {
@@ -160,13 +165,16 @@ impl App {
     }
 
     fn show(&mut self, context: &Context<Self>, opened: Opened) {
-        let Opened { scenario, place, views, lecture, note, other_engine } = opened;
+        let Opened { scenario, place, views, lecture, note, pair, other_engine } = opened;
         self.address.opening = Some(Origin::Address);
         let action = match place {
             Some(place) => Action::Return { scenario, place },
             None => Action::Open { scenario, at: None },
         };
         self.act(context, action);
+        if let Some((other, side)) = pair {
+            self.act(context, Action::Pair(Pairing::Beside(other, side)));
+        }
         (self.model.views, self.model.lecture, self.model.note) = (views, lecture, note);
         if other_engine {
             self.say(notice::OTHER_ENGINE.into(), true);

@@ -63,6 +63,8 @@ impl Model {
                 }
             }
             Answer::Attached { offers } => self.offers = offers,
+            // Its pair has ended.
+            Answer::Second { .. } => {}
         }
         Vec::new()
     }

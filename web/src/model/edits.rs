@@ -19,12 +19,12 @@ use crate::source::file::Trace;
 use crate::source::{Offers, Request};
 
 /// The most edits that can be undone. Each keeps a scenario.
-const UNDO_LIMIT: usize = 200;
+pub(super) const UNDO_LIMIT: usize = 200;
 
 /// The state of a run before an edit, enough to restore it.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Past {
-    scenario: Document,
+    pub(super) scenario: Document,
     known: Micros,
     place: Place,
 }
@@ -106,6 +106,7 @@ impl Model {
 
     /// Resets the selection, the tool, the notices and all typed input before this scenario opens.
     fn leave(&mut self, scenario: &Document) {
+        self.end_pair();
         self.speed = scenario.speed();
         self.selection = None;
         self.search = None;

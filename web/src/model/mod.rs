@@ -26,6 +26,7 @@ pub mod lesson;
 mod lesson_tests;
 #[cfg(test)]
 mod moment_tests;
+pub mod pair;
 mod playing;
 mod reading;
 pub mod search;
@@ -103,6 +104,9 @@ pub struct Model {
     pub progress: String,
     /// The filter text of the scenario list, and the index of the marked match; `None` while the list is closed.
     pub list: Option<(String, usize)>,
+    /// The second run, while two runs share the cursor.
+    pub pair: Option<Box<pair::Pair>>,
+    pairs: pair::Pairs,
     /// The lesson that is open.
     lesson: Option<Lesson>,
     /// The results of its question's choices.
@@ -243,6 +247,8 @@ pub enum Action {
     Predict(usize),
     /// Set the filter text of the scenario list and its marked entry; `None` closes the list.
     List(Option<(String, usize)>),
+    /// Open, inspect or leave a pair of runs.
+    Pair(pair::Pairing),
     /// The source has answered.
     Answered(Answer),
     /// Copy a link to this moment.
@@ -320,6 +326,8 @@ impl Model {
             gone: None,
             progress: String::new(),
             list: None,
+            pair: None,
+            pairs: pair::Pairs::default(),
             lesson: None,
             choices: Vec::new(),
             pending: Vec::new(),
@@ -345,7 +353,7 @@ impl Model {
     /// Applies one action and returns its effects.
     pub fn update(&mut self, action: Action) -> Vec<Effect> {
         let before = self.cursor.time;
-        let mut effects = self.reduce(action);
+        let mut effects = self.reduce_both(action);
         effects.extend(self.reveal());
         if let Some(search) = &mut self.search {
             search.follow(&self.cursor.timeline);
@@ -360,7 +368,7 @@ impl Model {
 
     /// Says that a step was skipped, when the cursor passes it.
     fn tell_skipped(&mut self, before: Micros) {
-        let passed = |at: Time| at.0 as f64 > before && at.0 as f64 <= self.cursor.time;
+        let passed = |at: Time| self.pair.is_none() && at.0 as f64 > before && at.0 as f64 <= self.cursor.time;
         if let Some((at, reason)) = self.skipped.iter().rev().find(|(at, _)| passed(*at)) {
             self.notice = Some(Notice { text: words::notice::skipped(*at, reason), bad: false, undo: false });
         }
@@ -445,6 +453,7 @@ impl Model {
             Action::Predict(choice) => self.predict(choice),
             Action::List(list) => self.list = list,
             Action::Trace(trace) => self.show_trace(trace),
+            Action::Pair(pairing) => return self.pairing(pairing),
             Action::SaveTrace => return vec![Effect::Save],
             Action::Return { scenario, place } => return self.open(scenario, Some(place)),
             Action::Answered(answer) => return self.answered(answer),

@@ -15,6 +15,8 @@ use crate::source::Request;
 pub(super) const AHEAD: Micros = 1_500_000.0;
 /// A run opens this long before its key moment, in milliseconds of playback at its default speed.
 pub(super) const BEFORE_MS: f64 = 900.0;
+/// The playback time before a mark, in milliseconds of real time: the length of an election.
+pub(super) const LEAD_MS: f64 = 4_000.0;
 /// The least lead of the known run over the cursor, so that the end of a silence is known in time.
 const FORESIGHT: Micros = 600_000.0;
 /// The cap on a frame's duration. A longer gap means that the tab slept, and time must not jump.
@@ -54,7 +56,7 @@ impl Model {
             let quick = self.speed.hurried(elapsed);
             self.up_to_decision(silence.map_or(self.cursor.time + step, |end| (self.cursor.time + quick).min(end)))
         };
-        self.cursor.advance(time, self.linger());
+        self.cursor.advance(self.within_pair(time), self.linger());
         self.end_leg();
         if self.finished && self.cursor.time >= self.cursor.known {
             self.playing = false;
@@ -69,6 +71,7 @@ impl Model {
         }
         let told = self.cursor.lines.first().map_or(0.0, |line| line.at.0 as f64);
         let next = self.cursor.next_line();
+        let (told, next) = self.silent_in_both((told, next));
         // After the last step nothing may ever happen again, so there is nothing to hurry to.
         let last_step = self.scenario.steps().last().map_or(0.0, |step| step.at.0 as f64);
         if next >= self.cursor.known && self.cursor.known > last_step && !self.awaits_answer() {
@@ -117,8 +120,6 @@ impl Model {
     /// Advances like a presenter: plays to the next mark and pauses, or jumps there if already playing. Plays only the
     /// end of a long idle period.
     pub(super) fn lead_on(&mut self) -> Vec<Effect> {
-        /// The playback time before a mark, in milliseconds of real time: the length of an election.
-        const LEAD_MS: f64 = 4_000.0;
         if !self.offers.past || (self.playing && self.leg.is_some()) {
             return self.jump(true);
         }

@@ -18,7 +18,7 @@ impl Model {
     /// The name of the run's board, if it has one.
     #[must_use]
     pub fn board_kind(&self) -> Option<&'static str> {
-        face::board_kind(&self.cursor.view)
+        face::board_kind(&self.cursor.view).or_else(|| self.pair.as_ref()?.other.board_kind())
     }
 
     /// The views that the stage shows for this run.
@@ -82,13 +82,13 @@ impl Model {
     /// Whether there is an edit to undo.
     #[must_use]
     pub fn can_undo(&self) -> bool {
-        !self.undo.is_empty()
+        self.pair.as_ref().map_or(!self.undo.is_empty(), |pair| !pair.undo.is_empty())
     }
 
     /// Whether there is an edit to redo.
     #[must_use]
     pub fn can_redo(&self) -> bool {
-        !self.redo.is_empty()
+        self.pair.as_ref().map_or(!self.redo.is_empty(), |pair| !pair.redo.is_empty())
     }
 
     /// How long a past event stays visible, in microseconds of the run.

@@ -19,6 +19,7 @@ pub mod message;
 pub mod nodes;
 pub mod operations;
 pub mod own;
+pub mod pair;
 pub mod part;
 pub mod picker;
 pub mod search;

@@ -28,6 +28,13 @@ pub enum Request {
         /// not parse with them.
         choices: String,
     },
+    /// A request to the second run of a pair.
+    Second {
+        /// The number of the pair. The answers carry it.
+        pair: u32,
+        /// The request; `None` closes the run.
+        request: Option<Box<Self>>,
+    },
     /// Produce all records up to this time.
     Until(Time),
     /// Execute a command at this time. This replaces everything after it.
@@ -46,6 +53,13 @@ pub enum Answer {
     Opened {
         /// The scenario in its canonical form.
         scenario: String,
+    },
+    /// An answer of the second run of a pair.
+    Second {
+        /// The number of the pair.
+        pair: u32,
+        /// The answer.
+        answer: Box<Self>,
     },
     /// More records.
     Records {
@@ -99,6 +113,16 @@ pub enum Answer {
         /// Its capabilities.
         offers: Offers,
     },
+}
+
+impl Answer {
+    /// Whether it is about a simulated run, and not about the source itself.
+    #[must_use]
+    pub fn is_of_a_run(&self) -> bool {
+        use Answer::{Acted, Choices, Expectations, Failed, Finished, Opened, Records, Refused, Skipped};
+        matches!(self, Opened { .. } | Records { .. } | Acted { .. } | Refused { .. } | Failed { .. } | Skipped { .. })
+            || matches!(self, Expectations(_) | Choices(_) | Finished { .. })
+    }
 }
 
 /// The result of one expectation of a scenario.

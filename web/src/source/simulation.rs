@@ -27,6 +27,8 @@ pub struct Engine {
     run: Option<Run>,
     keyframes: VecDeque<Run>,
     start: Option<Run>,
+    /// The engine of the second run of a pair.
+    second: Option<Box<Self>>,
     /// How many of the run's last expectations are choices of a question. They are not part of the scenario.
     choices: usize,
 }
@@ -43,6 +45,11 @@ impl Engine {
                     Scenario::from_toml(&scenario)
                 });
                 self.open(read.and_then(|scenario| Run::new(&scenario)), until, out);
+            }
+            Request::Second { request: None, .. } => self.second = None,
+            Request::Second { pair, request: Some(request) } => {
+                let mut out = |answer| out(Answer::Second { pair, answer: Box::new(answer) });
+                self.second.get_or_insert_default().handle(*request, &mut out);
             }
             Request::Until(until) => self.run_until(until, out),
             Request::Act { at, command } => self.act(at, command, out),

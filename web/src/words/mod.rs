@@ -9,6 +9,7 @@ mod bar_and_help;
 mod inspectors;
 pub mod lanes;
 mod lessons;
+pub mod pair;
 mod stages;
 mod timeline;
 

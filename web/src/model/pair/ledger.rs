@@ -1,0 +1,138 @@
+//! What a run has cost up to a position: messages, bytes and commit latency.
+//!
+//! The ledger reads each record once. It keeps running totals, so a seek counts nothing again.
+
+use std::collections::VecDeque;
+
+use quorumscope_core::record::{Body, Verdict};
+use quorumscope_core::types::{ClientId, RequestNumber, Span, Time};
+use quorumscope_core::wire::encode_message;
+use quorumscope_lab::trace::timeline::Timeline;
+
+/// The operation with which a client begins. It waits for the first election, so it says nothing about a commit.
+const OPENS_SESSION: &str = "open a session";
+
+/// How a read that bypasses the log ends its text.
+const BESIDE_LOG: [&str; 3] = [" (index)", " (lease)", " (stale)"];
+
+/// The totals of a run at one position.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Tally {
+    /// The messages that nodes have sent to nodes, lost ones included.
+    pub messages: u64,
+    /// Their length in the wire format, without framing.
+    pub bytes: u64,
+    /// The requests that went through the log and whose client has accepted the result.
+    pub committed: u64,
+    /// Their median time from the first try to the accepted result. Of an even number, the lower middle one.
+    pub latency: Option<Span>,
+}
+
+/// A client's request. Positions lie right after a record, and include the records that a timeline has dropped.
+#[derive(Clone, Debug)]
+pub(super) struct Request {
+    pub(super) client: ClientId,
+    number: RequestNumber,
+    pub(super) operation: String,
+    pub(super) asked: Time,
+    position: u64,
+}
+
+/// An outcome that a client has accepted.
+#[derive(Clone, Debug)]
+pub(super) struct Reply {
+    /// The index of its request.
+    request: usize,
+    pub(super) at: Time,
+    pub(super) position: u64,
+    pub(super) verdict: Verdict,
+    pub(super) result: String,
+}
+
+/// The running totals of one run.
+#[derive(Debug, Default)]
+pub(super) struct Ledger {
+    /// The number of records read.
+    read: u64,
+    /// For each message that the timeline holds: its position, and the messages and bytes up to it.
+    sent: VecDeque<(u64, u64, u64)>,
+    pub(super) requests: Vec<Request>,
+    pub(super) replies: Vec<Reply>,
+}
+
+impl Request {
+    /// The operation without the way in which it reads, which another protocol may lack.
+    pub(super) fn plain(&self) -> &str {
+        BESIDE_LOG.iter().find_map(|how| self.operation.strip_suffix(how)).unwrap_or(&self.operation)
+    }
+}
+
+impl Ledger {
+    /// Reads the timeline's new records, and forgets those that it has lost at its end.
+    pub(super) fn follow(&mut self, timeline: &Timeline) {
+        let (dropped, end) = (timeline.dropped(), timeline.dropped() + timeline.len());
+        if end < self.read {
+            self.sent.retain(|(position, ..)| *position <= end);
+            self.requests.retain(|request| request.position <= end);
+            self.replies.retain(|reply| reply.position <= end);
+        }
+        for position in self.read.max(dropped) + 1..=end {
+            let Some(record) = timeline.record(position - 1 - dropped) else { continue };
+            match &record.body {
+                Body::Sent { message, .. } => {
+                    let (_, messages, bytes) = self.sent.back().copied().unwrap_or_default();
+                    self.sent.push_back((position, messages + 1, bytes + encode_message(message).len() as u64));
+                }
+                // A client may send one try to several nodes.
+                Body::Asked { client, number, operation, attempt: 1, .. }
+                    if operation != OPENS_SESSION && self.find(*client, *number).is_none() =>
+                {
+                    let (client, number, operation) = (*client, *number, operation.clone());
+                    self.requests.push(Request { client, number, operation, asked: record.at, position });
+                }
+                Body::Told { client, number, verdict, result } => {
+                    let (at, verdict, result) = (record.at, *verdict, result.clone());
+                    let request = self.find(*client, *number);
+                    self.replies.extend(request.map(|request| Reply { request, at, position, verdict, result }));
+                }
+                _ => {}
+            }
+        }
+        self.read = end;
+        while self.sent.get(1).is_some_and(|(position, ..)| *position <= dropped) {
+            self.sent.pop_front();
+        }
+    }
+
+    fn find(&self, client: ClientId, number: RequestNumber) -> Option<usize> {
+        // A client numbers its requests in ascending order.
+        let found = self.requests.iter().rposition(|request| request.client == client && request.number <= number);
+        found.filter(|found| self.requests[*found].number == number)
+    }
+
+    /// The request that a reply answers.
+    pub(super) fn request_of(&self, reply: &Reply) -> &Request {
+        &self.requests[reply.request]
+    }
+
+    /// The requests that are sent and have no reply at a time.
+    pub(super) fn open_at(&self, time: Time) -> impl Iterator<Item = &Request> {
+        let answered = move |index: usize| self.replies.iter().any(|reply| reply.request == index && reply.at <= time);
+        let sent = self.requests.iter().enumerate().take_while(move |(_, request)| request.asked <= time);
+        sent.filter(move |(index, _)| !answered(*index)).map(|(_, request)| request)
+    }
+
+    /// The totals of the records before a position.
+    pub(super) fn at(&self, position: u64) -> Tally {
+        let last = self.sent.partition_point(|(sent, ..)| *sent <= position).checked_sub(1);
+        let (_, messages, bytes) = last.map(|last| self.sent[last]).unwrap_or_default();
+        let replies = self.replies.iter().take_while(|reply| reply.position <= position);
+        let mut times: Vec<u64> = replies
+            .map(|reply| (reply, self.request_of(reply)))
+            .filter(|(reply, request)| reply.verdict == Verdict::Ok && request.plain() == request.operation)
+            .map(|(reply, request)| (reply.at - request.asked).0)
+            .collect();
+        let latency = times.len().checked_sub(1).map(|last| Span(*times.select_nth_unstable(last / 2).1));
+        Tally { messages, bytes, committed: times.len() as u64, latency }
+    }
+}

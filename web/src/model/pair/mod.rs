@@ -1,0 +1,495 @@
+//! Two runs under one cursor.
+//!
+//! The model's own run is the one that the inspector explains. The other run is a second model that follows its cursor.
+//! To inspect the other side, the two trade their runs, so the rest of the page needs to know nothing about pairs. Run A
+//! has the source's first engine, and run B the second.
+//!
+//! An action goes to both runs, so that they keep differing in one thing only. `moving` has the cursor, `difference`
+//! the first difference, `ledger` the figures, `setup` the titles, and `translate` the change of protocol.
+
+use core::mem::swap;
+
+use quorumscope_core::record::Command;
+use quorumscope_core::rules::Rule;
+use quorumscope_core::types::Time;
+use quorumscope_lab::scenario::{ProtocolName, Scenario};
+
+use super::cursor::{Place, instant};
+use super::edits::{Past, UNDO_LIMIT};
+use super::playing::{AHEAD, Goal};
+use super::{Action, Effect, Model, Notice};
+use crate::document::Document;
+use crate::scene::motion::Micros;
+use crate::shared::Shared;
+use crate::source::{Answer, Offers, Request};
+use crate::words::pair as words;
+
+mod difference;
+mod ledger;
+mod moving;
+mod setup;
+#[cfg(test)]
+mod tests;
+mod translate;
+
+pub use difference::Difference;
+use ledger::Ledger;
+pub use ledger::Tally;
+pub use setup::{Change, Setup};
+
+/// Without a difference, both runs are computed this far beyond their last step, and no further than `SEARCHED.1`.
+const SEARCHED: (Micros, Micros) = (5_000_000.0, 60_000_000.0);
+
+/// One run of a pair.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Side {
+    /// The left or upper run.
+    A,
+    /// The right or lower run.
+    B,
+}
+
+/// What to compare the open run with.
+#[derive(Clone, Debug, PartialEq)]
+pub enum With {
+    /// The run before the last action.
+    Before,
+    /// Itself, with this rule on in run A and off in run B.
+    Rule(Rule),
+    /// The same scenario under this protocol.
+    Protocol(ProtocolName),
+}
+
+/// An action on a pair.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Pairing {
+    /// Put a second run beside the open one.
+    Open(With),
+    /// Put this scenario beside the open run, which becomes this side.
+    Beside(Document, Side),
+    /// Let the inspector explain this side.
+    Inspect(Side),
+    /// Go to the first difference.
+    ToDifference,
+    /// Leave the pair, and keep this side.
+    Keep(Side),
+}
+
+/// What outlasts a pair.
+#[derive(Default)]
+pub(super) struct Pairs {
+    /// The number of pairs so far. It tells late answers of an earlier second run from those of this one.
+    count: u32,
+    /// A request for a pair that waits for its first run to open.
+    wish: Option<Pairing>,
+}
+
+/// The second run, and all that concerns both.
+pub struct Pair {
+    /// The run that the inspector does not explain.
+    pub other: Model,
+    /// The side that the inspector explains.
+    pub inspected: Side,
+    /// The titles, and what differs between the scenarios.
+    pub setup: Shared<Setup>,
+    /// The first difference, if the known records have one.
+    pub difference: Option<Shared<Difference>>,
+    /// The totals of both runs at the cursor.
+    pub tallies: [Tally; 2],
+    /// The scenarios of A and B that `setup` describes.
+    scenarios: [Document; 2],
+    ledgers: [Ledger; 2],
+    /// The number of records that are known to agree.
+    same: u64,
+    /// The time and the view of the inspected run that the other one has followed.
+    followed: Option<(Micros, u64)>,
+    /// The views that `tallies` count.
+    counted: (u64, u64),
+    /// Where a presenter's leg ends.
+    leg: Option<moving::Moment>,
+    /// The run from which the pair was opened.
+    origin: Past,
+    /// The scenarios before an action that no run has taken yet.
+    acting: Option<[Document; 2]>,
+    /// Whether a run has refused the last action.
+    refused: bool,
+    /// The scenarios before each action.
+    pub(super) undo: Vec<[Document; 2]>,
+    /// The scenarios that undo has left.
+    pub(super) redo: Vec<[Document; 2]>,
+}
+
+impl Side {
+    /// Both, in the order of the page.
+    pub const BOTH: [Self; 2] = [Self::A, Self::B];
+
+    /// Its place in a list of both.
+    #[must_use]
+    pub fn index(self) -> usize {
+        self as usize
+    }
+
+    fn other(self) -> Self {
+        Self::BOTH[1 - self.index()]
+    }
+
+    /// Puts a value of this side and one of the other into the order of the page.
+    #[must_use]
+    pub fn order<T>(self, own: T, other: T) -> [T; 2] {
+        if self == Self::A { [own, other] } else { [other, own] }
+    }
+}
+
+impl Pair {
+    /// Whether the second run has opened.
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        !self.scenarios[0].is_empty()
+    }
+
+    /// Whether a client of either run has an answer in the known records.
+    #[must_use]
+    pub fn has_answers(&self) -> bool {
+        self.ledgers.iter().any(|ledger| !ledger.replies.is_empty())
+    }
+
+    /// Whether the runs are compared by what their clients see, because their protocols differ.
+    #[must_use]
+    pub fn by_answers(&self) -> bool {
+        self.setup.tolerance.is_some()
+    }
+}
+
+impl Model {
+    /// The models of run A and run B, if there is a pair.
+    #[must_use]
+    pub fn both(&self) -> Option<[&Self; 2]> {
+        self.pair.as_ref().map(|pair| pair.inspected.order(self, &pair.other))
+    }
+
+    /// The steps that this run has skipped, and why.
+    #[must_use]
+    pub fn skipped(&self) -> &[(Time, String)] {
+        &self.skipped
+    }
+
+    /// The scenario before the last action, if that action changed the open run and did not replace it.
+    #[must_use]
+    pub fn before(&self) -> Option<&Document> {
+        let before = self.undo.last().map(|past| &past.scenario).filter(|_| self.pair.is_none());
+        before.filter(|before| before.name() == self.scenario.name() && **before != self.scenario)
+    }
+
+    /// Applies an action to one run or to both.
+    pub(super) fn reduce_both(&mut self, action: Action) -> Vec<Effect> {
+        let was_paired = self.pair.is_some();
+        let mut effects = self.route(action);
+        if self.awaited == 0
+            && self.opening.is_none()
+            && let Some(wish) = self.pairs.wish.take()
+        {
+            effects.extend(self.pairing(wish));
+        }
+        if self.pair.is_some() {
+            effects.extend(self.keep_together());
+        } else if was_paired {
+            effects.push(Effect::Ask(Request::Second { pair: self.pairs.count, request: None }));
+        }
+        effects
+    }
+
+    fn route(&mut self, action: Action) -> Vec<Effect> {
+        match action {
+            Action::Pair(pairing) => self.pairing(pairing),
+            Action::Answered(Answer::Second { pair, answer }) if pair == self.pairs.count => {
+                self.answered_in(Side::B, *answer)
+            }
+            Action::Answered(answer) if self.pair.is_some() && answer.is_of_a_run() => self.answered_in(Side::A, answer),
+            Action::Undo | Action::Redo if self.pair.is_some() => self.travel_both(action == Action::Undo),
+            action => {
+                let effects = self.move_both(&action).unwrap_or_else(|| self.reduce(action));
+                let also = self.act_in_other(&effects);
+                let mut effects = self.sent(self.pair.as_ref().map_or(Side::A, |pair| pair.inspected), effects);
+                effects.extend(also);
+                effects
+            }
+        }
+    }
+
+    /// Addresses a run's requests to its engine.
+    fn sent(&self, side: Side, effects: Vec<Effect>) -> Vec<Effect> {
+        let address = |effect| match effect {
+            Effect::Ask(request @ (Request::Open { .. } | Request::Until(_) | Request::Act { .. })) if side == Side::B => {
+                Effect::Ask(Request::Second { pair: self.pairs.count, request: Some(Box::new(request)) })
+            }
+            other => other,
+        };
+        effects.into_iter().map(address).collect()
+    }
+
+    /// Changes one run of the pair.
+    fn in_run(&mut self, side: Side, change: &mut dyn FnMut(&mut Self) -> Vec<Effect>) -> Vec<Effect> {
+        let effects = match &mut self.pair {
+            Some(pair) if pair.inspected != side => change(&mut pair.other),
+            Some(_) => change(self),
+            None => Vec::new(),
+        };
+        self.sent(side, effects)
+    }
+
+    /// Carries out an action on a pair.
+    pub(super) fn pairing(&mut self, pairing: Pairing) -> Vec<Effect> {
+        match pairing {
+            Pairing::Open(_) | Pairing::Beside(..) if self.pair.is_none() && self.computing().is_some() => {
+                self.pairs.wish = Some(pairing);
+            }
+            Pairing::Open(with) => match self.scenarios_for(&with) {
+                Ok((scenarios, side)) => return self.begin_pair(scenarios, side),
+                Err(text) => self.notice = Some(Notice { text, bad: true, undo: false }),
+            },
+            Pairing::Beside(other, side) => return self.begin_pair(side.order(self.scenario.clone(), other), side),
+            Pairing::Inspect(side) => self.inspect(side),
+            Pairing::ToDifference => {
+                if let Some(moment) = self.pair.as_ref().and_then(|pair| pair.parting(&self.cursor)) {
+                    self.stand_at(moment);
+                    return self.route(Action::Select(None));
+                }
+            }
+            Pairing::Keep(side) => return self.keep_side(side),
+        }
+        Vec::new()
+    }
+
+    /// The scenarios of a new pair, and the side of the open run.
+    fn scenarios_for(&self, with: &With) -> Result<([Document; 2], Side), String> {
+        let open = self.scenario.parsed().filter(|_| self.offers.past).ok_or(words::NO_SCENARIO)?;
+        let own = self.scenario.clone();
+        match *with {
+            With::Before => Ok(([self.before().ok_or(words::NO_ACTION)?.clone(), own], Side::B)),
+            With::Rule(rule) if !open.protocol.has(rule) => Err(words::no_such_rule(open.protocol, rule)),
+            With::Rule(rule) => {
+                let side = if open.rules_off.contains(&rule) { Side::B } else { Side::A };
+                let mut rules_off = open.rules_off.clone();
+                match rules_off.binary_search(&rule) {
+                    Ok(found) => drop(rules_off.remove(found)),
+                    Err(place) => rules_off.insert(place, rule),
+                }
+                Ok((side.order(own, Scenario { rules_off, ..open.clone() }.into()), side))
+            }
+            With::Protocol(protocol) if protocol == open.protocol => Err(words::same_protocol(protocol)),
+            With::Protocol(protocol) => Ok(([own, translate::translate(open, protocol)?.into()], Side::A)),
+        }
+    }
+
+    /// Opens two scenarios at the cursor. The open run is one of them, and takes `side`.
+    fn begin_pair(&mut self, scenarios: [Document; 2], side: Side) -> Vec<Effect> {
+        let (Some(a), Some(b)) = (scenarios[0].parsed(), scenarios[1].parsed()) else {
+            self.notice = Some(Notice { text: words::NO_SCENARIO.into(), bad: true, undo: false });
+            return Vec::new();
+        };
+        // The cursor needs both runs to the end of the longer one.
+        let scenarios = [a, b].map(|one| Scenario { until: a.until.max(b.until), ..one.clone() }.into());
+        let origin = self.pair.as_ref().map_or_else(|| self.now(), |pair| pair.origin.clone());
+        self.end_pair();
+        let mut other = Self::new(Offers::SIMULATION, self.dark, self.pace);
+        if side == Side::B {
+            swap(&mut self.awaited, &mut other.awaited);
+        }
+        self.pairs.count += 1;
+        (self.notice, self.selection) = (None, None);
+        self.pair = Some(Box::new(Pair {
+            other,
+            inspected: side,
+            setup: Shared::default(),
+            difference: None,
+            tallies: Default::default(),
+            scenarios: Default::default(),
+            ledgers: Default::default(),
+            same: 0,
+            followed: None,
+            counted: (0, 0),
+            leg: None,
+            origin,
+            acting: None,
+            refused: false,
+            undo: Vec::new(),
+            redo: Vec::new(),
+        }));
+        self.opening = Some((self.scenario.name().to_owned(), self.cursor.time));
+        self.load_both(scenarios)
+    }
+
+    fn load_both(&mut self, scenarios: [Document; 2]) -> Vec<Effect> {
+        let (place, until) = (self.cursor.place(), self.cursor.time + AHEAD);
+        self.playing = false;
+        let load = |(side, scenario): (Side, Document)| {
+            self.in_run(side, &mut |run| run.load(scenario.clone(), until, Goal::Place(place)))
+        };
+        Side::BOTH.into_iter().zip(scenarios).flat_map(load).collect()
+    }
+
+    /// Drops the run that is not inspected. The caller opens a run, because the first engine may hold the dropped one.
+    pub(super) fn end_pair(&mut self) {
+        self.pairs.wish = None;
+        if let Some(pair) = self.pair.take().filter(|pair| pair.inspected == Side::B) {
+            self.awaited = pair.other.awaited;
+        }
+    }
+
+    fn keep_side(&mut self, side: Side) -> Vec<Effect> {
+        self.inspect(side);
+        let Some(origin) = self.pair.as_ref().map(|pair| pair.origin.clone()) else { return Vec::new() };
+        self.end_pair();
+        if origin.scenario != self.scenario {
+            self.remember(origin);
+        }
+        self.halt();
+        (self.notice, self.opening) = (None, Some((self.scenario.name().to_owned(), self.cursor.time)));
+        self.load(self.scenario.clone(), self.cursor.time + AHEAD, Goal::Place(self.cursor.place()))
+    }
+
+    /// Trades runs with the other model, if it has this side.
+    fn inspect(&mut self, side: Side) {
+        let Some(mut pair) = self.pair.take_if(|pair| pair.inspected != side) else { return };
+        macro_rules! trade {
+            ($($field:ident),+) => { $(swap(&mut self.$field, &mut pair.other.$field);)+ };
+        }
+        trade!(cursor, scenario, subscribed, expectations, insight, told, pending, skipped, crashed, commanded);
+        trade!(asked, awaited, goal, finished);
+        (pair.inspected, pair.followed) = (side, Some((self.cursor.time, self.cursor.shown)));
+        (self.selection, self.search, self.leg) = (None, None, None);
+        if let super::selection::Tool::Partition(chosen) = &mut self.tool {
+            chosen.retain(|node| self.cursor.view.nodes.contains_key(node));
+        }
+        self.pair = Some(pair);
+    }
+
+    /// Repeats in the other run a command that the inspected run is about to get, unless it names one message.
+    fn act_in_other(&mut self, effects: &[Effect]) -> Vec<Effect> {
+        let (Some(pair), [Effect::Ask(Request::Act { command, .. })]) = (&mut self.pair, effects) else {
+            return Vec::new();
+        };
+        // The pair has a history of its own.
+        (self.acting, pair.acting, pair.refused) = (None, Some(pair.scenarios.clone()), false);
+        let alone = matches!(command, Command::Hold(_) | Command::Drop(_) | Command::Deliver(_) | Command::Duplicate(_));
+        self.notice = Some(Notice { text: words::acted(alone.then_some(pair.inspected)), bad: false, undo: true });
+        if alone {
+            return Vec::new();
+        }
+        pair.other.cursor.time = self.cursor.time;
+        let (side, effects) = (pair.inspected.other(), pair.other.act(command.clone()));
+        pair.other.acting = None;
+        self.sent(side, effects)
+    }
+
+    fn travel_both(&mut self, back: bool) -> Vec<Effect> {
+        let Some(pair) = &mut self.pair else { return Vec::new() };
+        let (from, to) = if back { (&mut pair.undo, &mut pair.redo) } else { (&mut pair.redo, &mut pair.undo) };
+        let Some(scenarios) = from.pop() else { return Vec::new() };
+        to.push(pair.scenarios.clone());
+        self.notice = None;
+        self.load_both(scenarios)
+    }
+
+    fn answered_in(&mut self, side: Side, answer: Answer) -> Vec<Effect> {
+        let Some(pair) = &mut self.pair else { return Vec::new() };
+        let run = if pair.inspected == side { &self.cursor } else { &pair.other.cursor };
+        if matches!(answer, Answer::Opened { .. } | Answer::Acted { .. }) {
+            (pair.difference, pair.same, pair.followed) = (None, 0, None);
+        } else if run.known <= self.cursor.time && matches!(answer, Answer::Records { .. }) {
+            pair.followed = None;
+        }
+        let mut problem = None;
+        match &answer {
+            Answer::Acted { .. } => {
+                if let Some(before) = pair.acting.take() {
+                    pair.redo.clear();
+                    pair.undo.push(before);
+                    pair.undo.drain(..pair.undo.len().saturating_sub(UNDO_LIMIT));
+                }
+            }
+            Answer::Refused { reason } => {
+                problem = Some(words::refused((!pair.refused).then_some(side), reason));
+                pair.refused = true;
+            }
+            Answer::Failed { reason } | Answer::Finished { problem: Some(reason) } => {
+                problem = Some(words::in_run(side, reason));
+            }
+            _ => {}
+        }
+        let mut answer = Some(answer);
+        let effects = self.in_run(side, &mut |run| answer.take().map_or_else(Vec::new, |answer| run.answered(answer)));
+        if let Some(text) = problem {
+            self.notice = Some(Notice { text, bad: true, undo: false });
+        }
+        self.count_records();
+        effects
+    }
+
+    /// Reads new records and new scenarios, and looks for the first difference in them.
+    fn count_records(&mut self) {
+        let Some(pair) = &mut self.pair else { return };
+        pair.counted = (0, 0);
+        let cursors = pair.inspected.order(&self.cursor, &pair.other.cursor);
+        pair.ledgers.iter_mut().zip(cursors).for_each(|(ledger, cursor)| ledger.follow(&cursor.timeline));
+        if self.awaited + pair.other.awaited > 0 {
+            return;
+        }
+        let scenarios = pair.inspected.order(self.scenario.clone(), pair.other.scenario.clone());
+        if scenarios != pair.scenarios
+            && let (Some(a), Some(b)) = (scenarios[0].parsed(), scenarios[1].parsed())
+        {
+            pair.setup = Shared::new(Setup::of([a, b]));
+            pair.scenarios = scenarios;
+        }
+        if pair.difference.is_none() {
+            let found = match pair.by_answers() {
+                true => difference::of_answers(cursors, &pair.ledgers),
+                false => difference::of_events(cursors, &mut pair.same),
+            };
+            pair.difference = found.map(Shared::new);
+        }
+    }
+
+    /// Moves the other run to the cursor, counts up to there, and requests the records that either run lacks.
+    fn keep_together(&mut self) -> Vec<Effect> {
+        let reached = |leg: &moving::Moment| self.cursor.time >= leg.0 as f64 && self.playing;
+        if let Some(leg) = self.pair.as_ref().and_then(|pair| pair.leg).filter(reached) {
+            self.stand_at(leg);
+        }
+        let Some(mut pair) = self.pair.take() else { return Vec::new() };
+        pair.leg = pair.leg.filter(|_| self.playing);
+        self.show_alike(&mut pair.other);
+        let now = Some((self.cursor.time, self.cursor.shown));
+        if pair.followed != now && pair.other.awaited == 0 && pair.other.cursor.marks.records > 0 {
+            pair.follow(&self.cursor, pair.followed.is_none());
+            (pair.followed, pair.other.goal) = (now, None);
+        }
+        pair.other.update(Action::Select(None));
+        let cursors = pair.inspected.order(&self.cursor, &pair.other.cursor);
+        if pair.counted != (cursors[0].shown, cursors[1].shown) {
+            pair.counted = (cursors[0].shown, cursors[1].shown);
+            let position = |side: usize| cursors[side].position + cursors[side].timeline.dropped();
+            pair.tallies = [0, 1].map(|side| pair.ledgers[side].at(position(side)));
+        }
+        let mut until = self.asked.max(pair.other.asked);
+        if pair.difference.is_none() && difference::known(cursors) >= instant(until) {
+            let steps = pair.scenarios.iter().filter_map(|scenario| scenario.steps().last());
+            let last = steps.map(|step| step.at.0 as f64).fold(0.0, f64::max);
+            until = until.max((until + AHEAD).min(last + SEARCHED.0).min(SEARCHED.1));
+        }
+        self.pair = Some(pair);
+        let mut ask = |run: &mut Self| {
+            let lacks = run.asked < until && !run.finished;
+            run.asked = until;
+            lacks.then(|| Effect::Ask(Request::Until(instant(until)))).into_iter().collect()
+        };
+        Side::BOTH.into_iter().flat_map(|side| self.in_run(side, &mut ask)).collect()
+    }
+
+    /// Gives the other run the settings of the page that decide how a run is drawn.
+    fn show_alike(&self, other: &mut Self) {
+        (other.views, other.has_two, other.span) = (self.views, self.has_two, self.span);
+        (other.speed, other.pace, other.lecture) = (self.speed, self.pace, self.lecture);
+    }
+}

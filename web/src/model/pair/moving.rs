@@ -1,0 +1,141 @@
+//! One cursor on two runs.
+//!
+//! The runs share the time, and each has a position of its own. Several events may share a microsecond. The runs then
+//! pass them in step, first with first and second with second, so equal runs always show equal pictures.
+
+use super::{Pair, Side};
+use crate::model::cursor::{Cursor, Place, instant};
+use crate::model::playing::LEAD_MS;
+use crate::model::{Action, Effect, Model};
+use crate::scene::motion::Micros;
+
+/// A moment that both runs have: a time in microseconds, and how many events of that time have passed.
+pub(super) type Moment = (u64, usize);
+
+/// The moment right after the record at `position - 1`.
+fn moment(cursor: &Cursor, position: u64) -> Moment {
+    let mut records = (0..position).rev().filter_map(|position| cursor.timeline.record(position)).peekable();
+    let at = records.peek().map_or(0, |record| record.at.0);
+    (at, records.take_while(|record| record.at.0 == at).filter(|record| record.body.begins_an_event()).count())
+}
+
+/// The position of a run at a moment.
+fn position(cursor: &Cursor, (at, events): Moment) -> u64 {
+    let time = |at: u64| cursor.timeline.position_at(instant(at as f64));
+    let (mut position, end) = (at.checked_sub(1).map_or(0, time), time(at));
+    for _ in 0..events {
+        if position >= end {
+            break;
+        }
+        position = cursor.after_event(position + 1);
+    }
+    position.min(end)
+}
+
+/// The moment of a cursor. After the last event of its time, it is after all such events of the other run too.
+fn now(cursor: &Cursor) -> Moment {
+    let at = instant(cursor.time).0;
+    match moment(cursor, cursor.position) {
+        _ if cursor.timeline.record(cursor.position).is_none_or(|next| next.at.0 > at) => (at, usize::MAX),
+        (last, events) if last == at => (at, events),
+        _ => (at, 0),
+    }
+}
+
+impl Pair {
+    /// Moves the other run to the cursor. `anew` draws it again, because its records have changed.
+    pub(super) fn follow(&mut self, cursor: &Cursor, anew: bool) {
+        let (linger, other) = (self.other.linger(), &mut self.other.cursor);
+        let position = position(other, now(cursor));
+        if anew || position != other.position {
+            other.go_back_to(Place { time: cursor.time, position: Some(position) }, linger);
+        } else {
+            other.time = cursor.time.min(other.known);
+        }
+    }
+}
+
+impl Model {
+    /// Moves the cursor of a pair by events and marks of either run. `None` leaves the action to the inspected run,
+    /// which the other one then follows.
+    pub(super) fn move_both(&mut self, action: &Action) -> Option<Vec<Effect>> {
+        let pair = self.pair.as_mut()?;
+        let cursors = [&self.cursor, &pair.other.cursor];
+        let passed = cursors.map(|cursor| moment(cursor, cursor.position)).into_iter().max()?;
+        let known = instant(cursors[0].known.min(cursors[1].known)).0;
+        let target = match action {
+            Action::StepForward => {
+                let open = cursors.into_iter().filter(|cursor| cursor.timeline.record(cursor.position).is_some());
+                open.map(|cursor| moment(cursor, cursor.after_event(cursor.position + 1))).min()
+            }
+            Action::StepBack => {
+                let before = (passed.0, passed.1.saturating_sub(1));
+                let moments = cursors.map(|cursor| moment(cursor, position(cursor, before)));
+                moments.into_iter().max().filter(|moment| *moment > (0, 0)).or(Some(passed))
+            }
+            Action::NextMark | Action::LeadOn => {
+                let own = |cursor: &Cursor| {
+                    let mark = cursor.marks.marks.iter().find(|mark| mark.position > cursor.position)?;
+                    Some(moment(cursor, cursor.after_event(mark.position)))
+                };
+                let parting = pair.parting(&self.cursor).filter(|parting| *parting > passed);
+                cursors.into_iter().filter_map(own).chain(parting).min()
+            }
+            Action::PreviousMark => {
+                let own = |cursor: &Cursor| {
+                    let before = cursor.marks.marks.iter().rev().filter(|mark| mark.position <= cursor.position);
+                    before.map(|mark| moment(cursor, cursor.after_event(mark.position))).find(|mark| *mark < passed)
+                };
+                let parting = pair.parting(&self.cursor).filter(|parting| *parting < passed);
+                cursors.into_iter().filter_map(own).chain(parting).max()
+            }
+            _ => None,
+        };
+        let target = target.filter(|target| target.0 <= known)?;
+        if *action == Action::LeadOn && !(self.playing && pair.leg.is_some()) {
+            pair.leg = Some(target);
+            let from = target.0 as f64 - self.speed.span(LEAD_MS);
+            if from > self.cursor.time {
+                self.cursor.seek(from, self.linger());
+            }
+            (self.playing, self.leg) = (true, None);
+        } else {
+            self.stand_at(target);
+        }
+        Some(self.keep_ahead())
+    }
+
+    /// Pauses both runs at a moment.
+    pub(super) fn stand_at(&mut self, moment: Moment) {
+        self.halt();
+        let linger = self.linger();
+        let Some(pair) = &mut self.pair else { return };
+        for cursor in [&mut self.cursor, &mut pair.other.cursor] {
+            let position = Some(position(cursor, moment));
+            cursor.go_back_to(Place { time: moment.0 as f64, position }, linger);
+        }
+        (pair.leg, pair.followed) = (None, Some((self.cursor.time, self.cursor.shown)));
+    }
+
+    /// The latest time that playback may reach: a pair waits for its slower run, and stops at the end of a leg.
+    pub(in crate::model) fn within_pair(&self, time: Micros) -> Micros {
+        let Some(pair) = &self.pair else { return time };
+        time.min(pair.other.cursor.known).min(pair.leg.map_or(time, |leg| leg.0 as f64))
+    }
+
+    /// Narrows a silence of the inspected run, from its last line to its next, to one that both runs keep.
+    pub(in crate::model) fn silent_in_both(&mut self, (told, next): (Micros, Micros)) -> (Micros, Micros) {
+        let Some(other) = self.pair.as_mut().map(|pair| &mut pair.other.cursor) else { return (told, next) };
+        (other.lines.first().map_or(told, |line| told.max(line.at.0 as f64)), next.min(other.next_line()))
+    }
+}
+
+impl Pair {
+    /// The moment of the first difference. `cursor` is that of the inspected run.
+    pub(super) fn parting(&self, cursor: &Cursor) -> Option<Moment> {
+        let difference = self.difference.as_ref()?;
+        let cursors = self.inspected.order(cursor, &self.other.cursor);
+        let moments = Side::BOTH.map(|side| moment(cursors[side.index()], difference.positions[side.index()]));
+        moments.into_iter().max()
+    }
+}

@@ -1,0 +1,120 @@
+//! How two scenarios differ: a title for each, and the list of all differences.
+//!
+//! Both come from the scenarios alone. They stay true after an action, and a link need not carry them.
+
+use quorumscope_core::quorum;
+use quorumscope_lab::scenario::{Expect, Scenario, Step};
+
+use super::translate::{lacks, names_a_message};
+use crate::words::pair as words;
+
+/// What the two scenarios of a pair do not share.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Setup {
+    /// The title of each run.
+    pub titles: [String; 2],
+    /// For each run, the settings, steps and expectations that the other one lacks.
+    pub only: [Vec<Change>; 2],
+    /// How many faults each run tolerates, if the protocols differ.
+    pub tolerance: Option<[String; 2]>,
+}
+
+/// A part of one scenario that the other one lacks.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Change {
+    /// The part, as in a scenario file.
+    pub text: String,
+    /// Why the other protocol cannot have it.
+    pub reason: Option<String>,
+}
+
+impl Setup {
+    /// Compares two scenarios.
+    pub(super) fn of(both: [&Scenario; 2]) -> Self {
+        let sides = [(both[0], both[1]), (both[1], both[0])];
+        let steps = sides.map(|(own, other)| only(&own.steps, &other.steps, is_same_step));
+        let titles = [0, 1].map(|side| title(sides[side], &steps[side], &steps[1 - side]));
+        let only = [0, 1].map(|side| changes(sides[side], &steps[side]));
+        Self { titles, only, tolerance: (both[0].protocol != both[1].protocol).then(|| both.map(tolerance)) }
+    }
+
+    /// The number of differences.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.only.iter().map(Vec::len).sum()
+    }
+}
+
+/// The items of `own` that are left once each item of `other` has cancelled one.
+fn only<'a, T>(own: &'a [T], other: &[T], is_same: fn(&T, &T) -> bool) -> Vec<&'a T> {
+    let mut left: Vec<&T> = own.iter().collect();
+    for item in other {
+        if let Some(found) = left.iter().position(|own| is_same(own, item)) {
+            left.remove(found);
+        }
+    }
+    left
+}
+
+/// The count of events that orders a step within its microsecond belongs to one run.
+fn is_same_step(one: &Step, other: &Step) -> bool {
+    (one.at, &one.wait, &one.bind, &one.command, &one.expect)
+        == (other.at, &other.wait, &other.bind, &other.command, &other.expect)
+}
+
+/// Names a run by the weightiest thing that sets it apart.
+fn title((own, other): (&Scenario, &Scenario), steps: &[&Step], other_steps: &[&Step]) -> String {
+    let off = only(&own.rules_off, &other.rules_off, PartialEq::eq);
+    let on = only(&other.rules_off, &own.rules_off, PartialEq::eq);
+    if own.protocol != other.protocol {
+        words::protocol_title(own.protocol, own.nodes.len())
+    } else if own.name != other.name {
+        own.name.clone()
+    } else if !off.is_empty() || !on.is_empty() {
+        words::rules_title(if off.is_empty() { &on } else { &off }, off.is_empty())
+    } else if own.seed != other.seed {
+        words::seed_title(own.seed)
+    } else if let Some(first) = steps.first().or(other_steps.first()) {
+        let count = if steps.is_empty() { other_steps.len() } else { steps.len() };
+        words::steps_title(first, count - 1, !steps.is_empty())
+    } else {
+        own.name.clone()
+    }
+}
+
+fn changes((own, other): (&Scenario, &Scenario), steps: &[&Step]) -> Vec<Change> {
+    let plain = |text: String| Change { text, reason: None };
+    let lines = [own, other].map(settings);
+    let settings = only(&lines[0], &lines[1], PartialEq::eq).into_iter().cloned().map(plain);
+    let steps = steps.iter().map(|step| {
+        let reason = match &step.command {
+            _ if own.protocol == other.protocol => None,
+            Some(command) if names_a_message(command) => Some(words::OWN_MESSAGE.into()),
+            Some(_) | None => lacks(other, step),
+        };
+        Change { text: words::step(step), reason }
+    });
+    let expected = only(&own.expect, &other.expect, PartialEq::eq).into_iter().map(Expect::text);
+    settings.chain(steps).chain(expected.map(|text| plain(words::expectation(&text)))).collect()
+}
+
+/// The settings of a scenario that are not defaults, each with its table.
+fn settings(scenario: &Scenario) -> Vec<String> {
+    let (name, about, steps, expect) = (String::new(), String::new(), Vec::new(), Vec::new());
+    let text = Scenario { name, about, steps, expect, ..scenario.clone() }.to_toml();
+    let (mut table, mut lines) = ("", Vec::new());
+    for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with("protocol =")) {
+        match (line.strip_prefix('['), line.strip_prefix("id = ")) {
+            (Some(name), _) | (_, Some(name)) => table = name.trim_matches(['[', ']', '"']),
+            (None, None) => lines.push(words::setting(table, line)),
+        }
+    }
+    lines
+}
+
+fn tolerance(scenario: &Scenario) -> String {
+    let voters = u32::try_from(scenario.voters.len()).unwrap_or(u32::MAX);
+    let signs = scenario.protocol.signs();
+    let faults = if signs { quorum::faulty(voters) } else { voters.saturating_sub(quorum::majority(voters)) };
+    words::tolerance(voters, faults, signs)
+}

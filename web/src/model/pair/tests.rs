@@ -1,0 +1,344 @@
+//! Claims about two runs under one cursor, with the real engines behind them.
+
+use quorumscope_core::record::{Body, Record, Verdict};
+use quorumscope_core::types::{NodeId, Span};
+use quorumscope_lab::scenario::share::{self, Link};
+use quorumscope_lab::scenario::{Run, StepCommand};
+use quorumscope_lab::view::Liveness;
+
+use super::*;
+use crate::model::selection::Selection;
+use crate::model::tests::Page;
+use crate::{link, scenarios};
+
+const THREE: &str = r#"name = "Three"
+protocol = "raft"
+nodes = 3
+seed = 5
+until = "1200ms"
+[network]
+latency = ["6ms", "14ms"]
+[[step]]
+at = "600ms"
+propose = { to = "leader", set = { key = "x", value = "1" } }
+[[step]]
+at = "700ms"
+propose = { set = { key = "y", value = "2" } }
+[[step]]
+at = "800ms"
+propose = { set = { key = "z", value = "3" } }
+[[step]]
+at = "900ms"
+read = { key = "x", how = "index" }
+"#;
+
+fn at(scenario: &str, time: Micros) -> Page {
+    let mut page = Page::open();
+    page.run(Action::Open { scenario: scenario.into(), at: Some(time) });
+    page
+}
+
+fn does(page: &mut Page, pairing: Pairing) {
+    page.run(Action::Pair(pairing));
+}
+
+/// The run without a crash beside the run in which n1 crashes at 650 ms.
+fn crashed() -> Page {
+    let mut page = at(THREE, 650_000.0);
+    page.run(Action::Act(Command::Crash(NodeId(1))));
+    does(&mut page, Pairing::Open(With::Before));
+    page
+}
+
+fn under(protocol: ProtocolName) -> Page {
+    let mut page = at(THREE, 500_000.0);
+    does(&mut page, Pairing::Open(With::Protocol(protocol)));
+    page
+}
+
+fn pair(page: &Page) -> &Pair {
+    page.model.pair.as_ref().unwrap_or_else(|| panic!("no pair: {:?}", page.model.notice))
+}
+
+fn of_both<T>(page: &Page, read: impl Fn(&Model) -> T) -> [T; 2] {
+    page.model.both().expect("a pair").map(read)
+}
+
+fn is_down(run: &Model, node: u32) -> bool {
+    run.cursor.view.nodes[&NodeId(node)].liveness == Liveness::Crashed
+}
+
+/// The records of a scenario, from a run of its own.
+fn records(scenario: &Document) -> Vec<Record> {
+    let mut run = Run::new(scenario.parsed().expect("a scenario")).expect("it runs");
+    run.set_forgiving(true);
+    run.run_to_end();
+    run.take_records()
+}
+
+#[test]
+fn before_and_after_part_at_the_action() {
+    let mut page = crashed();
+    assert_eq!(pair(&page).setup.titles, ["Without “crash n1” at 650.0 ms", "With “crash n1” at 650.0 ms"]);
+    let difference = pair(&page).difference.clone().expect("they differ");
+    assert_eq!(difference.at, Time(650_000));
+    assert_eq!(difference.sentences, [words::NOTHING, "n1 crashed. What was on its disk survives."]);
+    page.run(Action::Seek(100_000.0));
+    assert_eq!(of_both(&page, |run| is_down(run, 1)), [false, false]);
+    does(&mut page, Pairing::ToDifference);
+    assert_eq!(of_both(&page, |run| (run.cursor.time, is_down(run, 1))), [(650_000.0, false), (650_000.0, true)]);
+}
+
+#[test]
+fn steps_visit_every_event_of_both_runs_and_go_back_the_same_way() {
+    let mut page = crashed();
+    page.run(Action::Seek(630_000.0));
+    page.run(Action::StepForward);
+    let mut way = vec![of_both(&page, |run| run.cursor.position)];
+    while page.model.cursor.time < 760_000.0 {
+        page.run(Action::StepForward);
+        let (before, now) = (way[way.len() - 1], of_both(&page, |run| run.cursor.position));
+        let next = page.model.both().expect("a pair").map(|run| &run.cursor);
+        assert!(now != before && next[0].time == next[1].time);
+        assert!((0..2).all(|side| [before[side], next[side].after_event(before[side] + 1)].contains(&now[side])));
+        assert!(next[0].time >= 650_000.0 || now[0] == now[1], "equal runs stay in step");
+        way.push(now);
+    }
+    way.pop();
+    while let Some(before) = way.pop() {
+        page.run(Action::StepBack);
+        assert_eq!(of_both(&page, |run| run.cursor.position), before);
+    }
+}
+
+#[test]
+fn marks_of_either_run_stop_the_cursor_and_playback_moves_both() {
+    let mut page = crashed();
+    let marks = of_both(&page, |run| run.cursor.marks.marks.iter().map(|mark| mark.at.0).collect::<Vec<_>>());
+    assert_ne!(marks[0], marks[1]);
+    page.run(Action::Seek(0.0));
+    let mut stops = Vec::new();
+    for _ in marks.concat() {
+        page.run(Action::NextMark);
+        stops.push(page.model.cursor.time as u64);
+    }
+    assert!(marks.concat().iter().all(|mark| stops.contains(mark)), "{marks:?} {stops:?}");
+    page.run(Action::Seek(649_000.0));
+    page.run(Action::LeadOn);
+    (0..40).for_each(|_| page.run(Action::Frame(16.0)));
+    assert_eq!(of_both(&page, |run| run.cursor.time), [650_000.0; 2], "a presenter's leg ends at the next mark");
+    page.run(Action::TogglePlay);
+    (0..200).for_each(|_| page.run(Action::Frame(100.0)));
+    let time = page.model.cursor.time;
+    assert!(time > 800_000.0);
+    for run in page.model.both().expect("a pair") {
+        assert_eq!((run.cursor.time, run.cursor.position), (time, run.cursor.timeline.position_at(instant(time))));
+    }
+}
+
+#[test]
+fn an_action_goes_to_both_runs_and_undo_takes_it_from_both() {
+    for side in Side::BOTH {
+        let mut page = crashed();
+        assert!(!page.model.can_undo());
+        does(&mut page, Pairing::Inspect(side));
+        page.run(Action::Seek(750_000.0));
+        let titles = pair(&page).setup.titles.clone();
+        page.run(Action::Act(Command::Crash(NodeId(2))));
+        assert_eq!(of_both(&page, |run| [1, 2].map(|node| is_down(run, node))), [[false, true], [true, true]]);
+        assert_eq!(pair(&page).setup.titles, titles);
+        page.run(Action::Undo);
+        assert_eq!(of_both(&page, |run| [1, 2].map(|node| is_down(run, node))), [[false, false], [true, false]]);
+        page.run(Action::Redo);
+        assert_eq!(of_both(&page, |run| is_down(run, 2)), [true, true]);
+        page.run(Action::Act(Command::Restart(NodeId(1))));
+        let notice = page.model.notice.as_ref().expect("n1 is up in run A");
+        assert!(notice.text.starts_with("Run A refused"), "{notice:?}");
+        assert_eq!(pair(&page).setup.only[1].len(), 2, "the list has what only one run did");
+    }
+}
+
+#[test]
+fn an_action_on_a_message_stays_in_its_run() {
+    let mut page = under(ProtocolName::Paxos);
+    page.run(Action::Seek(601_000.0));
+    let ((message, _), _) = page.model.cursor.view.messages.iter().next().expect("a request is on its way");
+    page.run(Action::Act(Command::Drop(*message)));
+    assert_eq!(of_both(&page, |run| run.scenario.steps().len()), [5, 4]);
+}
+
+#[test]
+fn the_inspector_explains_either_side_and_either_side_can_be_kept() {
+    for side in Side::BOTH {
+        let mut page = crashed();
+        does(&mut page, Pairing::Inspect(side));
+        page.run(Action::Select(Some(Selection::Node(NodeId(1)))));
+        let crashed = page.model.insight.why.iter().any(|why| why.answer.sentence.contains("crashed"));
+        assert_eq!(crashed, side == Side::B);
+        does(&mut page, Pairing::Keep(side));
+        assert!(page.model.pair.is_none() && page.model.cursor.time == 650_000.0);
+        page.run(Action::Act(Command::Crash(NodeId(2))));
+        assert_eq!([1, 2].map(|node| is_down(&page.model, node)), [side == Side::B, true]);
+        page.run(Action::Undo);
+        page.run(Action::Undo);
+        assert_eq!(is_down(&page.model, 1), side == Side::A, "undo leads back to the run that was not kept");
+    }
+}
+
+#[test]
+fn the_figures_equal_a_count_of_each_run_alone() {
+    let mut page = under(ProtocolName::Pbft);
+    page.run(Action::Seek(750_000.0));
+    page.run(Action::Act(Command::Crash(NodeId(2))));
+    let alone = of_both(&page, |run| records(&run.scenario));
+    for time in [1_200_000, 0, 660_000, 760_000] {
+        page.run(Action::Seek(time as f64));
+        for (side, run) in page.model.both().expect("a pair").into_iter().enumerate() {
+            let past = alone[side].iter().filter(|record| record.at.0 <= time);
+            let sizes: Vec<usize> = past
+                .filter_map(|record| match &record.body {
+                    Body::Sent { message, .. } => Some(postcard::to_allocvec(message).expect("it encodes").len()),
+                    _ => None,
+                })
+                .collect();
+            // The view has its own account of the clients. Only PBFT reads through the log.
+            let operations = run.cursor.view.clients.values().flat_map(|client| &client.operations);
+            let logged = operations.filter(|it| it.operation.starts_with("set") || it.operation == "get x");
+            let mut times: Vec<Span> = logged
+                .filter_map(|it| it.told.as_ref().filter(|told| told.1 == Verdict::Ok).map(|told| told.0 - it.asked))
+                .collect();
+            times.sort();
+            let expected = Tally {
+                messages: sizes.len() as u64,
+                bytes: sizes.iter().sum::<usize>() as u64,
+                committed: times.len() as u64,
+                latency: times.get(times.len().saturating_sub(1) / 2).copied(),
+            };
+            assert_eq!(pair(&page).tallies[side], expected, "side {side} at {time}");
+        }
+    }
+    page.run(Action::ToEnd);
+    assert_eq!(pair(&page).tallies.map(|tally| tally.committed), [3, 4]);
+}
+
+#[test]
+fn with_fixed_delays_the_figures_are_those_of_the_papers() {
+    let scenario = "protocol = 'raft'\nnodes = 3\nuntil = '700ms'\ndisk = '0ms'\n[network]\nlatency = '10ms'\n\
+                    [[step]]\nat = '600ms'\npropose = { to = 'leader', set = { key = 'x', value = '1' } }";
+    let mut page = at(scenario, 0.0);
+    does(&mut page, Pairing::Open(With::Protocol(ProtocolName::Pbft)));
+    page.run(Action::ToEnd);
+    // Request, append, reply, answer; and request, pre-prepare, prepare, commit, reply.
+    assert_eq!(pair(&page).tallies.map(|tally| tally.latency), [Some(Span(40_000)), Some(Span(50_000))]);
+    let difference = pair(&page).difference.clone().expect("Raft answers first");
+    assert_eq!(difference.at, Time(640_000));
+    let sentences = ["c1 has the result of “set x = 1” after 40.0 ms.", "c1 still waits for the result of “set x = 1”."];
+    assert_eq!(difference.sentences, sentences);
+}
+
+#[test]
+fn a_rule_off_parts_from_the_rule_on_before_it_breaks_a_property() {
+    let witness = include_str!("../../../../tests/scenarios/witness/up-to-date-check.toml");
+    let mut page = at(witness, 0.0);
+    let rule = quorumscope_lab::scenario::rule("raft.up-to-date-check").expect("a rule");
+    does(&mut page, Pairing::Open(With::Rule(rule)));
+    assert_eq!(pair(&page).setup.titles, ["Rule on: raft.up-to-date-check", "Rule off: raft.up-to-date-check"]);
+    page.seek(page.model.scenario.parsed().expect("a scenario").until.0 as f64);
+    let broken = of_both(&page, |run| run.cursor.view.violations.first().map(|violation| violation.at));
+    let difference = pair(&page).difference.clone().expect("they differ");
+    assert!(broken[0].is_none() && broken[1].is_some_and(|at| at >= difference.at), "{broken:?}");
+    let [on, off] = of_both(&page, |run| records(&run.scenario));
+    let first = on.iter().zip(&off).find(|(on, off)| on != off).expect("a record differs");
+    assert_eq!(difference.at, first.0.at.min(first.1.at));
+    assert_ne!(difference.sentences[0], difference.sentences[1]);
+}
+
+#[test]
+fn a_rule_that_never_applies_makes_no_difference() {
+    let mut page = at(THREE, 0.0);
+    let rule = quorumscope_lab::scenario::rule("raft.up-to-date-check").expect("a rule");
+    does(&mut page, Pairing::Open(With::Rule(rule)));
+    assert_eq!(pair(&page).difference, None);
+    assert!(of_both(&page, |run| run.finished) == [true; 2], "both were searched to their end");
+}
+
+#[test]
+fn a_translation_lists_what_it_had_to_change() {
+    let more = "[[step]]\nat = '1s'\nsnapshot = 'n1'\n[[expect]]\nat = '1s'\nleader = 'n2'\n[[expect]]\nat = '1s'\n\
+                linearizable = true\n[protocol-config]\npre_vote = false\n";
+    let from = Scenario::from_toml(&format!("{THREE}{more}")).expect("a scenario");
+    let to = translate::translate(&from, ProtocolName::Pbft).expect("it has a translation");
+    assert_eq!((to.name.as_str(), to.voters.len(), to.expect.len()), ("Three under PBFT", 4, 1));
+    assert!(matches!(to.steps.last().and_then(|step| step.command.as_ref()), Some(StepCommand::Propose { .. })));
+    let setup = Setup::of([&from, &to]);
+    let listed = setup.only.each_ref().map(|only| only.iter().map(|it| it.text.as_str()).collect::<Vec<_>>().join("; "));
+    for part in ["nodes = 3", "pre_vote = false", "read", "snapshot n1", "expects at 1s: leader n2"] {
+        assert!(listed[0].contains(part), "{part}: {listed:?}");
+    }
+    assert_eq!(setup.only.each_ref().map(Vec::len), [5, 2], "{listed:?}");
+    assert_eq!(setup.only[0].iter().filter(|change| change.reason.is_some()).count(), 2, "{setup:?}");
+}
+
+#[test]
+fn every_built_in_scenario_has_a_translation_that_can_run_or_a_reason() {
+    for built in scenarios::all() {
+        let from = Scenario::from_toml(built.toml).expect("a scenario");
+        let lies = from.steps.iter().any(|step| matches!(step.command, Some(StepCommand::Byzantine { .. })));
+        for protocol in ProtocolName::ALL.into_iter().filter(|protocol| *protocol != from.protocol) {
+            match translate::translate(&from, protocol) {
+                Ok(to) => {
+                    assert!(!lies || protocol.signs(), "{}: a liar is never dropped", built.id);
+                    assert_eq!(Scenario::from_toml(&to.to_toml()).as_ref(), Ok(&to), "{}", built.id);
+                }
+                Err(reason) => {
+                    eprintln!("{} {reason}", built.id);
+                    let waits = from.steps.iter().any(|step| step.wait.is_some());
+                    assert!(lies || waits || !from.own.is_empty(), "{}: {reason}", built.id);
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn a_refusal_leaves_the_run_alone_and_says_why() {
+    let mut page = at(THREE, 0.0);
+    for with in [With::Before, With::Protocol(ProtocolName::Raft)] {
+        page.model.notice = None;
+        does(&mut page, Pairing::Open(with));
+        assert!(page.model.pair.is_none() && page.model.notice.as_ref().is_some_and(|notice| notice.bad));
+    }
+}
+
+#[test]
+fn a_link_holds_the_pair_and_another_run_ends_it() {
+    let mut page = crashed();
+    page.run(Action::Seek(700_000.0));
+    let fragment = link::make(&page.model, true).expect("a link");
+    let opened = link::open(&fragment).expect("a link").expect("it opens");
+    let ((other, side), place) = (opened.pair.expect("a pair"), opened.place.expect("a place"));
+    assert!(opened.lecture);
+    // The second action comes before the first run has opened, as on the page.
+    let mut again = Page::open();
+    let effects = again.model.update(Action::Return { scenario: opened.scenario, place });
+    does(&mut again, Pairing::Beside(other, side));
+    let mut answers = Vec::new();
+    for effect in effects {
+        if let Effect::Ask(request) = effect {
+            again.engine.handle(request, &mut |answer| answers.push(answer));
+        }
+    }
+    answers.into_iter().for_each(|answer| again.run(Action::Answered(answer)));
+    let state = |run: &Model| (run.scenario.clone(), run.cursor.place());
+    assert_eq!(of_both(&again, state), of_both(&page, state));
+    assert_eq!((pair(&again).inspected, pair(&again).tallies), (Side::B, pair(&page).tallies));
+
+    again.run(Action::Open { scenario: THREE.into(), at: Some(700_000.0) });
+    assert!(again.model.pair.is_none() && !is_down(&again.model, 1) && again.model.computing().is_none());
+
+    assert!((2..fragment.len()).step_by(7).all(|end| link::open(&fragment[..end]).is_some_and(|it| it.is_err())));
+    let scenario = Scenario::from_toml(THREE).expect("a scenario");
+    let odd = share::encode(&Link { layout: "ring\nnodes = 3".into(), ..Link::to(scenario) });
+    let error = link::open(&odd).expect("a link").expect_err("the second scenario has no protocol");
+    assert!(error.starts_with("the second scenario in this link cannot run"), "{error}");
+}

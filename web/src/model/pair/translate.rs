@@ -1,0 +1,124 @@
+//! The same scenario under another protocol.
+//!
+//! The network, the disks, the clients and the steps stay as far as the other protocol has them. The scenario reader
+//! decides what it has. `setup` lists what had to change.
+
+use quorumscope_core::entry::Class;
+use quorumscope_core::types::NodeId;
+use quorumscope_lab::protocols::{Feature, Settings};
+use quorumscope_lab::scenario::{
+    Commit, Fact, MAX_NODES, MessageTarget, ProtocolName, Scenario, Selector, Step, StepCommand,
+};
+use quorumscope_lab::sim::NodeSetup;
+
+use crate::words::pair as words;
+
+/// The fewest voters that tolerate one Byzantine node.
+const BYZANTINE_VOTERS: usize = 4;
+
+/// Translates a scenario. The error is one sentence that says why the result would not be the same experiment.
+pub(super) fn translate(from: &Scenario, protocol: ProtocolName) -> Result<Scenario, String> {
+    if from.own.iter().any(|own| !own.log.is_empty() || own.term.is_some() || own.voted_for.is_some()) {
+        return Err(words::no_given_state(protocol));
+    }
+    let mut to = setup(from, protocol);
+    check(&to).map_err(|reason| words::cannot_run(protocol, &reason))?;
+    for step in &from.steps {
+        let mut step = Step { after: None, expect: Vec::new(), ..step.clone() };
+        step.command = step.command.and_then(|command| adapted(command, protocol));
+        if let Some(reason) = lacks(&to, &step) {
+            if matches!(step.command, Some(StepCommand::Byzantine { .. })) {
+                return Err(words::cannot_run(protocol, &reason));
+            }
+            step.command = None;
+        }
+        // Later steps rely on its names and its wait.
+        let waits = step.wait.as_ref().is_some_and(|wait| wait.trigger.is_some());
+        if step.command.is_some() || !step.bind.is_empty() || waits {
+            to.steps.push(step);
+        }
+    }
+    check(&to).map_err(|reason| words::cannot_run(protocol, &reason))?;
+    for expect in from.expect.iter().filter(|expect| expect.facts.iter().all(is_common)) {
+        to.expect.push(expect.clone());
+        if check(&to).is_err() {
+            to.expect.pop();
+        }
+    }
+    Ok(to)
+}
+
+/// The scenario without steps and expectations, with the other protocol's default settings.
+fn setup(from: &Scenario, protocol: ProtocolName) -> Scenario {
+    let (steps, expect, about, settings) = (Vec::new(), Vec::new(), String::new(), Settings::default());
+    let name = words::name_under(&from.name, from.protocol, protocol);
+    let mut to = Scenario { name, about, protocol, settings, steps, expect, ..from.clone() };
+    to.rules_off.retain(|rule| protocol.has(*rule));
+    to.own.iter_mut().for_each(|own| own.settings = None);
+    to.own.retain(|own| *own != NodeSetup::of(own.node));
+    if !protocol.signs() {
+        to.signer = Scenario::new(protocol, 1, 1).signer;
+    } else if !from.protocol.signs() {
+        let unused = (1..=MAX_NODES).map(NodeId).filter(|node| from.nodes.iter().all(|other| other < node));
+        for node in unused.take(BYZANTINE_VOTERS.saturating_sub(from.voters.len())) {
+            to.nodes.push(node);
+            to.voters.push(node);
+        }
+    }
+    let early = protocol.supports(Feature::EarlyAnswers);
+    for client in &mut to.clients {
+        client.class = if early { client.class } else { Class::Critical };
+        if let Some(workload) = &mut client.workload {
+            workload.reads = workload.reads.filter(|how| protocol.reads(*how));
+            workload.mixed &= early;
+        }
+    }
+    to
+}
+
+/// The command as the protocol can run it: a read that it does not serve goes through the log, and a write that it
+/// cannot answer early waits for its commit. A message of the old run has no counterpart.
+fn adapted(command: StepCommand, protocol: ProtocolName) -> Option<StepCommand> {
+    let early = protocol.supports(Feature::EarlyAnswers);
+    Some(match command {
+        _ if names_a_message(&command) => return None,
+        StepCommand::Read { to, how, query } if !protocol.reads(how) => StepCommand::Propose { to, operation: query },
+        StepCommand::ProposeAs { to, operation, .. } if !early => StepCommand::Propose { to, operation },
+        StepCommand::Ask { client, to, operation, class, how } => {
+            let (class, how) = (class.filter(|_| early), how.filter(|how| protocol.reads(*how)));
+            StepCommand::Ask { client, to, operation, class, how }
+        }
+        other => other,
+    })
+}
+
+/// Whether a command names one message by its number in its own run.
+pub(super) fn names_a_message(command: &StepCommand) -> bool {
+    use StepCommand::{Deliver, Drop, Duplicate, Hold};
+    matches!(command, Hold(which) | Drop(which) | Deliver(which) | Duplicate(which) if matches!(which, MessageTarget::Id(_)))
+}
+
+/// Why a step cannot be part of a scenario, if it cannot.
+pub(super) fn lacks(scenario: &Scenario, step: &Step) -> Option<String> {
+    step.command.as_ref()?;
+    // The step needs the names that others bind, and a liar needs the vote that another step gives it.
+    let needed = |other: &&Step| {
+        !other.bind.is_empty() && other.at <= step.at || matches!(other.command, Some(StepCommand::Reconfigure { .. }))
+    };
+    let steps = scenario.steps.iter().filter(needed).cloned().chain([Step { wait: None, ..step.clone() }]).collect();
+    check(&Scenario { steps, expect: Vec::new(), ..scenario.clone() }).err()
+}
+
+fn check(scenario: &Scenario) -> Result<(), String> {
+    Scenario::from_toml(&scenario.to_toml()).map(drop).map_err(|error| error.message)
+}
+
+/// Whether a fact means the same in every protocol. Terms, roles and log positions do not.
+fn is_common(fact: &Fact) -> bool {
+    match fact {
+        Fact::Linearizable | Fact::Live | Fact::AllAnswered | Fact::AppliedEqual | Fact::Invariant(None) => true,
+        Fact::Committed(commit) | Fact::NotCommitted(commit) => matches!(commit, Commit::Operation(_)),
+        Fact::State { on, .. } => on.iter().all(|node| !matches!(node, Selector::Bound(_))),
+        _ => false,
+    }
+}

@@ -1,0 +1,212 @@
+//! The parts of a pair: the menu that opens it, the title of a side, the first difference, the figures, and the list of
+//! differences between the scenarios.
+
+use quorumscope_core::few;
+use quorumscope_core::rules::{Rule, RuleKind};
+use quorumscope_core::types::Time;
+use quorumscope_lab::scenario::ProtocolName;
+use yew::prelude::*;
+
+use super::emits;
+use super::icons::{Icon, glyph};
+use crate::js;
+use crate::model::Action;
+use crate::model::pair::{Change, Difference, Pairing, Setup, Side, Tally, With};
+use crate::shared::Shared;
+use crate::words::marks::clock;
+use crate::words::{notice, pair as words};
+
+fn does(on: &Callback<Action>, pairing: Pairing) -> Callback<MouseEvent> {
+    emits(on, Action::Pair(pairing))
+}
+
+/// The letter that stands for a side wherever the page speaks of it.
+pub fn badge(side: Side) -> Html {
+    html! { <b class="letter-of" data-side={words::letter(side)}>{ words::letter(side) }</b> }
+}
+
+/// The props of the menu.
+#[derive(PartialEq)]
+pub struct MenuProps {
+    /// The protocol of the open run.
+    pub protocol: ProtocolName,
+    /// The rules that are off in it.
+    pub off: Vec<Rule>,
+    /// Why the run before the last action is not on offer.
+    pub no_before: Option<&'static str>,
+    /// Receives the actions.
+    pub on: Callback<Action>,
+}
+
+/// The button "Compare" and its menu. The browser opens and closes the menu, and moves the focus.
+pub fn menu(props: &MenuProps) -> Html {
+    let offer = |with: With, test: String, text: &'static str, disabled: bool| {
+        let click = does(&props.on, Pairing::Open(with));
+        html! { <button popovertarget="compare" popovertargetaction="hide" data-testid={format!("compare-{test}")} {disabled} onclick={click}>{ text }</button> }
+    };
+    let rules = |keep: &dyn Fn(&Rule) -> bool| -> Html {
+        let own = Rule::ALL.into_iter().filter(|rule| props.protocol.has(*rule)).filter(keep);
+        own.map(|rule| offer(With::Rule(rule), rule.name().into(), rule.name(), false)).collect()
+    };
+    let of_kind = |kind: RuleKind| rules(&|rule| rule.kind() == kind && !props.off.contains(rule));
+    let others = ProtocolName::ALL.into_iter().filter(|other| *other != props.protocol);
+    // While the menu is open, keys belong to it.
+    let keys = Callback::from(|event: KeyboardEvent| {
+        if js::is_there("#compare:popover-open") {
+            event.stop_propagation();
+        }
+    });
+    html! {
+        <span class="comparing" onkeydown={keys}>
+            <button class="plain tool" popovertarget="compare" title={words::MENU} aria-label={words::COMPARE} data-testid="compare">{ glyph(Icon::Compare) }<span>{ words::COMPARE }</span></button>
+            <section id="compare" popover="auto" aria-label={words::MENU}>
+                <h2>{ words::MENU }</h2>
+                <div>{ offer(With::Before, "before".into(), words::BEFORE, props.no_before.is_some()) }</div>
+                if let Some(why) = props.no_before { <p class="quiet">{ why }</p> }
+                <h3>{ words::PROTOCOL }</h3>
+                <div>{ for others.map(|other| offer(With::Protocol(other), other.name().into(), other.presentation().title, false)) }</div>
+                <h3>{ words::RULE }</h3>
+                <div class="of-rules">{ rules(&|rule| props.off.contains(rule)) }</div>
+                { for [RuleKind::Safety, RuleKind::Liveness].map(|kind| html! {
+                    <details><summary>{ words::rules_of(kind) }</summary><div class="of-rules">{ of_kind(kind) }</div></details>
+                }) }
+            </section>
+        </span>
+    }
+}
+
+/// The props of a side's title.
+#[derive(PartialEq)]
+pub struct TitleProps {
+    /// The side.
+    pub side: Side,
+    /// The titles.
+    pub setup: Shared<Setup>,
+    /// Whether the inspector explains this side.
+    pub inspected: bool,
+    /// The properties that its run has broken up to the cursor.
+    pub broken: Vec<String>,
+    /// Receives the actions.
+    pub on: Callback<Action>,
+}
+
+/// The line above a side's picture.
+pub fn title(TitleProps { side, setup, inspected, broken, on }: &TitleProps) -> Html {
+    let (title, broken) = (&setup.titles[side.index()], few::distinct(broken.iter().map(String::as_str)));
+    html! {
+        <div class="side-title">
+            <button class="plain named" aria-pressed={inspected.to_string()} title={words::inspect(*side, title)} data-testid="side-title" onclick={does(on, Pairing::Inspect(*side))}>{ badge(*side) }<span>{ title }</span></button>
+            if broken.is_empty() { <span class="verdict" title={words::SAFE} data-testid="side-safe"><i aria-hidden="true">{ "✓" }</i><span>{ words::SAFE }</span></span> }
+            else { <span class="verdict broken" data-testid="side-broken"><i aria-hidden="true">{ "✕" }</i><span>{ words::broken(&broken) }</span></span> }
+            <button class="keep" title={words::keep(*side)} aria-label={words::keep(*side)} data-testid="keep" onclick={does(on, Pairing::Keep(*side))}>{ words::KEEP }</button>
+        </div>
+    }
+}
+
+/// The props of the first difference.
+#[derive(PartialEq)]
+pub struct PartingProps {
+    /// The difference, or the sentence that says how far there is none.
+    pub difference: Result<Shared<Difference>, String>,
+    /// Whether the runs are compared by what their clients see.
+    pub by_answers: bool,
+    /// Receives the actions.
+    pub on: Callback<Action>,
+}
+
+/// The first difference: one sentence for each side, and between them the button that goes there.
+pub fn parting(props: &PartingProps) -> Html {
+    let (name, meaning) = words::difference(props.by_answers);
+    let difference = match &props.difference {
+        Ok(difference) => difference,
+        Err(none) => return html! { <p class="parting none" data-testid="no-difference">{ none }</p> },
+    };
+    let said = |side: Side| {
+        html! { <p data-testid="difference">{ badge(side) }<span>{ &difference.sentences[side.index()] }</span></p> }
+    };
+    html! {
+        <div class="parting">
+            { said(Side::A) }
+            <button title={meaning} data-testid="to-difference" onclick={does(&props.on, Pairing::ToDifference)}>
+                <span>{ name }</span><b><i aria-hidden="true">{ "≠" }</i>{ clock(difference.at.0 as f64) }</b>
+            </button>
+            { said(Side::B) }
+        </div>
+    }
+}
+
+/// The figures of both runs. The bars of a row share one scale, and grow outward from its name.
+pub fn figures(tallies: &[Tally; 2]) -> Html {
+    let rows = [
+        tallies.map(|tally| (tally.messages, tally.messages.to_string(), String::new())),
+        tallies.map(|tally| (tally.bytes, words::bytes(tally.bytes), String::new())),
+        tallies.map(|tally| {
+            let (median, behind) = words::latency(tally.latency, tally.committed);
+            (tally.latency.unwrap_or_default().0, median, behind)
+        }),
+    ];
+    let row = |(cells, (name, meaning)): (&[(u64, String, String); 2], (&'static str, &'static str))| {
+        let most = cells[0].0.max(cells[1].0).max(1);
+        let cell = |side: Side| {
+            let (value, text, note) = &cells[side.index()];
+            let bar = format!("transform:scaleX({:.3})", *value as f64 / most as f64);
+            html! { <td data-side={words::letter(side)}><div><i style={bar}></i><span><b>{ text }</b><small>{ note }</small></span></div></td> }
+        };
+        html! { <tr>{ cell(Side::A) }<th scope="row" title={meaning}>{ name }</th>{ cell(Side::B) }</tr> }
+    };
+    html! { <table class="figures" aria-label={words::FIGURES} data-testid="figures"><tbody>{ for rows.iter().zip(words::MEASURES).map(row) }</tbody></table> }
+}
+
+/// The props of the inspector's part about the pair.
+#[derive(PartialEq)]
+pub struct AboutProps {
+    /// The side that the inspector explains.
+    pub inspected: Side,
+    /// What differs between the scenarios.
+    pub setup: Shared<Setup>,
+    /// The steps that each run has skipped.
+    pub skipped: [Vec<(Time, String)>; 2],
+    /// Whether the inspector has nothing else to explain.
+    pub whole: bool,
+    /// Receives the actions.
+    pub on: Callback<Action>,
+}
+
+/// Says which side the inspector explains, how the scenarios differ, and what the figures count.
+pub fn about(AboutProps { inspected, setup, skipped, whole, on }: &AboutProps) -> Html {
+    let change = |Change { text, reason }: &Change| {
+        html! { <li>{ text }if let Some(reason) = reason { <small>{ reason }</small> }</li> }
+    };
+    let side = |side: Side| {
+        let (only, skipped) = (&setup.only[side.index()], &skipped[side.index()]);
+        let tolerance = setup.tolerance.as_ref().map(|both| &both[side.index()]);
+        html! {
+            <>
+                <p class="of-side">{ badge(side) }{ &setup.titles[side.index()] }</p>
+                if let Some(tolerance) = tolerance { <p>{ tolerance }</p> }
+                if !only.is_empty() { <p>{ words::only_in(side) }</p><ul>{ for only.iter().map(change) }</ul> }
+                { for skipped.iter().map(|(at, reason)| html! { <p class="skipped">{ notice::skipped(*at, reason) }</p> }) }
+            </>
+        }
+    };
+    let (name, meaning) = words::difference(setup.tolerance.is_some());
+    html! {
+        <section class="of-pair" data-testid="about-pair">
+            if *whole {
+                <details open=true><summary>{ words::SETUP }</summary>
+                    { for Side::BOTH.map(side) }
+                    if setup.tolerance.is_some() { <p class="rest">{ words::TRANSLATED }</p> }
+                    else if setup.count() == 0 { <p class="rest">{ words::SAME_SETUP }</p> }
+                </details>
+                <details><summary>{ words::COUNTED }</summary>
+                    <dl>{ for words::MEASURES.into_iter().chain([(name, meaning)]).map(|(name, meaning)| html! { <><dt>{ name }</dt><dd>{ meaning }</dd></> }) }</dl>
+                </details>
+            }
+            <div class="which" role="group" aria-label={words::INSPECTED}><span aria-hidden="true">{ words::INSPECTED }</span>
+                { for Side::BOTH.map(|side| html! {
+                    <button aria-pressed={(side == *inspected).to_string()} aria-label={words::side(side, &setup.titles[side.index()])} onclick={does(on, Pairing::Inspect(side))}>{ badge(side) }</button>
+                }) }
+            </div>
+        </section>
+    }
+}
