@@ -18,7 +18,7 @@ function named(...names) {
 }
 
 const sections = {
-  "Learn and teach": [...named("index", "teaching", "picture", "map", "misconceptions"), generated.glossary()],
+  "Learn and teach": [...named("index", "teaching", "picture", "comparing", "map", "misconceptions"), generated.glossary()],
   Lessons: generated.lessons(),
   "Test and debug": named("logs", "debugging", "watching", "command-line", "exploring", "exhaustive", "rules"),
   "Run a cluster": named(

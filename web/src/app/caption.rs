@@ -10,6 +10,7 @@ use super::App;
 use super::Message;
 use crate::js;
 use crate::model::Action;
+use crate::model::pair::{Pairing, With};
 use crate::model::selection::{Tool, Views};
 use crate::parts::emits;
 use crate::parts::icons::{Icon, glyph};
@@ -56,7 +57,7 @@ impl App {
     }
 
     /// The note attached to a share link, until the user closes it.
-    fn note(&self) -> Html {
+    pub(super) fn note(&self) -> Html {
         if self.model.note.is_empty() {
             return Html::default();
         }
@@ -84,6 +85,9 @@ impl App {
             <div class={classes!("notice", notice.bad.then_some("bad"))} role="status" data-testid="notice">
                 <span>{ &notice.text }</span>
                 if notice.undo && self.model.can_undo() { <button onclick={send(Action::Undo)}>{ act::UNDO }</button> }
+                if notice.undo && self.model.before().is_some() {
+                    <button data-testid="compare-futures" onclick={send(Action::Pair(Pairing::Open(With::Before)))}>{ words::pair::BOTH_FUTURES }</button>
+                }
                 <button class="square small" data-testid="notice-close" aria-label={inspect::CLOSE} onclick={send(Action::Notice(None))}>{ glyph(Icon::Close) }</button>
             </div>
         }

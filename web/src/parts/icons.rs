@@ -41,6 +41,8 @@ pub enum Icon {
     Facts,
     /// Search.
     Lens,
+    /// Two pictures side by side.
+    Compare,
     /// Two sides without a link.
     Split,
     /// Two sides with a link.
@@ -53,6 +55,7 @@ impl Icon {
     fn path(self) -> (&'static str, bool) {
         match self {
             Self::Play => ("M4.5 2.6v10.8c0 .5.5.8.9.5l8-5.4a.6.6 0 0 0 0-1l-8-5.4a.6.6 0 0 0-.9.5Z", true),
+            Self::Compare => ("M1.8 3.5h5v9h-5zM9.2 3.5h5v9h-5z", false),
             Self::Pause => ("M4 2.5h2.8v11H4zM9.2 2.5H12v11H9.2z", true),
             Self::Forward => (
                 "M3 3.2v9.6c0 .4.4.6.7.4L10 8.5a.6.6 0 0 0 0-1L3.7 2.8c-.3-.2-.7 0-.7.4ZM11.6 2.8h1.8v10.4h-1.8z",

@@ -58,7 +58,7 @@ pub fn menu(props: &MenuProps) -> Html {
     });
     html! {
         <span class="comparing" onkeydown={keys}>
-            <button class="plain tool" popovertarget="compare" title={words::MENU} aria-label={words::COMPARE} data-testid="compare">{ glyph(Icon::Compare) }<span>{ words::COMPARE }</span></button>
+            <button class="tool" popovertarget="compare" title={words::MENU} aria-label={words::COMPARE} data-testid="compare">{ glyph(Icon::Compare) }<span>{ words::COMPARE }</span></button>
             <section id="compare" popover="auto" aria-label={words::MENU}>
                 <h2>{ words::MENU }</h2>
                 <div>{ offer(With::Before, "before".into(), words::BEFORE, props.no_before.is_some()) }</div>

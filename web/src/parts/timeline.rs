@@ -9,10 +9,12 @@ use yew::prelude::*;
 
 use super::icons::{Icon, glyph};
 use super::nodes::px;
+use super::pair::badge;
 use super::part::part;
 use crate::js;
 use crate::model::Action;
 use crate::model::cursor::Marks;
+use crate::model::pair::Side;
 use crate::model::search::Hit;
 use crate::model::speed::Speed;
 use crate::parts::emits;
@@ -27,6 +29,8 @@ use crate::words::{marks as texts, time as words};
 pub struct Props {
     /// The timeline's contents.
     pub marks: Shared<Marks>,
+    /// The other run of a pair.
+    pub second: Option<Second>,
     /// The search hits.
     pub hits: Option<Shared<Vec<Hit>>>,
     /// The protocol, which names the bands.
@@ -51,12 +55,27 @@ pub struct Props {
     pub on: Callback<Action>,
 }
 
+/// The run that shares the timeline with the inspected one.
+#[derive(PartialEq)]
+pub struct Second {
+    /// Its marks and terms.
+    pub marks: Shared<Marks>,
+    /// Its protocol.
+    pub protocol: ProtocolName,
+    /// The side of the inspected run.
+    pub inspected: Side,
+    /// The time of the first difference.
+    pub difference: Option<Micros>,
+}
+
 /// The selector of the strip. Positions count from its left edge.
 const STRIP: &str = ".strip";
 /// Height of the strip with bands, marks and labels.
 const HEIGHT: f64 = 78.0;
 /// Top and height of the bands.
 const BAND: (f64, f64) = (26.0, 24.0);
+/// With two runs: the height of the strip, the height of the bands, and how far each run's lane is moved down.
+const PAIRED: (f64, f64, [f64; 2]) = (94.0, 17.0, [-6.0, 30.0]);
 
 /// The whole bar.
 #[component]
@@ -89,8 +108,15 @@ pub fn TimelineBar(props: &Props) -> Html {
     };
     let up = Callback::from(move |_: PointerEvent| *dragging.borrow_mut() = false);
     let x = ruler.x(props.time);
-    // Bands after the cursor do not reveal their leader.
-    let begun = props.marks.terms.partition_point(|band| band.from.0 as f64 <= props.time);
+    let (height, band, lanes) = if props.second.is_some() { PAIRED } else { (HEIGHT, BAND.1, [0.0; 2]) };
+    let lane = |side: Side, marks: &Shared<Marks>, protocol, hits| {
+        // Bands after the cursor do not reveal their leader.
+        let begun = marks.terms.partition_point(|band| band.from.0 as f64 <= props.time);
+        let ((from, to), top) = (props.shown, lanes[side.index()]);
+        part(StripProps { marks: marks.clone(), hits, protocol, from, to, width: props.width, begun, top, band }, strip)
+    };
+    let own = props.second.as_ref().map_or(Side::A, |second| second.inspected);
+    let difference = props.second.as_ref().and_then(|second| second.difference).filter(|at| ruler.shows(*at));
     html! {
         <>
             { part(ControlsProps { playing: props.playing, speed: props.speed, following: props.following, on: props.on.clone() }, controls) }
@@ -98,11 +124,19 @@ pub fn TimelineBar(props: &Props) -> Html {
                 aria-valuemin={format!("{:.3}", props.shown.0 / 1_000_000.0)} aria-valuemax={format!("{:.3}", props.shown.1 / 1_000_000.0)} aria-valuenow={format!("{:.3}", props.time / 1_000_000.0)}
                 aria-valuetext={texts::clock(props.time)}
                 onpointerdown={down} onpointermove={moved} onpointerup={up.clone()} onpointercancel={up}>
-                <svg viewBox={format!("0 0 {:.0} {HEIGHT:.0}", props.width)} aria-hidden="true">
-                    { part(StripProps { marks: props.marks.clone(), hits: props.hits.clone(), protocol: props.protocol, from: props.shown.0, to: props.shown.1, width: props.width, begun }, strip) }
-                    <rect class="future" x={px(x)} y="0" width={px((props.width - x).max(0.0))} height={px(HEIGHT - 18.0)} />
+                if props.second.is_some() { { for Side::BOTH.map(badge) } }
+                <svg viewBox={format!("0 0 {:.0} {height:.0}", props.width)} aria-hidden="true">
+                    { lane(own, &props.marks, props.protocol, props.hits.clone()) }
+                    if let Some(second) = &props.second { { lane(own.other(), &second.marks, second.protocol, None) } }
+                    { part((props.shown, props.width, height), ticks) }
+                    <rect class="future" x={px(x)} y="0" width={px((props.width - x).max(0.0))} height={px(height - 18.0)} />
+                    if let Some(at) = difference {
+                        <g class="parts-here" data-testid="mark-difference" transform={format!("translate({:.1} 0)", ruler.x(at))}>
+                            <path d={format!("M0 0V{:.0}", height - 18.0)} /><rect x="-8" y="30" width="16" height="16" rx="4" /><text y="42.5">{ "≠" }</text>
+                        </g>
+                    }
                     <g class="cursor" transform={format!("translate({x:.1} 0)")}>
-                        <path d={format!("M0 8V{:.0}", HEIGHT - 18.0)} /><circle cy="8" r="5" />
+                        <path d={format!("M0 8V{:.0}", height - 18.0)} /><circle cy="8" r="5" />
                     </g>
                 </svg>
             </div>
@@ -178,23 +212,32 @@ struct StripProps {
     to: Micros,
     width: f64,
     begun: usize,
+    top: f64,
+    band: f64,
 }
 
-/// Bands, marks and labels: they change when records come, not with the cursor.
+/// The bands and marks of one run: they change when records come, not with the cursor.
 fn strip(props: &StripProps) -> Html {
     let ruler = Ruler::new(props.from, props.to, props.width);
+    html! {
+        <g transform={format!("translate(0 {:.0})", props.top)}>
+            { for props.marks.terms.iter().enumerate().filter_map(|(index, band)| band_of(band, props.protocol, index < props.begun, props.band, &ruler)) }
+            { for thinned(&props.marks.marks, &ruler).into_iter().map(|(mark, x)| mark_of(mark, x, &props.marks.words)) }
+            { for props.hits.iter().flat_map(|hits| found(hits, &ruler)).map(|x| html! { <path class="hit" data-testid="hit" d={format!("M{x} 1v7")} /> }) }
+        </g>
+    }
+}
+
+/// The labels of the time axis, at the bottom of a strip of this window, width and height.
+fn ticks(&((from, to), width, height): &((Micros, Micros), f64, f64)) -> Html {
+    let ruler = Ruler::new(from, to, width);
     let ticks = ruler.ticks();
     let step = ticks.windows(2).map(|pair| pair[1] - pair[0]).next().unwrap_or(1_000_000.0);
     html! {
-        <g>
-            { for props.marks.terms.iter().enumerate().filter_map(|(index, band)| band_of(band, props.protocol, index < props.begun, &ruler)) }
-            { for thinned(&props.marks.marks, &ruler).into_iter().map(|(mark, x)| mark_of(mark, x, &props.marks.words)) }
-            { for props.hits.iter().flat_map(|hits| found(hits, &ruler)).map(|x| html! { <path class="hit" data-testid="hit" d={format!("M{x} 1v7")} /> }) }
-            { for ticks.iter().map(|tick| html! {
-                <g class="tick" key={format!("{tick:.0}")}><path d={format!("M{:.1} {:.0}v4", ruler.x(*tick), HEIGHT - 18.0)} />
-                <text x={px(ruler.x(*tick))} y={px(HEIGHT - 3.0)}>{ label(*tick, step) }</text></g>
-            }) }
-        </g>
+        <g>{ for ticks.iter().map(|tick| html! {
+            <g class="tick" key={format!("{tick:.0}")}><path d={format!("M{:.1} {:.0}v4", ruler.x(*tick), height - 18.0)} />
+            <text x={px(ruler.x(*tick))} y={px(height - 3.0)}>{ label(*tick, step) }</text></g>
+        }) }</g>
     }
 }
 
@@ -206,7 +249,7 @@ fn found(hits: &[Hit], ruler: &Ruler) -> Vec<i64> {
     places
 }
 
-fn band_of(band: &TermBand, protocol: ProtocolName, begun: bool, ruler: &Ruler) -> Option<Html> {
+fn band_of(band: &TermBand, protocol: ProtocolName, begun: bool, height: f64, ruler: &Ruler) -> Option<Html> {
     let to = band.to.map_or(ruler.to, |to| to.0 as f64);
     let (x, width) = ruler.span(band.from.0 as f64, to)?;
     let text = texts::band(protocol, band);
@@ -215,8 +258,8 @@ fn band_of(band: &TermBand, protocol: ProtocolName, begun: bool, ruler: &Ruler) 
     let class = classes!("band", band.term.0.is_multiple_of(2).then_some("even"));
     Some(html! {
         <g {class} data-hue={hue(band.term).to_string()} key={format!("{}-{}", band.term.0, band.from.0)}>
-            <rect x={px(x)} y={px(BAND.0)} width={px((width - 1.5).max(1.0))} height={px(BAND.1)} rx="4" />
-            if fits && begun { <text x={px(x + 9.0)} y={px(BAND.0 + 16.0)}>{ text }</text> }
+            <rect x={px(x)} y={px(BAND.0)} width={px((width - 1.5).max(1.0))} height={px(height)} rx="4" />
+            if fits && begun { <text x={px(x + 9.0)} y={px(BAND.0 + height / 2.0 + 4.0)}>{ text }</text> }
         </g>
     })
 }

@@ -187,7 +187,7 @@ impl Source for Live {
                 }
             }
             // A live cluster has neither a beginning to go back to nor a future to run to.
-            Request::Open { .. } | Request::Until(_) => {}
+            Request::Open { .. } | Request::Until(_) | Request::Second { .. } => {}
         }
     }
 

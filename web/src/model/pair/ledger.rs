@@ -13,7 +13,7 @@ use quorumscope_lab::trace::timeline::Timeline;
 const OPENS_SESSION: &str = "open a session";
 
 /// How a read that bypasses the log ends its text.
-const BESIDE_LOG: [&str; 3] = [" (index)", " (lease)", " (stale)"];
+const BESIDE_LOG: [&str; 3] = [" (read index)", " (lease)", " (stale)"];
 
 /// The totals of a run at one position.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -129,7 +129,9 @@ impl Side {
         self as usize
     }
 
-    fn other(self) -> Self {
+    /// The opposite side.
+    #[must_use]
+    pub fn other(self) -> Self {
         Self::BOTH[1 - self.index()]
     }
 

@@ -1,0 +1,94 @@
+//! Draws two runs side by side.
+//!
+//! Each side is a `Pane`, like the stage of one run. A click in a side first makes it the inspected one.
+
+use yew::html::Scope;
+use yew::prelude::*;
+
+use super::{App, Message};
+use crate::model::pair::{Pair, Pairing, Side};
+use crate::model::selection::{Sheet, Views};
+use crate::model::{Action, Model};
+use crate::parts::pair::{self, AboutProps, MenuProps, PartingProps, TitleProps};
+use crate::parts::part::part;
+use crate::parts::timeline::Second;
+use crate::words::{self as all_words, pair as words};
+
+/// The receivers of each side's actions.
+pub(super) fn receivers(link: &Scope<App>) -> [Callback<Action>; 2] {
+    Side::BOTH.map(|side| {
+        let (link, inspect) = (link.clone(), Action::Pair(Pairing::Inspect(side)));
+        Callback::from(move |action| {
+            link.send_message(Message::Action(inspect.clone()));
+            link.send_message(Message::Action(action));
+        })
+    })
+}
+
+impl App {
+    /// The button "Compare" with its menu, if the run can run a second time.
+    pub(super) fn compare_button(&self) -> Html {
+        let model = &self.model;
+        let Some(scenario) = model.scenario.parsed().filter(|_| model.offers.past) else { return Html::default() };
+        let why = if model.pair.is_some() { words::LEAVE_FIRST } else { words::NO_ACTION };
+        let (protocol, off) = (scenario.protocol, scenario.rules_off.clone());
+        part(MenuProps { protocol, off, no_before: model.before().is_none().then_some(why), on: self.on.clone() }, pair::menu)
+    }
+
+    /// Both runs, and below them what they have to do with each other.
+    pub(super) fn pair_stage(&self, pair: &Pair) -> Html {
+        let runs = pair.inspected.order(&self.model, &pair.other);
+        let (by_answers, known) = (pair.by_answers(), runs[0].cursor.known.min(runs[1].cursor.known));
+        let difference = pair.difference.clone().ok_or_else(|| words::no_difference(by_answers, pair.has_answers(), known));
+        let changes = words::changes(pair.setup.count(), runs.iter().map(|run| run.skipped().len()).sum());
+        let on = self.on.clone();
+        let list = Callback::from(move |_| [Action::Select(None), Action::Sheet(Some(Sheet::Inspector))].into_iter().for_each(|action| on.emit(action)));
+        html! {
+            <>
+                <div class="sides">{ for Side::BOTH.map(|side| self.side(pair, side, runs[side.index()])) }</div>
+                <div class="beside">
+                    { part(PartingProps { difference, by_answers, on: self.on.clone() }, pair::parting) }
+                    { part(pair.tallies, pair::figures) }
+                    <div class="caption">
+                        { self.note() }
+                        if let Some(computing) = self.model.computing() { <p class="rules-of-pair">{ all_words::computing(&computing) }</p> }
+                        else { <p class="rules-of-pair">{ words::ACTIONS }{ " " }<button class="moment" data-testid="changes" onclick={list}>{ changes }</button></p> }
+                        { self.search() }{ self.notice() }
+                    </div>
+                </div>
+            </>
+        }
+    }
+
+    fn side(&self, pair: &Pair, side: Side, run: &Model) -> Html {
+        let (inspected, shown) = (side == pair.inspected, self.model.shown_views());
+        let across = if self.room().is_phone() { 1.0 } else { 2.0 };
+        let pane = self.pane(run, &self.sides[side.index()], across);
+        let broken = run.cursor.view.violations.iter().map(|violation| violation.property.clone()).collect();
+        let title = TitleProps { side, setup: pair.setup.clone(), inspected, broken, on: self.on.clone() };
+        let has_table = shown == Views::Both;
+        html! {
+            <div class={classes!("side", inspected.then_some("inspected"), has_table.then_some("with-table"))} role="group"
+                aria-label={words::side(side, &pair.setup.titles[side.index()])} data-testid="side">
+                { part(title, pair::title) }
+                // Both pictures have one size, so the page measures the first.
+                if shown.has_picture() { <div class="picture" ref={if side == Side::A { self.ring.clone() } else { NodeRef::default() }}>{ pane.picture(shown) }</div> }
+                if has_table || !shown.has_picture() { { pane.table(shown) } }
+            </div>
+        }
+    }
+
+    /// The part of the inspector that is about the pair.
+    pub(super) fn about_pair(&self) -> Html {
+        let (Some(pair), Some(runs)) = (&self.model.pair, self.model.both()) else { return Html::default() };
+        let (skipped, whole) = (runs.map(|run| run.skipped().to_vec()), self.model.selection.is_none());
+        part(AboutProps { inspected: pair.inspected, setup: pair.setup.clone(), skipped, whole, on: self.on.clone() }, pair::about)
+    }
+
+    /// The timeline's second lane.
+    pub(super) fn second_lane(&self) -> Option<Second> {
+        let Pair { other, inspected, difference, .. } = self.model.pair.as_deref()?;
+        let difference = difference.as_ref().map(|difference| difference.at.0 as f64);
+        Some(Second { marks: other.cursor.marks.clone(), protocol: other.cursor.view.runs(), inspected: *inspected, difference })
+    }
+}
