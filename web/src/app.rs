@@ -274,7 +274,7 @@ impl Component for App {
                     <div class="lower" key={model.run}>{ self.clients() }{ self.checks() }</div>
                 </aside>
                 <footer class="time" {inert} aria-label={regions::TIMELINE}>
-                    <TimelineBar marks={model.cursor.marks.clone()} hits={model.search.as_ref().map(|search| search.hits.clone())}
+                    <TimelineBar second={None} marks={model.cursor.marks.clone()} hits={model.search.as_ref().map(|search| search.hits.clone())}
                         protocol={model.cursor.view.runs()} time={model.cursor.time} position={model.cursor.position} shown={model.shown()}
                         width={self.strip_width} playing={model.playing} following={(live && model.gone.is_none()).then_some(model.following)} speed={model.speed}
                         strip={self.strip.clone()} on={self.on.clone()} />

@@ -97,7 +97,9 @@ pub fn difference(by_answers: bool) -> (&'static str, &'static str) {
             "First difference for clients",
             "Two protocols share no messages, so only their clients are compared. This is the first answer that a client has in one run and not in the other.",
         ),
-        false => ("First difference", "The first event that happens in one run only, or otherwise, or at another time."),
+        false => {
+            ("First difference", "The first event that happens in one run only, or otherwise, or at another time.")
+        }
     }
 }
 

@@ -98,11 +98,6 @@ fn browse_live(look: Look, test: impl AsyncFnOnce(&Page, &Server)) {
     run(look, 1, Server::cluster, test);
 }
 
-/// Runs a test in a browser with the machine to itself.
-fn browse_alone(look: Look, test: impl AsyncFnOnce(&Page, &Server)) {
-    run(look, BROWSERS, Server::start, test);
-}
-
 fn run(look: Look, turns: u32, serve: fn() -> Server, test: impl AsyncFnOnce(&Page, &Server)) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");
     runtime.block_on(async {

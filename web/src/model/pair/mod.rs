@@ -206,7 +206,9 @@ impl Model {
             Action::Answered(Answer::Second { pair, answer }) if pair == self.pairs.count => {
                 self.answered_in(Side::B, *answer)
             }
-            Action::Answered(answer) if self.pair.is_some() && answer.is_of_a_run() => self.answered_in(Side::A, answer),
+            Action::Answered(answer) if self.pair.is_some() && answer.is_of_a_run() => {
+                self.answered_in(Side::A, answer)
+            }
             Action::Undo | Action::Redo if self.pair.is_some() => self.travel_both(action == Action::Undo),
             action => {
                 let effects = self.move_both(&action).unwrap_or_else(|| self.reduce(action));
@@ -221,7 +223,9 @@ impl Model {
     /// Addresses a run's requests to its engine.
     fn sent(&self, side: Side, effects: Vec<Effect>) -> Vec<Effect> {
         let address = |effect| match effect {
-            Effect::Ask(request @ (Request::Open { .. } | Request::Until(_) | Request::Act { .. })) if side == Side::B => {
+            Effect::Ask(request @ (Request::Open { .. } | Request::Until(_) | Request::Act { .. }))
+                if side == Side::B =>
+            {
                 Effect::Ask(Request::Second { pair: self.pairs.count, request: Some(Box::new(request)) })
             }
             other => other,
@@ -373,7 +377,8 @@ impl Model {
         };
         // The pair has a history of its own.
         (self.acting, pair.acting, pair.refused) = (None, Some(pair.scenarios.clone()), false);
-        let alone = matches!(command, Command::Hold(_) | Command::Drop(_) | Command::Deliver(_) | Command::Duplicate(_));
+        let alone =
+            matches!(command, Command::Hold(_) | Command::Drop(_) | Command::Deliver(_) | Command::Duplicate(_));
         self.notice = Some(Notice { text: words::acted(alone.then_some(pair.inspected)), bad: false, undo: true });
         if alone {
             return Vec::new();

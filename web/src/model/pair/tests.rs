@@ -232,7 +232,8 @@ fn with_fixed_delays_the_figures_are_those_of_the_papers() {
     assert_eq!(pair(&page).tallies.map(|tally| tally.latency), [Some(Span(40_000)), Some(Span(50_000))]);
     let difference = pair(&page).difference.clone().expect("Raft answers first");
     assert_eq!(difference.at, Time(640_000));
-    let sentences = ["c1 has the result of “set x = 1” after 40.0 ms.", "c1 still waits for the result of “set x = 1”."];
+    let sentences =
+        ["c1 has the result of “set x = 1” after 40.0 ms.", "c1 still waits for the result of “set x = 1”."];
     assert_eq!(difference.sentences, sentences);
 }
 
@@ -271,7 +272,8 @@ fn a_translation_lists_what_it_had_to_change() {
     assert_eq!((to.name.as_str(), to.voters.len(), to.expect.len()), ("Three under PBFT", 4, 1));
     assert!(matches!(to.steps.last().and_then(|step| step.command.as_ref()), Some(StepCommand::Propose { .. })));
     let setup = Setup::of([&from, &to]);
-    let listed = setup.only.each_ref().map(|only| only.iter().map(|it| it.text.as_str()).collect::<Vec<_>>().join("; "));
+    let listed =
+        setup.only.each_ref().map(|only| only.iter().map(|it| it.text.as_str()).collect::<Vec<_>>().join("; "));
     for part in ["nodes = 3", "pre_vote = false", "read", "snapshot n1", "expects at 1s: leader n2"] {
         assert!(listed[0].contains(part), "{part}: {listed:?}");
     }
