@@ -90,18 +90,18 @@ impl Look {
 
 /// Runs a test in a browser of its own, beside at most one other.
 fn browse(look: Look, test: impl AsyncFnOnce(&Page, &Server)) {
-    run(look, 1, Server::start, test);
+    run(look, Server::start, test);
 }
 
 /// The same, with three native nodes behind the page.
 fn browse_live(look: Look, test: impl AsyncFnOnce(&Page, &Server)) {
-    run(look, 1, Server::cluster, test);
+    run(look, Server::cluster, test);
 }
 
-fn run(look: Look, turns: u32, serve: fn() -> Server, test: impl AsyncFnOnce(&Page, &Server)) {
+fn run(look: Look, serve: fn() -> Server, test: impl AsyncFnOnce(&Page, &Server)) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");
     runtime.block_on(async {
-        let _turns = TURNS.acquire_many(turns).await.expect("the semaphore is never closed");
+        let _turn = TURNS.acquire().await.expect("the semaphore is never closed");
         let server = serve();
         let page = Page::start(look).await;
         let outcome = guarded(async {

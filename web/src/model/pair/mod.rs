@@ -14,7 +14,7 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::{ProtocolName, Scenario};
 
-use super::cursor::{Place, instant};
+use super::cursor::instant;
 use super::edits::{Past, UNDO_LIMIT};
 use super::playing::{AHEAD, Goal};
 use super::{Action, Effect, Model, Notice};

@@ -94,7 +94,7 @@ fn adapted(command: StepCommand, protocol: ProtocolName) -> Option<StepCommand> 
 
 /// Whether a command names one message by its number in its own run.
 pub(super) fn names_a_message(command: &StepCommand) -> bool {
-    use StepCommand::{Deliver, Drop, Duplicate, Hold};
+    use quorumscope_core::record::CommandOf::{Deliver, Drop, Duplicate, Hold};
     matches!(command, Hold(which) | Drop(which) | Deliver(which) | Duplicate(which) if matches!(which, MessageTarget::Id(_)))
 }
 
