@@ -9,6 +9,7 @@ use quorumscope_lab::trace::timeline::Timeline;
 use quorumscope_lab::trace::why;
 
 use super::ledger::{Ledger, Reply};
+use super::moving::after_event;
 use crate::model::cursor::{Cursor, instant};
 use crate::words::pair as words;
 
@@ -50,7 +51,7 @@ pub(super) fn of_events(cursors: [&Cursor; 2], same: &mut u64) -> Option<Differe
         }
         let from = cursors.map(|cursor| same.saturating_sub(cursor.timeline.dropped()));
         let positions = [0, 1].map(|side| match records[side] {
-            Some(_) => cursors[side].after_event(from[side] + 1),
+            Some(_) => after_event(cursors[side], from[side] + 1),
             None => from[side],
         });
         let rest = [0, 1].map(|side| {

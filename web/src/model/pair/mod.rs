@@ -12,21 +12,22 @@ use core::mem::swap;
 use quorumscope_core::record::Command;
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::Time;
-use quorumscope_lab::scenario::{ProtocolName, Scenario};
+use quorumscope_lab::scenario::ProtocolName;
 
-use super::cursor::instant;
+use super::cursor::{Place, instant};
 use super::edits::{Past, UNDO_LIMIT};
-use super::playing::{AHEAD, Goal};
+use super::playing::AHEAD;
 use super::{Action, Effect, Model, Notice};
 use crate::document::Document;
 use crate::scene::motion::Micros;
 use crate::shared::Shared;
-use crate::source::{Answer, Offers, Request};
+use crate::source::{Answer, Request};
 use crate::words::pair as words;
 
 mod difference;
 mod ledger;
 mod moving;
+mod opening;
 mod setup;
 #[cfg(test)]
 mod tests;
@@ -75,6 +76,9 @@ pub enum Pairing {
     Keep(Side),
 }
 
+/// The scenarios of both runs and the cursor's time, enough to restore them.
+type Pasts = ([Document; 2], Micros);
+
 /// What outlasts a pair.
 #[derive(Default)]
 pub(super) struct Pairs {
@@ -110,13 +114,13 @@ pub struct Pair {
     /// The run from which the pair was opened.
     origin: Past,
     /// The scenarios before an action that no run has taken yet.
-    acting: Option<[Document; 2]>,
+    acting: Option<Pasts>,
     /// Whether a run has refused the last action.
     refused: bool,
     /// The scenarios before each action.
-    pub(super) undo: Vec<[Document; 2]>,
+    pub(super) undo: Vec<Pasts>,
     /// The scenarios that undo has left.
-    pub(super) redo: Vec<[Document; 2]>,
+    pub(super) redo: Vec<Pasts>,
 }
 
 impl Side {
@@ -266,94 +270,6 @@ impl Model {
         Vec::new()
     }
 
-    /// The scenarios of a new pair, and the side of the open run.
-    fn scenarios_for(&self, with: &With) -> Result<([Document; 2], Side), String> {
-        let open = self.scenario.parsed().filter(|_| self.offers.past).ok_or(words::NO_SCENARIO)?;
-        let own = self.scenario.clone();
-        match *with {
-            With::Before => Ok(([self.before().ok_or(words::NO_ACTION)?.clone(), own], Side::B)),
-            With::Rule(rule) if !open.protocol.has(rule) => Err(words::no_such_rule(open.protocol, rule)),
-            With::Rule(rule) => {
-                let side = if open.rules_off.contains(&rule) { Side::B } else { Side::A };
-                let mut rules_off = open.rules_off.clone();
-                match rules_off.binary_search(&rule) {
-                    Ok(found) => drop(rules_off.remove(found)),
-                    Err(place) => rules_off.insert(place, rule),
-                }
-                Ok((side.order(own, Scenario { rules_off, ..open.clone() }.into()), side))
-            }
-            With::Protocol(protocol) if protocol == open.protocol => Err(words::same_protocol(protocol)),
-            With::Protocol(protocol) => Ok(([own, translate::translate(open, protocol)?.into()], Side::A)),
-        }
-    }
-
-    /// Opens two scenarios at the cursor. The open run is one of them, and takes `side`.
-    fn begin_pair(&mut self, scenarios: [Document; 2], side: Side) -> Vec<Effect> {
-        let (Some(a), Some(b)) = (scenarios[0].parsed(), scenarios[1].parsed()) else {
-            self.notice = Some(Notice { text: words::NO_SCENARIO.into(), bad: true, undo: false });
-            return Vec::new();
-        };
-        // The cursor needs both runs to the end of the longer one.
-        let scenarios = [a, b].map(|one| Scenario { until: a.until.max(b.until), ..one.clone() }.into());
-        let origin = self.pair.as_ref().map_or_else(|| self.now(), |pair| pair.origin.clone());
-        self.end_pair();
-        let mut other = Self::new(Offers::SIMULATION, self.dark, self.pace);
-        if side == Side::B {
-            swap(&mut self.awaited, &mut other.awaited);
-        }
-        self.pairs.count += 1;
-        (self.notice, self.selection) = (None, None);
-        self.pair = Some(Box::new(Pair {
-            other,
-            inspected: side,
-            setup: Shared::default(),
-            difference: None,
-            tallies: Default::default(),
-            scenarios: Default::default(),
-            ledgers: Default::default(),
-            same: 0,
-            followed: None,
-            counted: (0, 0),
-            leg: None,
-            origin,
-            acting: None,
-            refused: false,
-            undo: Vec::new(),
-            redo: Vec::new(),
-        }));
-        self.opening = Some((self.scenario.name().to_owned(), self.cursor.time));
-        self.load_both(scenarios)
-    }
-
-    fn load_both(&mut self, scenarios: [Document; 2]) -> Vec<Effect> {
-        let (place, until) = (self.cursor.place(), self.cursor.time + AHEAD);
-        self.playing = false;
-        let load = |(side, scenario): (Side, Document)| {
-            self.in_run(side, &mut |run| run.load(scenario.clone(), until, Goal::Place(place)))
-        };
-        Side::BOTH.into_iter().zip(scenarios).flat_map(load).collect()
-    }
-
-    /// Drops the run that is not inspected. The caller opens a run, because the first engine may hold the dropped one.
-    pub(super) fn end_pair(&mut self) {
-        self.pairs.wish = None;
-        if let Some(pair) = self.pair.take().filter(|pair| pair.inspected == Side::B) {
-            self.awaited = pair.other.awaited;
-        }
-    }
-
-    fn keep_side(&mut self, side: Side) -> Vec<Effect> {
-        self.inspect(side);
-        let Some(origin) = self.pair.as_ref().map(|pair| pair.origin.clone()) else { return Vec::new() };
-        self.end_pair();
-        if origin.scenario != self.scenario {
-            self.remember(origin);
-        }
-        self.halt();
-        (self.notice, self.opening) = (None, Some((self.scenario.name().to_owned(), self.cursor.time)));
-        self.load(self.scenario.clone(), self.cursor.time + AHEAD, Goal::Place(self.cursor.place()))
-    }
-
     /// Trades runs with the other model, if it has this side.
     fn inspect(&mut self, side: Side) {
         let Some(mut pair) = self.pair.take_if(|pair| pair.inspected != side) else { return };
@@ -376,7 +292,7 @@ impl Model {
             return Vec::new();
         };
         // The pair has a history of its own.
-        (self.acting, pair.acting, pair.refused) = (None, Some(pair.scenarios.clone()), false);
+        (self.acting, pair.acting, pair.refused) = (None, Some((pair.scenarios.clone(), self.cursor.time)), false);
         let alone =
             matches!(command, Command::Hold(_) | Command::Drop(_) | Command::Deliver(_) | Command::Duplicate(_));
         self.notice = Some(Notice { text: words::acted(alone.then_some(pair.inspected)), bad: false, undo: true });
@@ -392,10 +308,10 @@ impl Model {
     fn travel_both(&mut self, back: bool) -> Vec<Effect> {
         let Some(pair) = &mut self.pair else { return Vec::new() };
         let (from, to) = if back { (&mut pair.undo, &mut pair.redo) } else { (&mut pair.redo, &mut pair.undo) };
-        let Some(scenarios) = from.pop() else { return Vec::new() };
-        to.push(pair.scenarios.clone());
+        let Some((scenarios, time)) = from.pop() else { return Vec::new() };
+        to.push((pair.scenarios.clone(), self.cursor.time));
         self.notice = None;
-        self.load_both(scenarios)
+        self.load_both(scenarios, Place { time, position: None })
     }
 
     fn answered_in(&mut self, side: Side, answer: Answer) -> Vec<Effect> {
@@ -449,7 +365,7 @@ impl Model {
             pair.setup = Shared::new(Setup::of([a, b]));
             pair.scenarios = scenarios;
         }
-        if pair.difference.is_none() {
+        if pair.difference.is_none() && cursors.iter().all(|cursor| !cursor.timeline.is_empty()) {
             let found = match pair.by_answers() {
                 true => difference::of_answers(cursors, &pair.ledgers),
                 false => difference::of_events(cursors, &mut pair.same),

@@ -12,11 +12,24 @@ use crate::scene::motion::Micros;
 /// A moment that both runs have: a time in microseconds, and how many events of that time have passed.
 pub(super) type Moment = (u64, usize);
 
+/// Whether an event begins with this record. A loss at a later time is an event of its own here, because the other run
+/// may have events before it.
+fn begins(cursor: &Cursor, position: u64) -> bool {
+    let before = position.checked_sub(1).and_then(|before| cursor.timeline.record(before));
+    let record = cursor.timeline.record(position);
+    record.is_none_or(|record| record.body.begins_an_event() || before.is_none_or(|before| before.at < record.at))
+}
+
+/// The end of the event that contains the record before `position`.
+pub(super) fn after_event(cursor: &Cursor, position: u64) -> u64 {
+    (position..cursor.timeline.len()).find(|end| begins(cursor, *end)).unwrap_or(cursor.timeline.len())
+}
+
 /// The moment right after the record at `position - 1`.
 fn moment(cursor: &Cursor, position: u64) -> Moment {
-    let mut records = (0..position).rev().filter_map(|position| cursor.timeline.record(position)).peekable();
-    let at = records.peek().map_or(0, |record| record.at.0);
-    (at, records.take_while(|record| record.at.0 == at).filter(|record| record.body.begins_an_event()).count())
+    let time = |position: u64| cursor.timeline.record(position).map_or(0, |record| record.at.0);
+    let at = time(position.saturating_sub(1));
+    (at, (0..position).rev().take_while(|back| time(*back) == at).filter(|back| begins(cursor, *back)).count())
 }
 
 /// The position of a run at a moment.
@@ -27,7 +40,7 @@ fn position(cursor: &Cursor, (at, events): Moment) -> u64 {
         if position >= end {
             break;
         }
-        position = cursor.after_event(position + 1);
+        position = after_event(cursor, position + 1);
     }
     position.min(end)
 }
@@ -66,7 +79,7 @@ impl Model {
         let target = match action {
             Action::StepForward => {
                 let open = cursors.into_iter().filter(|cursor| cursor.timeline.record(cursor.position).is_some());
-                open.map(|cursor| moment(cursor, cursor.after_event(cursor.position + 1))).min()
+                open.map(|cursor| moment(cursor, after_event(cursor, cursor.position + 1))).min()
             }
             Action::StepBack => {
                 let before = (passed.0, passed.1.saturating_sub(1));
@@ -76,7 +89,7 @@ impl Model {
             Action::NextMark | Action::LeadOn => {
                 let own = |cursor: &Cursor| {
                     let mark = cursor.marks.marks.iter().find(|mark| mark.position > cursor.position)?;
-                    Some(moment(cursor, cursor.after_event(mark.position)))
+                    Some(moment(cursor, after_event(cursor, mark.position)))
                 };
                 let parting = pair.parting(&self.cursor).filter(|parting| *parting > passed);
                 cursors.into_iter().filter_map(own).chain(parting).min()
@@ -84,7 +97,7 @@ impl Model {
             Action::PreviousMark => {
                 let own = |cursor: &Cursor| {
                     let before = cursor.marks.marks.iter().rev().filter(|mark| mark.position <= cursor.position);
-                    before.map(|mark| moment(cursor, cursor.after_event(mark.position))).find(|mark| *mark < passed)
+                    before.map(|mark| moment(cursor, after_event(cursor, mark.position))).find(|mark| *mark < passed)
                 };
                 let parting = pair.parting(&self.cursor).filter(|parting| *parting < passed);
                 cursors.into_iter().filter_map(own).chain(parting).max()

@@ -3,7 +3,7 @@
 use quorumscope_core::record::{Body, Record, Verdict};
 use quorumscope_core::types::{NodeId, Span};
 use quorumscope_lab::scenario::share::{self, Link};
-use quorumscope_lab::scenario::{Run, StepCommand};
+use quorumscope_lab::scenario::{Run, Scenario, StepCommand};
 use quorumscope_lab::view::Liveness;
 
 use super::*;
@@ -100,7 +100,9 @@ fn steps_visit_every_event_of_both_runs_and_go_back_the_same_way() {
         let (before, now) = (way[way.len() - 1], of_both(&page, |run| run.cursor.position));
         let next = page.model.both().expect("a pair").map(|run| &run.cursor);
         assert!(now != before && next[0].time == next[1].time);
-        assert!((0..2).all(|side| [before[side], next[side].after_event(before[side] + 1)].contains(&now[side])));
+        assert!(
+            (0..2).all(|side| [before[side], moving::after_event(next[side], before[side] + 1)].contains(&now[side]))
+        );
         assert!(next[0].time >= 650_000.0 || now[0] == now[1], "equal runs stay in step");
         way.push(now);
     }
@@ -189,7 +191,9 @@ fn the_inspector_explains_either_side_and_either_side_can_be_kept() {
 fn the_figures_equal_a_count_of_each_run_alone() {
     let mut page = under(ProtocolName::Pbft);
     page.run(Action::Seek(750_000.0));
-    page.run(Action::Act(Command::Crash(NodeId(2))));
+    let leaders = of_both(&page, |run| run.cursor.view.leader());
+    let follower = (1..=3).map(NodeId).find(|node| !leaders.contains(&Some(*node))).expect("two of three lead");
+    page.run(Action::Act(Command::Crash(follower)));
     let alone = of_both(&page, |run| records(&run.scenario));
     for time in [1_200_000, 0, 660_000, 760_000] {
         page.run(Action::Seek(time as f64));
@@ -293,7 +297,6 @@ fn every_built_in_scenario_has_a_translation_that_can_run_or_a_reason() {
                     assert_eq!(Scenario::from_toml(&to.to_toml()).as_ref(), Ok(&to), "{}", built.id);
                 }
                 Err(reason) => {
-                    eprintln!("{} {reason}", built.id);
                     let waits = from.steps.iter().any(|step| step.wait.is_some());
                     assert!(lies || waits || !from.own.is_empty(), "{}: {reason}", built.id);
                 }

@@ -1,0 +1,105 @@
+//! Opens and leaves a pair.
+
+use core::mem::swap;
+
+use quorumscope_lab::scenario::Scenario;
+
+use super::{Pair, Side, With, translate};
+use crate::document::Document;
+use crate::model::cursor::Place;
+use crate::model::playing::{AHEAD, Goal};
+use crate::model::{Effect, Model, Notice};
+use crate::shared::Shared;
+use crate::source::Offers;
+use crate::words::pair as words;
+
+impl Model {
+    /// The scenarios of a new pair, and the side of the open run.
+    pub(super) fn scenarios_for(&self, with: &With) -> Result<([Document; 2], Side), String> {
+        let open = self.scenario.parsed().filter(|_| self.offers.past).ok_or(words::NO_SCENARIO)?;
+        let own = self.scenario.clone();
+        match *with {
+            With::Before => Ok(([self.before().ok_or(words::NO_ACTION)?.clone(), own], Side::B)),
+            With::Rule(rule) if !open.protocol.has(rule) => Err(words::no_such_rule(open.protocol, rule)),
+            With::Rule(rule) => {
+                let side = if open.rules_off.contains(&rule) { Side::B } else { Side::A };
+                let mut rules_off = open.rules_off.clone();
+                match rules_off.binary_search(&rule) {
+                    Ok(found) => drop(rules_off.remove(found)),
+                    Err(place) => rules_off.insert(place, rule),
+                }
+                Ok((side.order(own, Scenario { rules_off, ..open.clone() }.into()), side))
+            }
+            With::Protocol(protocol) if protocol == open.protocol => Err(words::same_protocol(protocol)),
+            With::Protocol(protocol) => Ok(([own, translate::translate(open, protocol)?.into()], Side::A)),
+        }
+    }
+
+    /// Opens two scenarios at the cursor. The open run is one of them, and takes `side`.
+    pub(super) fn begin_pair(&mut self, scenarios: [Document; 2], side: Side) -> Vec<Effect> {
+        let (Some(a), Some(b)) = (scenarios[0].parsed(), scenarios[1].parsed()) else {
+            self.notice = Some(Notice { text: words::NO_SCENARIO.into(), bad: true, undo: false });
+            return Vec::new();
+        };
+        // The cursor needs both runs to the end of the longer one.
+        let scenarios = [a, b].map(|one| Scenario { until: a.until.max(b.until), ..one.clone() }.into());
+        let origin = self.pair.as_ref().map_or_else(|| self.now(), |pair| pair.origin.clone());
+        self.end_pair();
+        let mut other = Self::new(Offers::SIMULATION, self.dark, self.pace);
+        if side == Side::B {
+            swap(&mut self.awaited, &mut other.awaited);
+        }
+        self.pairs.count += 1;
+        (self.notice, self.selection) = (None, None);
+        self.pair = Some(Box::new(Pair {
+            other,
+            inspected: side,
+            setup: Shared::default(),
+            difference: None,
+            tallies: Default::default(),
+            scenarios: Default::default(),
+            ledgers: Default::default(),
+            same: 0,
+            followed: None,
+            counted: (0, 0),
+            leg: None,
+            origin,
+            acting: None,
+            refused: false,
+            undo: Vec::new(),
+            redo: Vec::new(),
+        }));
+        self.opening = Some((self.scenario.name().to_owned(), self.cursor.time));
+        self.load_both(scenarios, self.cursor.place())
+    }
+
+    /// Runs two scenarios from their start, up to a place.
+    pub(super) fn load_both(&mut self, scenarios: [Document; 2], place: Place) -> Vec<Effect> {
+        let until = place.time + AHEAD;
+        self.playing = false;
+        let load = |(side, scenario): (Side, Document)| {
+            self.in_run(side, &mut |run| run.load(scenario.clone(), until, Goal::Place(place)))
+        };
+        Side::BOTH.into_iter().zip(scenarios).flat_map(load).collect()
+    }
+
+    /// Drops the run that is not inspected. The caller opens a run, because the first engine may hold the dropped one.
+    pub(in crate::model) fn end_pair(&mut self) {
+        self.pairs.wish = None;
+        if let Some(pair) = self.pair.take().filter(|pair| pair.inspected == Side::B) {
+            self.awaited = pair.other.awaited;
+        }
+    }
+
+    pub(super) fn keep_side(&mut self, side: Side) -> Vec<Effect> {
+        self.inspect(side);
+        let Some(origin) = self.pair.as_ref().map(|pair| pair.origin.clone()) else { return Vec::new() };
+        self.end_pair();
+        if origin.scenario != self.scenario {
+            self.remember(origin);
+        }
+        self.halt();
+        (self.notice, self.opening) = (None, Some((self.scenario.name().to_owned(), self.cursor.time)));
+        self.load(self.scenario.clone(), self.cursor.time + AHEAD, Goal::Place(self.cursor.place()))
+    }
+}
