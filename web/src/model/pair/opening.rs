@@ -45,7 +45,7 @@ impl Model {
         let scenarios = [a, b].map(|one| Scenario { until: a.until.max(b.until), ..one.clone() }.into());
         let origin = self.pair.as_ref().map_or_else(|| self.now(), |pair| pair.origin.clone());
         self.end_pair();
-        let mut other = Self::new(Offers::SIMULATION, self.dark, self.pace);
+        let mut other = Self::new(Offers::SIMULATION, self.pace);
         if side == Side::B {
             swap(&mut self.awaited, &mut other.awaited);
         }
