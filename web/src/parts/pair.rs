@@ -9,7 +9,6 @@ use yew::prelude::*;
 
 use super::emits;
 use super::icons::{Icon, glyph};
-use crate::js;
 use crate::model::Action;
 use crate::model::pair::{Change, Difference, Pairing, Setup, Side, Tally, With};
 use crate::shared::Shared;
@@ -50,14 +49,8 @@ pub fn menu(props: &MenuProps) -> Html {
     };
     let of_kind = |kind: RuleKind| rules(&|rule| rule.kind() == kind && !props.off.contains(rule));
     let others = ProtocolName::ALL.into_iter().filter(|other| *other != props.protocol);
-    // While the menu is open, keys belong to it.
-    let keys = Callback::from(|event: KeyboardEvent| {
-        if js::is_there("#compare:popover-open") {
-            event.stop_propagation();
-        }
-    });
     html! {
-        <span class="comparing" onkeydown={keys}>
+        <span class="comparing">
             <button class="tool" popovertarget="compare" title={words::MENU} aria-label={words::COMPARE} data-testid="compare">{ glyph(Icon::Compare) }<span>{ words::COMPARE }</span></button>
             <section id="compare" popover="auto" aria-label={words::MENU}>
                 <h2>{ words::MENU }</h2>
