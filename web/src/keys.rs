@@ -23,6 +23,8 @@ pub enum Command {
     Focus(&'static str, Option<Sheet>),
     /// Adds the signs to the help sheet.
     Help,
+    /// Opens the list of rules.
+    Rules,
     /// Opens the page that embeds and exports the run.
     Embed,
     /// Copies a link. The command's value is its note.
@@ -64,6 +66,7 @@ fn meaning(name: &str, value: &str, model: &Model) -> Option<Command> {
         "slower" => Action::Speed(model.speed.slower()),
         "speed" => Action::Speed(Speed::nth(value.parse().ok()?)?),
         "escape" => escape(model),
+        "rules" => return Some(Command::Rules),
         "help" => return Some(Command::Help),
         "confirm" if matches!(model.tool, Tool::Partition(_)) => Action::Split,
         "search" if model.search.is_some() => return Some(Command::Focus(search::FIELD, None)),

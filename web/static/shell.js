@@ -155,7 +155,7 @@ function onKey(event) {
   const { target, key } = event;
   // A browser's autofill sends key events without a key.
   if (!top() || !key || event.defaultPrevented || event.isComposing) return;
-  const dialog = top().querySelector("dialog[open]");
+  const dialog = document.querySelector("dialog[open]");
   if (dialog) return key === "?" && dialog.dataset.testid === "help" ? dialog.close() : undefined;
   let command = commandOf(event, said("page"));
   if (said("blank") === "true") command = "escape";

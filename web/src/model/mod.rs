@@ -17,6 +17,7 @@ use crate::source::{Answer, Expectation, Offers, Request};
 use crate::words;
 
 mod answers;
+pub mod breaking;
 pub mod cursor;
 mod edits;
 pub mod hint;
@@ -115,6 +116,8 @@ pub struct Model {
     skipped: Vec<(Time, String)>,
     /// The nodes that the user has crashed, with the times.
     crashed: Vec<(Time, NodeId)>,
+    /// The search for a run that breaks, and its result.
+    breaking: breaking::State,
     /// The last command sent to the source.
     commanded: Option<Command>,
     undo: Vec<Past>,
@@ -213,6 +216,8 @@ pub enum Action {
     Sheet(Option<Sheet>),
     /// Do something to the cluster, at the cursor.
     Act(Command),
+    /// Switch a rule, or search for a run that breaks.
+    Break(breaking::Breaking),
     /// Undo the last edit.
     Undo,
     /// Redo it.
@@ -266,6 +271,8 @@ pub enum Effect {
         /// Whether it opens in lecture mode.
         lecture: bool,
     },
+    /// Do this for the search with this number.
+    Break(u32, breaking::Chore),
     /// Save the run as a file.
     Save,
     /// Scroll the answer to a prediction into view.
@@ -323,6 +330,7 @@ impl Model {
             pending: Vec::new(),
             skipped: Vec::new(),
             crashed: Vec::new(),
+            breaking: breaking::State::default(),
             commanded: None,
             undo: Vec::new(),
             redo: Vec::new(),
@@ -429,6 +437,7 @@ impl Model {
             Action::Views(views) => self.views = views,
             Action::Sheet(sheet) => self.sheet = sheet,
             Action::Act(command) => return self.act(command),
+            Action::Break(action) => return self.break_it(action),
             Action::Undo => return self.travel(true),
             Action::Redo => return self.travel(false),
             Action::Open { scenario, at } => {

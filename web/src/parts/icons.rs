@@ -11,6 +11,8 @@ pub enum Icon {
     Back,
     /// A die.
     Dice,
+    /// A switch.
+    Switch,
     /// Undo.
     Undo,
     /// Redo.
@@ -48,6 +50,10 @@ impl Icon {
             }
             Self::Dice => (
                 "M3.500 2.500h9a1 1 0 0 1 1 1v9a1 1 0 0 1-1 1h-9a1 1 0 0 1-1-1v-9a1 1 0 0 1 1-1ZM5.500 5.500h.01M10.500 10.500h.01M8 8h.01M10.500 5.500h.01M5.500 10.500h.01",
+                false,
+            ),
+            Self::Switch => (
+                "M5 4h6a4 4 0 0 1 0 8H5a4 4 0 0 1 0-8ZM11 6.700a1.300 1.300 0 1 0 0 2.600 1.300 1.300 0 0 0 0-2.600Z",
                 false,
             ),
             Self::Undo => ("M5.500 3 2.500 6l3 3M2.800 6h6.700a3.500 3.500 0 0 1 0 7H7", false),

@@ -23,6 +23,7 @@ pub mod pages;
 pub mod pair;
 pub mod part;
 pub mod picker;
+pub mod rules;
 pub mod search;
 pub mod stage;
 pub mod steps;

@@ -11,6 +11,7 @@ use quorumscope_lab::view::View;
 use serde::{Deserialize, Serialize};
 
 pub mod file;
+pub mod hunt;
 pub mod live;
 pub mod simulation;
 pub mod worker;
@@ -44,6 +45,8 @@ pub enum Request {
         /// The command.
         command: Command,
     },
+    /// Work on the search with this number.
+    Hunt(u32, hunt::Ask),
 }
 
 /// An answer from a source.
@@ -113,6 +116,8 @@ pub enum Answer {
         /// Its capabilities.
         offers: Offers,
     },
+    /// The state of the search with this number.
+    Hunted(u32, hunt::Reply),
 }
 
 impl Answer {

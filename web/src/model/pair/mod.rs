@@ -188,8 +188,11 @@ impl Model {
 
     /// Applies an action to one run or to both.
     pub(super) fn reduce_both(&mut self, action: Action) -> Vec<Effect> {
-        let was_paired = self.pair.is_some();
+        let (was_paired, before, is_frame) =
+            (self.pair.is_some(), self.cursor.time, matches!(action, Action::Frame(_)));
         let mut effects = self.route(action);
+        let more = self.follow_breaking(before, is_frame);
+        effects.extend(self.sent(self.inspected(), more));
         if self.awaited == 0
             && self.opening.is_none()
             && let Some(wish) = self.pairs.wish.take()
@@ -217,11 +220,15 @@ impl Model {
             action => {
                 let effects = self.move_both(&action).unwrap_or_else(|| self.reduce(action));
                 let also = self.act_in_other(&effects);
-                let mut effects = self.sent(self.pair.as_ref().map_or(Side::A, |pair| pair.inspected), effects);
+                let mut effects = self.sent(self.inspected(), effects);
                 effects.extend(also);
                 effects
             }
         }
+    }
+
+    fn inspected(&self) -> Side {
+        self.pair.as_ref().map_or(Side::A, |pair| pair.inspected)
     }
 
     /// Addresses a run's requests to its engine.

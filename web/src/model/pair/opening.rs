@@ -20,15 +20,11 @@ impl Model {
         let own = self.scenario.clone();
         match *with {
             With::Before => Ok(([self.before().ok_or(words::NO_ACTION)?.clone(), own], Side::B)),
-            With::Rule(rule) if !open.protocol.has(rule) => Err(words::no_such_rule(open.protocol, rule)),
             With::Rule(rule) => {
-                let side = if open.rules_off.contains(&rule) { Side::B } else { Side::A };
-                let mut rules_off = open.rules_off.clone();
-                match rules_off.binary_search(&rule) {
-                    Ok(found) => drop(rules_off.remove(found)),
-                    Err(place) => rules_off.insert(place, rule),
-                }
-                Ok((side.order(own, Scenario { rules_off, ..open.clone() }.into()), side))
+                let is_off = open.rules_off.contains(&rule);
+                let other = own.with_rule(rule, is_off).ok_or_else(|| words::no_such_rule(open.protocol, rule))?;
+                let side = if is_off { Side::B } else { Side::A };
+                Ok((side.order(own, other), side))
             }
             With::Protocol(protocol) if protocol == open.protocol => Err(words::same_protocol(protocol)),
             With::Protocol(protocol) => Ok(([own, translate::translate(open, protocol)?.into()], Side::A)),
