@@ -18,6 +18,7 @@ pub mod dialog;
 pub mod files;
 pub mod focus;
 pub mod shell;
+pub mod tab;
 
 use crate::scene::geometry::Point;
 use crate::scene::layout::Size;

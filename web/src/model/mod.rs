@@ -25,6 +25,7 @@ pub mod insight;
 pub mod lesson;
 #[cfg(test)]
 mod lesson_tests;
+mod live;
 #[cfg(test)]
 mod moment_tests;
 pub mod pair;

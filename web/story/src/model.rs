@@ -49,6 +49,8 @@ pub enum Notice {
 pub struct View {
     pub index: Index,
     pub live: bool,
+    /// Whether the browser holds a copy of its files. `None` while it stores them, and for a story from a server.
+    pub kept: Option<bool>,
     pub window: Window,
     pub cursor: At,
     pub playing: bool,
@@ -97,6 +99,7 @@ pub enum Action {
         live: bool,
         update: bool,
     },
+    Kept(bool),
     Resize(f64),
     ResizeStrip(f64),
     Select(Finding),
@@ -198,6 +201,7 @@ impl View {
         let mut view = Self {
             index,
             live,
+            kept: None,
             window,
             cursor,
             playing: false,
@@ -258,6 +262,7 @@ impl View {
     fn apply(&mut self, action: &Action) {
         match *action {
             Action::Say(_) | Action::Offline(_) | Action::Show { .. } => {}
+            Action::Kept(is_kept) => self.kept = Some(is_kept),
             Action::Resize(width) => self.width = width,
             Action::ResizeStrip(width) => self.strip = width,
             Action::Speed(speed) => self.speed = speed.min(SPEEDS.len() - 1),

@@ -11,36 +11,38 @@ use crate::trace::describe::{Basis, Description, Proof, RoleCause, Succession, w
 use crate::trace::lanes::Track;
 
 const RELAY: Basis =
-    Basis("A replica that holds a request makes the primary order it, or replaces the primary.", "PBFT §4.1");
-const ORDER: Basis =
-    Basis("The primary orders requests; the backups check that each sequence number gets only one batch.", "PBFT §4.2");
+    Basis("A replica that holds a request makes the [[primary]] order it, or replaces the primary.", "PBFT §4.1");
+const ORDER: Basis = Basis(
+    "The [[primary]] orders requests; the [[backups|backup]] check that each [[sequence number]] gets only one [[batch]].",
+    "PBFT §4.2",
+);
 const ONE_DIGEST: Basis = Basis(
-    "A replica accepts one digest for a sequence number in a view, whatever a lying primary sends later.",
+    "A replica accepts one [[digest]] for a [[sequence number]] in a [[view]], whatever a lying primary sends later.",
     "PBFT §4.2",
 );
 const LOG_TIME: Basis =
     Basis("A primary that lies about the time could expire sessions and values early.", "PBFT §4.2");
 const PREPARED: Basis = Basis(
-    "While at most f lie, two quorums share an honest replica: no other batch is prepared at that number in that view.",
+    "While at most f lie, two [[quorums|quorum]] share an honest replica: no other batch is [[prepared]] at that number in that view.",
     "PBFT §4.2",
 );
 pub(crate) const COMMITTED: Basis = Basis(
-    "A quorum has the proof that it is prepared: while at most f lie, every later view finds it and orders it there \
+    "A [[quorum]] has the proof that it is [[prepared]]: while at most f lie, every later view finds it and orders it there \
      again.",
     "PBFT §4.2",
 );
 const EXECUTED: Basis =
-    Basis("Every honest replica executes batches in the order of their sequence numbers.", "PBFT §4.2");
+    Basis("Every honest replica executes [[batches|batch]] in the order of their sequence numbers.", "PBFT §4.2");
 const TIMER: Basis = Basis(
-    "A primary that does not order a request in time is replaced; the time doubles with each attempt.",
+    "A [[primary]] that does not order a request in time is replaced; the time doubles with each attempt.",
     "PBFT §4.5.2",
 );
 const VIEW_CHANGE: Basis =
-    Basis("A view change proves what its sender has prepared, so no committed batch is lost.", "PBFT §4.4");
+    Basis("A [[view change]] proves what its sender has [[prepared]], so no committed batch is lost.", "PBFT §4.4");
 const JOIN: Basis = Basis("One of f+1 replicas is honest, so a timer has really expired.", "PBFT §4.5.2");
-const NEW_VIEW: Basis = Basis("Every replica can recompute a new view from its view changes.", "PBFT §4.4");
+const NEW_VIEW: Basis = Basis("Every replica can recompute a [[new view]] from its view changes.", "PBFT §4.4");
 const TRANSFER: Basis =
-    Basis("A state that matches the checkpoint's hash is correct, whichever peer sent it.", "PBFT §4.3, §5.3.2");
+    Basis("A state that matches the [[checkpoint]]'s hash is correct, whichever peer sent it.", "PBFT §4.3, §5.3.2");
 
 const BY_COMMITS: &str = "Entry {entry} is committed: {node} has commits for sequence number {sequence} in view \
                           {view} from {have} of {of} replicas ({by}), and {needed} are a quorum.";
@@ -53,7 +55,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
     match event {
         Event::Recovered { view, changing, stable, executed } => with!(out, view, stable, executed)
             .clause("state", if *changing { "in the change to view {view}" } else { "in view {view}" })
-            .says("{node} begins {state} from its store: executed up to {executed}, stable checkpoint {stable}.")
+            .says("{node} starts {state}. It has executed up to sequence number {executed}; its stable checkpoint is {stable}.")
             .recovers(&PRESENTATION),
         Event::RequestsRelayed { primary, bundles } => with!(out, primary, bundles = Requests(*bundles))
             .says("{node} passed {bundles} on to {primary}, the primary.")
@@ -61,7 +63,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::Proposed { view, sequence, hash, requests } => {
             with!(out, view, sequence, requests = Requests(*requests))
                 .says("{node}, the primary of view {view}, gave {requests} the sequence number {sequence}.")
-                .detail("{node} puts {requests} at {sequence}")
+                .detail("{node} gave {requests} the sequence number {sequence}")
                 .because(ORDER)
                 .shows("view", view)
                 .shows("n", sequence)
@@ -79,7 +81,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::PrePrepareRefused { view, sequence, reason } => {
             with!(out, view, sequence)
                 .says("{node} refused the pre-prepare for sequence number {sequence} in view {view}: {reason}.")
-                .headline("{node} refuses the pre-prepare for {sequence}");
+                .headline("{node} refused the pre-prepare for sequence number {sequence}");
             match reason {
                 Refusal::OtherDigest { accepted } => with!(out, accepted)
                     .reason("it has accepted another batch, {accepted}")
@@ -93,9 +95,9 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                     .by(&[Rule::PbftQuorum, Rule::PbftCommitAfterPrepared]),
             }
         }
-        Event::Prepared { view, sequence, hash, by, needed } => with!(out, view, sequence, by, needed, have = by.len())
-            .says("Sequence number {sequence} is prepared at {node} in view {view}: {have} of {needed} agree ({by}).")
-            .detail("{node}: {sequence} is prepared")
+        Event::Prepared { view, sequence, hash, by, needed } => with!(out, view, sequence, by, needed)
+            .says("{node} prepared sequence number {sequence} in view {view}: {by} agree, and {needed} are a quorum.")
+            .detail("{node} prepared sequence number {sequence}")
             .because(PREPARED)
             .by(&[Rule::PbftQuorum, Rule::PbftVotesMatchDigest])
             .shows("d", hash)
@@ -103,7 +105,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .step(&SLOT, *view, sequence.0, 2),
         Event::Committed { view, sequence, hash, by } => with!(out, view, sequence, by, have = by.len())
             .says("Sequence number {sequence} is committed at {node} in view {view}: {by} have prepared it.")
-            .detail("{node}: {sequence} is committed")
+            .detail("{node} committed sequence number {sequence}")
             .because(COMMITTED)
             .by(&[Rule::PbftQuorum, Rule::PbftCommitAfterPrepared])
             .shows("d", hash)
@@ -125,7 +127,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .because(CHECKPOINT),
         Event::TransferBegan { sequence, from, bytes } => with!(out, sequence, from, bytes = Bytes(*bytes))
             .says("{node} fetches the state of the checkpoint at sequence number {sequence} from {from}: {bytes}.")
-            .headline("{node} fetches the state at {sequence} from {from}")
+            .headline("{node} fetches checkpoint {sequence} from {from}")
             .because(TRANSFER)
             .by(&[Rule::PbftSnapshotMatchesProof]),
         Event::TransferSpoilt { sequence, by } => {
@@ -133,7 +135,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         }
         Event::Transferred { sequence, index } => with!(out, sequence, index)
             .says("{node} installed the checkpoint at sequence number {sequence} (index {index} of its log).")
-            .headline("{node} took over the state at {sequence}")
+            .headline("{node} installed checkpoint {sequence}")
             .because(TRANSFER)
             .by(&[Rule::PbftSnapshotMatchesProof]),
         Event::RequestTimerSet { timeout, attempts } => with!(out, timeout, attempts)
@@ -166,11 +168,11 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             }
         }
         Event::ViewChangeCounted { view, from, count, needed } => with!(out, view, from, count, needed)
-            .says("{node} has a view change of {from} for view {view}; {count} of {needed} ask for its own view.")
+            .says("{node} has a view change of {from} for view {view}; {count} of {needed} ask for the view it wants.")
             .because(VIEW_CHANGE)
             .by(&[Rule::PbftViewChangeKeepsPrepared]),
         Event::NewViewMade { view, by, after, through } => with!(out, view, by, after, through)
-            .clause("again", if through > after { "orders again up to {through}" } else { "orders nothing again" })
+            .clause("again", if through > after { "orders the batches up to sequence number {through} again" } else { "orders nothing again" })
             .says("{node} built view {view} from the view changes of {by}: after checkpoint {after}, it {again}.")
             .headline("{node} became primary of view {view}")
             .because(NEW_VIEW)
@@ -185,7 +187,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .because(NEW_VIEW)
             .by(&[Rule::PbftNewViewFollows]),
         Event::ViewEntered { view, primary, reordered, missing } => with!(out, view, primary, reordered, missing)
-            .clause("lacks", if *missing == 0 { "" } else { ", and it lacks the batches of {missing}" })
+            .clause("lacks", if *missing == 0 { "" } else { ", and it lacks {missing} of their batches" })
             .says(
                 "{node} takes part in view {view}, whose primary is {primary}; {reordered} sequence numbers are \
                  ordered again{lacks}.",
@@ -196,7 +198,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .role(RoleCause::Change)
             .succession(Succession::TurnOf(*primary)),
         Event::AskedForMissing { executed } => {
-            with!(out, executed).says("{node} has executed up to {executed} and asks for what it lacks.").because(RETRY)
+            with!(out, executed).says("{node} has executed up to sequence number {executed} and asks for what it lacks.").because(RETRY)
         }
         Event::Forged { from } => forged(*from, out),
         Event::Ignored { from, reason } => {

@@ -108,6 +108,7 @@ fn run(look: Look, serve: fn() -> Server, test: impl AsyncFnOnce(&Page, &Server)
         let outcome = guarded(async {
             page.prepare().await;
             test(&page, &server).await;
+            page.seen().await;
         })
         .await;
         let complaints = match &outcome {
