@@ -16,7 +16,7 @@ use crate::parts::glossary::Glossary;
 use crate::parts::icons::{Icon, glyph};
 use crate::parts::part::part;
 use crate::parts::timeline::TimelineBar;
-use crate::parts::{board, inspector, lanes, lesson, table};
+use crate::parts::{inspector, lesson};
 use crate::scene::layout::Size;
 use crate::scene::motion::Pace;
 use crate::scene::room::Room;
@@ -28,6 +28,7 @@ mod address;
 mod breaking;
 mod caption;
 mod files;
+mod pair;
 mod picture;
 mod shell;
 
@@ -46,6 +47,8 @@ pub struct App {
     model: Model,
     source: Box<dyn Source>,
     on: Callback<Action>,
+    /// The receivers for the two sides of a pair.
+    sides: [Callback<Action>; 2],
     reseed: Callback<Option<u64>>,
     files: Callback<web_sys::File>,
     /// Identifies the file that is being read.
@@ -58,7 +61,7 @@ pub struct App {
     strip_width: f64,
     stage_width: f64,
     watches: Vec<SizeWatch>,
-    ring_watch: Option<SizeWatch>,
+    ring_watch: Option<(Element, SizeWatch)>,
     /// The dialog that has the focus.
     dialog: Option<Sheet>,
     address: address::Address,
@@ -135,6 +138,7 @@ impl Component for App {
             reseed: context.link().callback(Message::Reseed),
             files: context.link().callback(Message::File),
             turn: (0, 0),
+            sides: pair::receivers(context.link()),
             on,
             ring: NodeRef::default(),
             strip: NodeRef::default(),
@@ -191,7 +195,7 @@ impl Component for App {
                 }
             }
         }
-        self.model.has_two = self.room().has_two();
+        self.model.has_two = self.room().has_two() && !(self.model.pair.is_some() && self.room().is_phone());
         // A panel that fits beside the stage is no sheet, and cannot be closed.
         self.model.sheet = self.model.sheet.filter(|sheet| self.is_sheet(*sheet));
         self.let_pass(context);
@@ -207,7 +211,7 @@ impl Component for App {
         let model = &self.model;
         let live = !model.offers.past;
         let sheet = |which: Sheet| (model.sheet == Some(which)).then_some("open");
-        let (shown, kind) = (model.shown_views(), model.board_kind());
+        let shown = model.shown_views();
         let has_two = shown.has_two() && model.has_two;
         let views = match shown {
             Views::Both | Views::Lanes if has_two => "both",
@@ -221,34 +225,32 @@ impl Component for App {
         let room = self.room();
         let focus = self.focus.clone();
         html! {
-            <div class={classes!("app", room.names(), model.lecture.then_some("lecture"), model.playing.then_some("playing"))} style={model.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", room.scale))} onclick={Callback::from(|event: MouseEvent| js::release(&event))} onchange={Callback::from(move |_: Event| focus.leave_list())}>
+            <div class={classes!("app", room.names(), model.lecture.then_some("lecture"), model.playing.then_some("playing"), model.pair.as_ref().map(|_| "paired"))} style={model.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", room.scale))} onclick={Callback::from(|event: MouseEvent| js::release(&event))} onchange={Callback::from(move |_: Event| focus.leave_list())}>
                 { self.top(true) }
                 <aside class={classes!("panel", "lesson", sheet(Sheet::Lesson))} {inert} aria-label={regions::LESSON}>
                     { self.sheet_close() }
                     { part(lesson::Props { name, live, lesson: model.lesson(), file: model.file.clone(), files: self.files.clone(), computing: model.computing(), scenario: model.scenario.clone(), reseed: self.reseed.clone(), on: self.on.clone() }, lesson::lesson) }
                 </aside>
                 <main ref={self.stage.clone()} class={classes!("stage", views, model.computing().map(|_| "computing"))} {inert} aria-label={regions::STAGE}>
-                    if shown.has_picture() {
-                        <div class="ring-box">
-                            <div class="picture" ref={self.ring.clone()}>{ if shown == Views::Lanes { self.lanes() } else { self.stage() } }</div>
-                            { self.caption() }
-                        </div>
+                    if let Some(pair) = &model.pair { { self.pair_stage(pair) } } else {
+                        if shown.has_picture() {
+                            <div class="ring-box">
+                                <div class="picture" ref={self.ring.clone()}>{ self.picture_of(model, &self.on) }</div>
+                                { self.caption() }
+                            </div>
+                        }
+                        if has_two || !shown.has_picture() { { self.table_of(model, &self.on) } }
+                        if !shown.has_picture() { { self.search() }{ self.notice() } }
                     }
-                    if shown == Views::Board || (has_two && kind.is_some()) {
-                        { part(board::Props { view: model.cursor.view.clone(), width: self.table_width(), alone: shown == Views::Board, selection: model.selection, on: self.on.clone() }, board::board) }
-                    } else if shown == Views::Log || has_two {
-                        { part(table::Props { view: model.cursor.view.clone(), width: self.table_width(), selection: model.selection, on: self.on.clone() }, table::log_table) }
-                    }
-                    if !shown.has_picture() { { self.search() }{ self.notice() } }
                     { self.rules_strip() }
                 </main>
                 <aside class={classes!("panel", "inspect", sheet(Sheet::Inspector))} {inert} aria-label={regions::INSPECTOR}>
                     { self.sheet_close() }
-                    <div class="upper" key={model.run}>{ self.inspector() }</div>
+                    <div class="upper" key={model.run}>{ self.about_pair() }{ self.inspector() }</div>
                     <div class="lower" key={model.run}>{ self.clients() }{ self.checks() }</div>
                 </aside>
                 <footer class="time" {inert} aria-label={regions::TIMELINE}>
-                    <TimelineBar second={None} marks={model.cursor.marks.clone()} hits={model.search.as_ref().map(|search| search.hits.clone())}
+                    <TimelineBar second={self.second_lane()} marks={model.cursor.marks.clone()} hits={model.search.as_ref().map(|search| search.hits.clone())}
                         protocol={model.cursor.view.runs()} time={model.cursor.time} position={model.cursor.position} shown={model.shown()}
                         width={self.strip_width} playing={model.playing} following={(live && model.gone.is_none()).then_some(model.following)} speed={model.speed}
                         strip={self.strip.clone()} on={self.on.clone()} />
@@ -291,12 +293,11 @@ impl Component for App {
             js::bring_into_view("[role=option][aria-selected=true]");
         }
         self.focus.restore();
-        // The ring's box exists only in some views, so its size watch is made anew each time.
-        if !self.model.shown_views().has_picture() {
-            self.ring_watch = None;
-        } else if self.ring_watch.is_none() {
+        // The picture's box comes and goes with the views and with a pair, and its size watch with it.
+        let ring = self.ring.cast::<Element>();
+        if self.ring_watch.as_ref().map(|(watched, _)| watched) != ring.as_ref() {
             let link = context.link().clone();
-            self.ring_watch = watch(&self.ring, move |size| link.send_message(Message::RingSize(size)));
+            self.ring_watch = ring.zip(watch(&self.ring, move |size| link.send_message(Message::RingSize(size))));
         }
     }
 }
@@ -312,7 +313,7 @@ fn watch(node: &NodeRef, callback: impl Fn(Size) + 'static) -> Option<SizeWatch>
 
 impl App {
     fn act(&mut self, context: &Context<Self>, action: Action) {
-        if matches!(action, Action::Open { .. } | Action::Trace(_) | Action::RunAgain) {
+        if matches!(action, Action::Open { .. } | Action::Trace(_) | Action::RunAgain) || pair::is_new_page(&action) {
             self.leave_in_history();
         }
         // If the inspector is a sheet, a tap on a node or a log entry opens it. Lecture mode keeps the stage in view.
@@ -370,33 +371,9 @@ impl App {
         }
     }
 
-    /// The width for logs and grids, in their own pixels. The style sheet enlarges them in lecture mode, and also
-    /// enlarges logs that fill the stage.
-    fn table_width(&self) -> f64 {
-        const ENLARGED: f64 = 1.45;
-        let is_large = self.model.shown_views() == Views::Log && !self.room().is_phone();
-        self.stage_width / if self.model.lecture || is_large { ENLARGED } else { 1.0 }
-    }
-
     /// Covers the page until a key press or a click.
     fn blank(&self) -> Html {
         html! { <button class="blank" aria-label={regions::BLANK} data-testid="blank" onclick={emits(&self.on, Action::Blank(false))}></button> }
-    }
-
-    fn lanes(&self) -> Html {
-        let model = &self.model;
-        let (view, lanes) = (model.cursor.view.clone(), model.cursor.lanes.clone());
-        let props = lanes::Props {
-            view,
-            lanes,
-            window: model.cursor.window,
-            time: model.cursor.time,
-            size: self.ring_size,
-            losing: !model.cursor.recent.losses.is_empty(),
-            selection: model.selection,
-            on: self.on.clone(),
-        };
-        part(props, lanes::lanes)
     }
 
     fn inspector(&self) -> Html {

@@ -63,7 +63,7 @@ pub fn open(fragment: &str) -> Option<Result<Opened, String>> {
         return Some(Ok(Opened::of(&crate::scenarios::LESSONS[0])));
     }
     if let Some(name) = fragment.strip_prefix("#without=") {
-        return Some(without(name).ok_or_else(|| crate::words::rules::unknown(name)));
+        return Some(without(name).ok_or_else(|| words::rules::unknown(name)));
     }
     if !fragment.starts_with("#v") {
         return Some(Err(notice::UNKNOWN_ADDRESS.into()));

@@ -36,7 +36,9 @@ impl App {
         let (search, pin) = (self.model.hunt().cloned(), self.model.pin().cloned());
         let reached = pin.as_ref().is_some_and(|pin| pin.found.at.0 as f64 <= self.model.cursor.time);
         let props = StripProps { switches: self.switches(), search, pin, reached };
-        html! { <>{ part(props, rules::strip) }{ part(self.switches(), rules::list) }</> }
+        // In a pair, the titles name the rules that differ and the properties that break.
+        let has_strip = self.model.pair.is_none() || props.search.is_some();
+        html! { <>if has_strip { { part(props, rules::strip) } }{ part(self.switches(), rules::list) }</> }
     }
 
     /// Starts a timer or a download for the search with this number.

@@ -1,6 +1,6 @@
 //! Draws two runs side by side.
 //!
-//! Each side is a `Pane`, like the stage of one run. A click in a side first makes it the inspected one.
+//! Each side has the picture and the table that one run has. A click in a side first makes it the inspected one.
 
 use yew::html::Scope;
 use yew::prelude::*;
@@ -25,6 +25,11 @@ pub(super) fn receivers(link: &Scope<App>) -> [Callback<Action>; 2] {
     })
 }
 
+/// Whether an action opens or leaves a pair, so that Back undoes it.
+pub(super) fn is_new_page(action: &Action) -> bool {
+    matches!(action, Action::Pair(Pairing::Open(_) | Pairing::Keep(_)))
+}
+
 impl App {
     /// The button "Compare" with its menu, if the run can run a second time.
     pub(super) fn compare_button(&self) -> Html {
@@ -32,17 +37,23 @@ impl App {
         let Some(scenario) = model.scenario.parsed().filter(|_| model.offers.past) else { return Html::default() };
         let why = if model.pair.is_some() { words::LEAVE_FIRST } else { words::NO_ACTION };
         let (protocol, off) = (scenario.protocol, scenario.rules_off.clone());
-        part(MenuProps { protocol, off, no_before: model.before().is_none().then_some(why), on: self.on.clone() }, pair::menu)
+        part(
+            MenuProps { protocol, off, no_before: model.before().is_none().then_some(why), on: self.on.clone() },
+            pair::menu,
+        )
     }
 
     /// Both runs, and below them what they have to do with each other.
     pub(super) fn pair_stage(&self, pair: &Pair) -> Html {
         let runs = pair.inspected.order(&self.model, &pair.other);
         let (by_answers, known) = (pair.by_answers(), runs[0].cursor.known.min(runs[1].cursor.known));
-        let difference = pair.difference.clone().ok_or_else(|| words::no_difference(by_answers, pair.has_answers(), known));
+        let difference =
+            pair.difference.clone().ok_or_else(|| words::no_difference(by_answers, pair.has_answers(), known));
         let changes = words::changes(pair.setup.count(), runs.iter().map(|run| run.skipped().len()).sum());
         let on = self.on.clone();
-        let list = Callback::from(move |_| [Action::Select(None), Action::Sheet(Some(Sheet::Inspector))].into_iter().for_each(|action| on.emit(action)));
+        let list = Callback::from(move |_| {
+            [Action::Select(None), Action::Sheet(Some(Sheet::Inspector))].into_iter().for_each(|action| on.emit(action))
+        });
         html! {
             <>
                 <div class="sides">{ for Side::BOTH.map(|side| self.side(pair, side, runs[side.index()])) }</div>
@@ -62,8 +73,7 @@ impl App {
 
     fn side(&self, pair: &Pair, side: Side, run: &Model) -> Html {
         let (inspected, shown) = (side == pair.inspected, self.model.shown_views());
-        let across = if self.room().is_phone() { 1.0 } else { 2.0 };
-        let pane = self.pane(run, &self.sides[side.index()], across);
+        let on = &self.sides[side.index()];
         let broken = run.cursor.view.violations.iter().map(|violation| violation.property.clone()).collect();
         let title = TitleProps { side, setup: pair.setup.clone(), inspected, broken, on: self.on.clone() };
         let has_table = shown == Views::Both;
@@ -72,8 +82,8 @@ impl App {
                 aria-label={words::side(side, &pair.setup.titles[side.index()])} data-testid="side">
                 { part(title, pair::title) }
                 // Both pictures have one size, so the page measures the first.
-                if shown.has_picture() { <div class="picture" ref={if side == Side::A { self.ring.clone() } else { NodeRef::default() }}>{ pane.picture(shown) }</div> }
-                if has_table || !shown.has_picture() { { pane.table(shown) } }
+                if shown.has_picture() { <div class="picture" ref={if side == Side::A { self.ring.clone() } else { NodeRef::default() }}>{ self.picture_of(run, on) }</div> }
+                if has_table || !shown.has_picture() { { self.table_of(run, on) } }
             </div>
         }
     }
@@ -82,13 +92,21 @@ impl App {
     pub(super) fn about_pair(&self) -> Html {
         let (Some(pair), Some(runs)) = (&self.model.pair, self.model.both()) else { return Html::default() };
         let (skipped, whole) = (runs.map(|run| run.skipped().to_vec()), self.model.selection.is_none());
-        part(AboutProps { inspected: pair.inspected, setup: pair.setup.clone(), skipped, whole, on: self.on.clone() }, pair::about)
+        part(
+            AboutProps { inspected: pair.inspected, setup: pair.setup.clone(), skipped, whole, on: self.on.clone() },
+            pair::about,
+        )
     }
 
     /// The timeline's second lane.
     pub(super) fn second_lane(&self) -> Option<Second> {
         let Pair { other, inspected, difference, .. } = self.model.pair.as_deref()?;
         let difference = difference.as_ref().map(|difference| difference.at.0 as f64);
-        Some(Second { marks: other.cursor.marks.clone(), protocol: other.cursor.view.runs(), inspected: *inspected, difference })
+        Some(Second {
+            marks: other.cursor.marks.clone(),
+            protocol: other.cursor.view.runs(),
+            inspected: *inspected,
+            difference,
+        })
     }
 }

@@ -1,15 +1,15 @@
-//! Connects the picture of the cluster to the model.
+//! Connects the pictures and tables of a run to its model.
 
 use quorumscope_figure::draw::cluster::Details;
+use quorumscope_lab::trace::face;
 use yew::prelude::*;
 
 use super::App;
-use crate::document::Document;
-use crate::model::Action;
-use crate::model::cursor::Cursor;
-use crate::model::selection::Selection;
+use crate::model::selection::Views;
+use crate::model::{Action, Model};
+use crate::parts::part::part;
 use crate::parts::stage::Stage;
-use crate::scene::layout::Size;
+use crate::parts::{board, lanes, table};
 use crate::scene::sides::is_weakened;
 
 impl App {
@@ -18,27 +18,53 @@ impl App {
         Details::default()
     }
 
-    /// The cluster of the open run.
-    pub(super) fn stage(&self) -> Html {
-        let model = &self.model;
-        self.stage_of(&model.cursor, &model.scenario, self.ring_size, model.selection, &self.on)
+    /// The cluster or the lanes of a run.
+    pub(super) fn picture_of(&self, run: &Model, on: &Callback<Action>) -> Html {
+        if self.model.shown_views() == Views::Lanes { self.lanes_of(run, on) } else { self.cluster_of(run, on) }
     }
 
-    /// The cluster of any run.
-    pub(super) fn stage_of(
-        &self,
-        cursor: &Cursor,
-        scenario: &Document,
-        size: Size,
-        selection: Option<Selection>,
-        on: &Callback<Action>,
-    ) -> Html {
-        let (model, details) = (&self.model, self.details());
+    fn cluster_of(&self, run: &Model, on: &Callback<Action>) -> Html {
+        let (Model { cursor, scenario, .. }, details) = (run, self.details());
         html! {
-            <Stage view={cursor.view.clone()} recent={cursor.recent.clone()} insight={model.insight.clone()}
-                space={self.room().space(size, details)} {details} weakened={scenario.parsed().is_some_and(is_weakened)}
-                time={cursor.time} linger={model.linger()} pace={model.pace} {selection} tool={model.tool.clone()}
-                offers={model.offered()} history={(model.can_undo(), model.can_redo())} on={on.clone()} />
+            <Stage view={cursor.view.clone()} recent={cursor.recent.clone()} insight={run.insight.clone()}
+                space={self.room().space(self.ring_size, details)} {details} weakened={scenario.parsed().is_some_and(is_weakened)}
+                time={cursor.time} linger={run.linger()} pace={run.pace} selection={run.selection} tool={run.tool.clone()}
+                offers={run.offered()} history={(run.can_undo(), run.can_redo())} on={on.clone()} />
         }
+    }
+
+    fn lanes_of(&self, model: &Model, on: &Callback<Action>) -> Html {
+        let (view, lanes) = (model.cursor.view.clone(), model.cursor.lanes.clone());
+        let props = lanes::Props {
+            view,
+            lanes,
+            window: model.cursor.window,
+            time: model.cursor.time,
+            size: self.ring_size,
+            losing: !model.cursor.recent.losses.is_empty(),
+            selection: model.selection,
+            on: on.clone(),
+        };
+        part(props, lanes::lanes)
+    }
+
+    /// The board of a run, or its logs if the views ask for them or it has no board.
+    pub(super) fn table_of(&self, run: &Model, on: &Callback<Action>) -> Html {
+        let (view, shown, width) = (run.cursor.view.clone(), self.model.shown_views(), self.table_width());
+        let (selection, on) = (run.selection, on.clone());
+        if shown != Views::Log && face::board_kind(&view).is_some() {
+            part(board::Props { view, width, alone: shown == Views::Board, selection, on }, board::board)
+        } else {
+            part(table::Props { view, width, selection, on }, table::log_table)
+        }
+    }
+
+    /// The width for logs and grids, in their own pixels. The style sheet enlarges them in lecture mode, and also
+    /// enlarges logs that fill the stage.
+    fn table_width(&self) -> f64 {
+        const ENLARGED: f64 = 1.45;
+        let is_large = self.model.shown_views() == Views::Log && !self.room().is_phone() && self.model.pair.is_none();
+        let across = if self.model.pair.is_some() && !self.room().is_phone() { 2.0 } else { 1.0 };
+        self.stage_width / across / if self.model.lecture || is_large { ENLARGED } else { 1.0 }
     }
 }

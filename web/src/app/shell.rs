@@ -60,6 +60,7 @@ impl App {
         html! {
             <>
                 { self.rules_button() }
+                { self.compare_button() }
             </>
         }
     }

@@ -13,7 +13,7 @@ use crate::model::Action;
 use crate::model::pair::{Change, Difference, Pairing, Setup, Side, Tally, With};
 use crate::shared::Shared;
 use crate::words::marks::clock;
-use crate::words::{notice, pair as words};
+use crate::words::{notice, pair as words, rules};
 
 fn does(on: &Callback<Action>, pairing: Pairing) -> Callback<MouseEvent> {
     emits(on, Action::Pair(pairing))
@@ -45,7 +45,7 @@ pub fn menu(props: &MenuProps) -> Html {
     };
     let rules = |keep: &dyn Fn(&Rule) -> bool| -> Html {
         let own = Rule::ALL.into_iter().filter(|rule| props.protocol.has(*rule)).filter(keep);
-        own.map(|rule| offer(With::Rule(rule), rule.name().into(), rule.name(), false)).collect()
+        own.map(|rule| offer(With::Rule(rule), rule.name().into(), rules::says(rule).0, false)).collect()
     };
     let of_kind = |kind: RuleKind| rules(&|rule| rule.kind() == kind && !props.off.contains(rule));
     let others = ProtocolName::ALL.into_iter().filter(|other| *other != props.protocol);

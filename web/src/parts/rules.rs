@@ -11,6 +11,7 @@ use crate::document::Document;
 use crate::js;
 use crate::model::Action;
 use crate::model::breaking::{Breaking, Origin, Pin, Search, witnessed};
+use crate::model::pair::{Pairing, With};
 use crate::words::{inspect, rules as words};
 
 /// The selector of the list's dialog.
@@ -132,6 +133,9 @@ pub fn strip(props: &StripProps) -> Html {
             if switches.movable {
                 <div class="doing">
                     { first }
+                    if let Some(rule) = pin.map_or(off, |pin| &pin.blamed).first().filter(|_| !busy) {
+                        <button data-testid="compare-rule" onclick={emits(&switches.on, Action::Pair(Pairing::Open(With::Rule(*rule))))}>{ words::COMPARE }</button>
+                    }
                     if let Some(rule) = witness {
                         <button title={words::WITNESS_TITLE} data-testid="play-witness" onclick={emits(&switches.on, Action::Break(Breaking::Witness(rule)))}>{ words::WITNESS }</button>
                     }

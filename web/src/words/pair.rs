@@ -315,3 +315,9 @@ pub fn rules_of(kind: RuleKind) -> &'static str {
         RuleKind::Liveness => "Liveness rules",
     }
 }
+
+/// What a rule demands while it is on.
+#[must_use]
+pub fn rule_says(rule: Rule) -> String {
+    format!("The rule says: {}", super::rules::says(rule).0)
+}

@@ -24,7 +24,7 @@ pub struct Setup {
 pub struct Change {
     /// The part, as in a scenario file.
     pub text: String,
-    /// Why the other protocol cannot have it.
+    /// What it means, or why the other protocol cannot have it.
     pub reason: Option<String>,
 }
 
@@ -85,7 +85,10 @@ fn title((own, other): (&Scenario, &Scenario), steps: &[&Step], other_steps: &[&
 fn changes((own, other): (&Scenario, &Scenario), steps: &[&Step]) -> Vec<Change> {
     let plain = |text: String| Change { text, reason: None };
     let lines = [own, other].map(settings);
-    let settings = only(&lines[0], &lines[1], PartialEq::eq).into_iter().cloned().map(plain);
+    let settings = only(&lines[0], &lines[1], PartialEq::eq).into_iter().map(|line| {
+        let rule = own.rules_off.iter().find(|rule| line.contains(&format!(" {} =", rule.name())));
+        Change { text: line.clone(), reason: rule.map(|rule| words::rule_says(*rule)) }
+    });
     let steps = steps.iter().map(|step| {
         let reason = match &step.command {
             _ if own.protocol == other.protocol => None,
