@@ -115,6 +115,8 @@ fn the_search_reports_its_progress_and_its_run_pauses_at_the_violation() {
     assert!(told[0].starts_with("Trying") && told.last().is_some_and(|last| last.contains("Shrinking")), "{told:?}");
     let pin = page.model.pin().expect("a run").clone();
     assert!(matches!(pin.origin, Origin::Search { from, .. } if pin.scenario.steps().len() < from), "{pin:?}");
+    let detail = words::rules::detail(&pin.found, ProtocolName::Raft);
+    assert!(detail.contains(" leads term ") && detail.contains("(term "), "{detail}");
     for _ in 0..200 {
         page.run(Action::Frame(100.0));
     }

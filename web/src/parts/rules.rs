@@ -156,7 +156,7 @@ fn pinned(pin: &Pin) -> Html {
     html! {
         <div data-testid="pin" data-origin={origin}>
             <p><strong>{ words::headline(&pin.found) }</strong>{ " " }{ words::happens(&pin.found) }</p>
-            <p class="detail">{ words::detail(&pin.found) }</p>
+            <p class="detail">{ pin.scenario.parsed().map(|scenario| words::detail(&pin.found, scenario.protocol)) }</p>
             <p class="origin">{ words::origin(pin) }</p>
         </div>
     }

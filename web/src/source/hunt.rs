@@ -164,7 +164,9 @@ impl Hunt {
             let Ok(outcome) = explore(&scenario) else { return false };
             self.runs += 1;
             self.events += outcome.events.max(1);
-            if let Some(found) = outcome.violations.iter().find(|found| self.seeks(&found.property)) {
+            // The picture does not show that a commit came too early. It does show what follows from that.
+            let sought = outcome.violations.iter().filter(|found| self.seeks(&found.property));
+            if let Some(found) = sought.min_by_key(|found| found.property == property::COMMIT_IS_DECIDED) {
                 self.from = scenario.steps.len();
                 self.shrinking = Some(Shrinking::new(&scenario, &found.property));
                 return true;

@@ -18,7 +18,8 @@ pub const RULES: &str = "Rules";
 /// The region below the stage.
 pub const REGION: &str = "Rules that are off";
 /// The introduction of the list.
-pub const INTRODUCTION: &str = "Switch a rule off to see what it is for. The open run starts again without it.";
+pub const INTRODUCTION: &str =
+    "Switch a rule off to see what it is for. The page then shows the same moment without it.";
 /// The button that starts the search.
 pub const FIND: &str = "Find a run that breaks";
 /// The button that ends it.
@@ -34,7 +35,7 @@ pub const WITNESS: &str = "Play the witness";
 /// What a witness is.
 pub const WITNESS_TITLE: &str = "The scenario that the tests use to show that this rule is needed";
 /// The state of a switch.
-pub const OFF: &str = "Off";
+pub const OFF: &str = "Off:";
 /// The tag of a rule whose absence costs only progress.
 pub const LIVENESS: &str = "guards progress only";
 
@@ -114,14 +115,14 @@ pub fn happens(found: &Counterexample) -> String {
         property::ELECTION_SAFETY => "# wins a term that another node has won too.",
         property::LEADER_APPEND_ONLY => "# leads, and removes an entry from its own log.",
         property::LOG_MATCHING => "# and another node share an entry, but their logs differ up to it.",
-        property::LEADER_COMPLETENESS => "# leads without an entry that is committed.",
+        property::LEADER_COMPLETENESS => "# leads, but lacks a committed entry.",
         property::STATE_MACHINE_SAFETY => "# and another node differ in what they have applied at the same index.",
         property::COMMIT_IS_DECIDED => "# treats an entry as committed that is not.",
         property::DECIDED_IS_FINAL => "The cluster decides two different values for one place in the log.",
         property::DURABILITY => "# loses a committed entry that its disk held.",
         property::EDGE_STATE => "# holds other data than its subscription gives.",
         property::LOG_TIME => "# holds a log in which time runs backwards or leaps.",
-        property::AGREEMENT => "# and another honest replica decide different entries at the same index.",
+        property::AGREEMENT => "# and another honest replica decide different entries for one index.",
         property::VALIDITY => "# decides a request that no client sent.",
         property::INTEGRITY => "# does not decide each index once and in order.",
         property::NO_HONEST_CONVICTED => "An honest replica is convicted of a lie.",
@@ -134,10 +135,21 @@ pub fn happens(found: &Counterexample) -> String {
     template.replace('#', &node)
 }
 
-/// The checker's own words, which name the nodes and entries. Empty if [`happens`] has them.
+/// The checker's own words, which name the nodes and entries, with "t2" written out. Empty if [`happens`] has them.
 #[must_use]
-pub fn detail(found: &Counterexample) -> &str {
-    if found.property == INVARIANT { "" } else { &found.detail }
+pub fn detail(found: &Counterexample, protocol: ProtocolName) -> String {
+    let written_out = |word: &str| match word.split_once('t') {
+        Some((open @ ("" | "("), number)) if number.starts_with(|letter: char| letter.is_ascii_digit()) => {
+            format!("{open}{} {number}", protocol.presentation().era)
+        }
+        _ => word.to_owned(),
+    };
+    match found.property.as_str() {
+        INVARIANT => String::new(),
+        // This one quotes the clients' keys and values.
+        property::LINEARIZABILITY => format!("{}.", found.detail),
+        _ => joined(found.detail.split(' ').map(written_out), " ") + ".",
+    }
 }
 
 /// Where the pinned run comes from.
@@ -151,10 +163,9 @@ pub fn origin(pin: &Pin) -> String {
             format!("The search found this run on try {runs}{shrunk}.")
         }
         Origin::Witness { runs: 0 } => "This is the rule's witness, a scenario from the tests.".into(),
-        Origin::Witness { runs } => format!(
-            "The search found none in {}, so this is the rule's witness, a scenario from the tests.",
-            counted(runs, "run")
-        ),
+        Origin::Witness { runs } => {
+            format!("The search found none in {}, so the page plays the rule's witness.", counted(runs, "run"))
+        }
     };
     // Several protocols share some rules, and the witness runs one of them.
     if let (Origin::Witness { .. }, Some(scenario)) = (pin.origin, pin.scenario.parsed())
@@ -162,12 +173,11 @@ pub fn origin(pin: &Pin) -> String {
     {
         text = format!("{text} It runs {}.", scenario.protocol.presentation().title);
     }
-    let masks = pin.scenario.off().iter().filter(|rule| !pin.blamed.contains(rule)).map(|rule| rule.name());
-    let masks = joined(masks, " and ");
-    if !masks.is_empty() {
-        text = format!("{text} It also switches off {masks}, which would hide the failure.");
+    match pin.scenario.off().iter().filter(|rule| !pin.blamed.contains(rule)).count() {
+        0 => text,
+        1 => text + " One more rule is off, because it would hide the failure.",
+        _ => text + " More rules are off, because they would hide the failure.",
     }
-    text
 }
 
 /// The name and the description of a run that the search found. Both stay true if the rules are switched on again.
