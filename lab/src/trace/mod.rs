@@ -1,5 +1,6 @@
 //! Views, timelines, event descriptions and trace files, all computed from records.
 
+pub mod chart;
 pub(crate) mod describe;
 pub mod face;
 pub mod file;

@@ -5,6 +5,7 @@ pub(crate) mod describe;
 mod explore;
 mod lies;
 pub(crate) mod messages;
+pub(crate) mod phases;
 pub(crate) mod present;
 mod rival;
 pub mod setup;

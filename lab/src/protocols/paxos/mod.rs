@@ -5,6 +5,7 @@ mod checks;
 pub(crate) mod describe;
 mod explore;
 pub(crate) mod messages;
+pub(crate) mod phases;
 pub(crate) mod present;
 pub mod setup;
 pub(crate) mod subject;

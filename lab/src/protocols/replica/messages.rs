@@ -1,10 +1,13 @@
 //! Display data for the messages that all Byzantine protocols share.
 
+use std::sync::Arc;
+
 use quorumscope_core::replica::epoch::Message;
 use quorumscope_core::replica::evidence::{Evidence, Offence};
-use quorumscope_core::replica::{Checkpoint, Chunk, FetchChunk};
+use quorumscope_core::replica::{Bundle, Checkpoint, Chunk, FetchChunk};
 
 use crate::text::{Count, text, values};
+use crate::trace::chart::Request;
 use crate::trace::face::{MessageFace, MessageKind};
 
 pub(crate) fn epoch(message: &Message) -> MessageFace {
@@ -45,4 +48,9 @@ pub(crate) fn fetch_chunk(FetchChunk { snapshot, offset, .. }: &FetchChunk) -> M
 
 pub(crate) fn chunk(Chunk { snapshot, offset, data, .. }: &Chunk) -> MessageFace {
     MessageKind::Snapshot.face("State, from byte {offset}", values![snapshot, offset, bytes = data.len()])
+}
+
+/// The requests in some bundles.
+pub(crate) fn requests(bundles: &[Arc<Bundle>]) -> Vec<Request> {
+    bundles.iter().flat_map(|bundle| bundle.proposals()).map(|proposal| (proposal.client, proposal.number)).collect()
 }

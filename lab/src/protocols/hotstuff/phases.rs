@@ -1,0 +1,41 @@
+//! The phases of a view of HotStuff (§5; DiemBFT v4 §3.3).
+
+use quorumscope_core::protocols::hotstuff::Message;
+use quorumscope_core::types::{NodeId, Term};
+
+use crate::protocols::replica::messages::requests;
+use crate::trace::chart::{Leg, Route};
+
+const VIEW: Route = Route {
+    title: "View {term}",
+    label: "view {term}",
+    phases: &["proposal", "vote", "QC", "timeout", "TC"],
+    chained: true,
+    counted: &[],
+};
+
+pub(crate) fn leg(message: &Message, _: NodeId) -> Option<Leg> {
+    of(message)
+}
+
+fn of(message: &Message) -> Option<Leg> {
+    let view = |view: Term| VIEW.round(view, view.0);
+    Some(match message {
+        Message::Proposal(proposal) => {
+            Leg::Of(view(proposal.block.view()), 0, requests(proposal.block.batch().bundles()))
+        }
+        Message::Vote(vote) => view(vote.view).phase(1),
+        Message::Certificate(qc) => view(qc.view).phase(2),
+        Message::Timeout(timeout) => view(timeout.view).phase(3),
+        Message::TimeoutCertificate(tc) => view(tc.view).phase(4),
+        Message::Later { epoch, message } => of(message)?.within(*epoch, 0),
+        Message::Fetch(_)
+        | Message::Blocks(_)
+        | Message::Checkpoint(_)
+        | Message::Stable(_)
+        | Message::FetchChunk(_)
+        | Message::Chunk(_)
+        | Message::Evidence(_)
+        | Message::Epoch(_) => return None,
+    })
+}

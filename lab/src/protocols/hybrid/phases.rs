@@ -1,0 +1,81 @@
+//! The phases of the hybrid: its two rounds, its change of leader, and its switch. PBFT keeps its own phases.
+
+use quorumscope_core::protocols::hybrid::Message;
+use quorumscope_core::protocols::hybrid::rounds::{Append, Mark, Message as Round};
+use quorumscope_core::types::{NodeId, Term};
+
+use super::messages::{BFT, INSTANCES, OPENING};
+use crate::protocols::pbft::phases as pbft;
+use crate::protocols::replica::messages::requests;
+use crate::trace::chart::{Leg, Route};
+
+const BATCH: Route = Route {
+    title: "Term {term}, sequence number {number}",
+    label: "s{number}",
+    phases: &["append", "ack", "prepared", "name", "committed"],
+    chained: false,
+    counted: &[(1, "prepared"), (3, "committed")],
+};
+
+const TERM: Route = Route {
+    title: "Change to term {term}",
+    label: "",
+    phases: &["ask", "vote", "new term"],
+    chained: false,
+    counted: &[],
+};
+
+const SWITCH: Route = Route { title: "End of the two rounds", phases: &["alarm", "stop"], ..TERM };
+
+pub(crate) fn leg(message: &Message, _: NodeId) -> Option<Leg> {
+    in_era(0, message)
+}
+
+fn in_era(era: u64, message: &Message) -> Option<Leg> {
+    let (leg, offset) = match message {
+        Message::Later { era, message } => return in_era(*era, message),
+        Message::InEpoch { epoch, message } => return Some(in_era(era, message)?.within(*epoch, 0)),
+        Message::Rounds(message) => (round(message)?, 0),
+        Message::Opening(message) => (pbft::of(message)?, OPENING),
+        Message::Bft(message) => (pbft::of(message)?, BFT),
+        Message::Alarms(_) => (SWITCH.round(Term(0), 0).phase(0), 0),
+        Message::Stop(_) => (SWITCH.round(Term(0), 0).phase(1), 0),
+        Message::Calm(_)
+        | Message::Opened(_)
+        | Message::InPhase(_)
+        | Message::Root(_)
+        | Message::Evidence(_)
+        | Message::Epoch(_) => return None,
+    };
+    Some(leg.within(0, era.saturating_mul(INSTANCES).saturating_add(offset)))
+}
+
+fn round(message: &Round) -> Option<Leg> {
+    Some(match message {
+        Round::Requests(bundles) => Leg::Forward(requests(bundles)),
+        Round::Append(sent) => append(sent)?,
+        Round::Ack(_) => Leg::Answer,
+        Round::Wishes(wishes) => TERM.round(wishes.iter().map(|(_, wish)| wish.term).max()?, 0).phase(0),
+        Round::Vote(vote) => TERM.round(vote.term, 0).phase(1),
+        Round::Lead(lead) => TERM.round(lead.term, 0).phase(2),
+        Round::Checkpoint(_)
+        | Round::StatusReport(_)
+        | Round::Decided(_)
+        | Round::Stable(_)
+        | Round::FetchLinks { .. }
+        | Round::Links(_)
+        | Round::FetchChunk(_)
+        | Round::Chunk(_) => return None,
+    })
+}
+
+/// An append may serve three batches at once. It belongs to the newest.
+fn append(append: &Append) -> Option<Leg> {
+    let batch = |mark: Mark| BATCH.round(mark.term, mark.sequence.0);
+    let (prepared, committed) = (append.prepared.as_ref(), append.committed.as_ref().map(|known| known.mark));
+    match (append.links.last(), prepared.map(|known| known.mark).filter(|mark| Some(*mark) != committed)) {
+        (Some(link), _) => Some(Leg::Of(batch(append.ack.mark), 0, requests(link.batch().bundles()))),
+        (None, Some(prepared)) => Some(batch(prepared).phase(2)),
+        (None, None) => Some(batch(committed?).phase(4)),
+    }
+}

@@ -1,0 +1,30 @@
+//! The phases of a ballot (Paxos §2.2) and of an instance in it (§3).
+
+use quorumscope_core::protocols::paxos::{Body, Message};
+use quorumscope_core::types::NodeId;
+
+use crate::trace::chart::{Leg, Route, request_of};
+
+/// Both routes have all phases, so that each phase keeps its colour.
+const BALLOT: Route = Route {
+    title: "Ballot {term}.{owner}",
+    label: "{term}.{owner}",
+    phases: &["prepare", "promise", "accept", "accepted", "chosen"],
+    chained: true,
+    counted: &[],
+};
+
+const INSTANCE: Route = Route { title: "Ballot {term}.{owner}, instance {number}", ..BALLOT };
+
+pub(crate) fn leg(Message { ballot, chosen, body }: &Message, _: NodeId) -> Option<Leg> {
+    let round = |route: &'static Route, instance| route.round(ballot.round, instance).owned_by(ballot.node);
+    Some(match body {
+        Body::Prepare => round(&BALLOT, 0).phase(0),
+        Body::Accept(value) => Leg::Of(round(&INSTANCE, value.index.0), 2, request_of(value).into_iter().collect()),
+        Body::Chosen => round(&INSTANCE, chosen.0).phase(4),
+        Body::Promise(_) | Body::Accepted(_) | Body::Rejected => Leg::Answer,
+        Body::Heartbeat(_) | Body::HeartbeatReply { .. } | Body::Fetch { .. } | Body::Values(_) | Body::Chunk { .. } => {
+            return None;
+        }
+    })
+}

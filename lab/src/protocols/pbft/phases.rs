@@ -1,0 +1,53 @@
+//! The phases of PBFT's normal case (§4.2, Figure 1) and of its view change (§4.4).
+
+use quorumscope_core::protocols::pbft::{Message, Subject};
+use quorumscope_core::types::NodeId;
+
+use crate::protocols::replica::messages::requests;
+use crate::trace::chart::{Key, Leg, Route};
+
+const NORMAL: Route = Route {
+    title: "View {term}, sequence number {number}",
+    label: "s{number}",
+    phases: &["pre-prepare", "prepare", "commit"],
+    chained: false,
+    counted: &[(1, "prepared"), (2, "committed")],
+};
+
+const VIEW_CHANGE: Route = Route {
+    title: "Change to view {term}",
+    label: "view {term}",
+    phases: &["view-change", "new-view"],
+    chained: false,
+    counted: &[(0, "quorum")],
+};
+
+pub(crate) fn leg(message: &Message, _: NodeId) -> Option<Leg> {
+    of(message)
+}
+
+pub(crate) fn of(message: &Message) -> Option<Leg> {
+    Some(match message {
+        Message::Requests(relayed) => Leg::Forward(requests(&relayed.bundles)),
+        Message::PrePrepare(proposal) => Leg::Of(slot(proposal.subject()), 0, requests(proposal.value.batch().bundles())),
+        Message::Prepare(vote) => slot(vote.subject).phase(1),
+        Message::Commit(vote) => slot(vote.subject).phase(2),
+        Message::ViewChange(change) => VIEW_CHANGE.round(change.view, 0).phase(0),
+        Message::NewView(begun) => VIEW_CHANGE.round(begun.view, 0).phase(1),
+        Message::Later { epoch, message } => of(message)?.within(*epoch, 0),
+        Message::Checkpoint(_)
+        | Message::StatusReport(_)
+        | Message::Committed(_)
+        | Message::Stable(_)
+        | Message::FetchValues(_)
+        | Message::Body(..)
+        | Message::FetchChunk(_)
+        | Message::Chunk(_)
+        | Message::Evidence(_)
+        | Message::Epoch(_) => return None,
+    })
+}
+
+fn slot(subject: Subject) -> Key {
+    NORMAL.round(subject.view, subject.sequence.0)
+}

@@ -1,0 +1,54 @@
+//! The phases of an election (§5.2; thesis §9.6), of an entry (§5.3) and of a snapshot's chunk (§7).
+
+use quorumscope_core::protocols::raft::{AppendEntries, Message};
+use quorumscope_core::types::NodeId;
+
+use crate::trace::chart::{Leg, Route, request_of};
+
+const ELECTION: Route = Route {
+    title: "{owner} stands for term {term}",
+    label: "{owner}, term {term}",
+    phases: &["pre-vote", "answer", "request vote", "vote"],
+    chained: true,
+    counted: &[],
+};
+
+const ENTRY: Route = Route {
+    title: "Term {term}, entry {number}",
+    label: "",
+    phases: &["append", "acknowledge"],
+    chained: false,
+    counted: &[],
+};
+
+const CHUNK: Route = Route {
+    title: "Snapshot, from byte {number}",
+    label: "byte {number}",
+    phases: &["chunk", "received"],
+    chained: true,
+    counted: &[],
+};
+
+pub(crate) fn leg(message: &Message, from: NodeId) -> Option<Leg> {
+    match message {
+        Message::PreVote(request) => Some(ELECTION.round(request.term, 0).owned_by(from).phase(0)),
+        Message::RequestVote(request) => Some(ELECTION.round(request.term, 0).owned_by(from).phase(2)),
+        Message::AppendEntries(sent) => append(sent),
+        Message::FeedEdge(feed) => append(&feed.append),
+        Message::Relayed(relayed) => append(&relayed.append),
+        Message::InstallSnapshot(chunk) => {
+            (!chunk.data.is_empty()).then(|| CHUNK.round(chunk.term, chunk.offset).phase(0))
+        }
+        Message::PreVoteReply(_)
+        | Message::RequestVoteReply(_)
+        | Message::AppendEntriesReply(_)
+        | Message::InstallSnapshotReply(_) => Some(Leg::Answer),
+        Message::Relay(_) | Message::ReadIndex(_) | Message::ReadIndexReply(_) | Message::TimeoutNow(_) => None,
+    }
+}
+
+/// An append belongs to the round of its last entry.
+fn append(append: &AppendEntries) -> Option<Leg> {
+    let last = append.entries.last()?;
+    Some(Leg::Of(ENTRY.round(append.term, last.index.0), 0, append.entries.iter().filter_map(|entry| request_of(entry)).collect()))
+}

@@ -1,0 +1,265 @@
+//! The messages of one round, by phase.
+//!
+//! Papers draw a protocol with one column for each phase (PBFT, Figure 1). A [`Chart`] is that figure, made from the
+//! records of a run. Each protocol names its phases in a `Route`, and its module `phases` says to which round and phase
+//! a message belongs. Heartbeats and catch-up traffic belong to none. A message that repeats one with the same fate is
+//! left out. Read `lanes` for all messages in real time.
+
+use quorumscope_core::entry::Entry;
+use quorumscope_core::record::{AnyMessage, Body, Endpoint};
+use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Term, Time};
+
+use super::face;
+use super::lanes::{End, Flight};
+use super::timeline::{MarkKind, Timeline};
+use crate::protocols;
+use crate::text::text;
+use crate::view::Content;
+
+mod sort;
+#[cfg(test)]
+mod tests;
+
+use sort::{Draft, Round, Step, Trip};
+
+/// How many records before and after the cursor are searched for rounds.
+const REACH: u64 = 4_096;
+/// The searched records move in steps of this many.
+const STRIDE: u64 = 1_024;
+
+/// A client's request.
+pub type Request = (ClientId, RequestNumber);
+
+/// One round, or several that compete or build on each other.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Chart {
+    /// The phases, in order. There are none if no round is near the cursor.
+    pub columns: Vec<Column>,
+    /// The votes that the nodes count, if the chart is one round.
+    pub votes: Option<Votes>,
+}
+
+/// The messages of one phase of one round.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Column {
+    /// The phase's name in the paper.
+    pub phase: &'static str,
+    /// The round's short name, if the chart may hold several.
+    pub round: String,
+    /// The round's full name, with the operations that it orders.
+    pub title: String,
+    /// The phase's colour, or in a chart of several rounds the round's. It is given as a term of that hue.
+    pub hue: Term,
+    /// The messages, in order of departure.
+    pub flights: Vec<Flight>,
+    /// The nodes that are crashed when the phase begins.
+    pub down: Vec<NodeId>,
+}
+
+/// Where the board shows the votes of a round.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Votes {
+    /// The label of the round's [`face::Group`].
+    pub label: String,
+    /// The round's term.
+    pub term: Term,
+    /// For each of the group's last columns: the phase, its hue, and the word for its quorum.
+    pub phases: Vec<(&'static str, Term, &'static str)>,
+    /// The requests that the round orders.
+    pub requests: Vec<Request>,
+}
+
+/// The phases of one kind of round.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Route {
+    /// A round's full name: a template with `{term}`, `{number}` and `{owner}`.
+    pub(crate) title: &'static str,
+    /// Its short name, as the board has it.
+    pub(crate) label: &'static str,
+    pub(crate) phases: &'static [&'static str],
+    /// Whether rounds that touch in time share a chart.
+    pub(crate) chained: bool,
+    /// The phases whose votes a node counts, each with the word for its quorum.
+    pub(crate) counted: &'static [(usize, &'static str)],
+}
+
+/// The identity of a round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Key {
+    pub(crate) route: &'static Route,
+    pub(crate) epoch: u64,
+    pub(crate) term: Term,
+    pub(crate) number: u64,
+    /// The node that runs it, if several nodes may run a round in one term.
+    pub(crate) owner: Option<NodeId>,
+}
+
+/// The part of a message in a round.
+#[derive(Debug)]
+pub(crate) enum Leg {
+    /// It belongs to a phase of a round, and carries these requests.
+    Of(Key, usize, Vec<Request>),
+    /// It belongs to the phase after that of the message which it answers.
+    Answer,
+    /// It passes requests on to the leader.
+    Forward(Vec<Request>),
+}
+
+impl Route {
+    pub(crate) fn round(&'static self, term: Term, number: u64) -> Key {
+        Key { route: self, epoch: 0, term, number, owner: None }
+    }
+}
+
+impl Key {
+    pub(crate) fn owned_by(self, owner: NodeId) -> Self {
+        Self { owner: Some(owner), ..self }
+    }
+
+    pub(crate) fn phase(self, phase: usize) -> Leg {
+        Leg::Of(self, phase, Vec::new())
+    }
+
+    fn named(&self, template: &str) -> String {
+        text!(template, term = self.term.within_instance().0, number = self.number, owner = self.owner)
+    }
+}
+
+impl Leg {
+    /// The same leg in an epoch, and in an instance of the hybrid.
+    pub(crate) fn within(mut self, epoch: u64, instance: u64) -> Self {
+        if let Self::Of(key, ..) = &mut self {
+            key.epoch = key.epoch.max(epoch);
+            key.term = if instance > 0 { key.term.in_instance(instance) } else { key.term };
+        }
+        self
+    }
+}
+
+/// The request that an entry holds, if a client sent it.
+pub(crate) fn request_of(entry: &Entry) -> Option<Request> {
+    (entry.client != ClientId(0)).then_some((entry.client, entry.number))
+}
+
+macro_rules! dispatch {
+    ($($variant:ident $module:ident,)+) => {
+        fn leg(message: &AnyMessage, from: NodeId) -> Option<Leg> {
+            match message {
+                $(AnyMessage::$variant(message) => protocols::$module::phases::leg(message, from),)+
+            }
+        }
+    };
+}
+quorumscope_core::with_protocols!(dispatch);
+
+/// Finds the chart for a moving cursor. Make a new one when known records are replaced.
+#[derive(Debug, Default)]
+pub struct Charts {
+    /// The positions that were searched.
+    searched: Option<(u64, u64)>,
+    rounds: Vec<Round>,
+    drafts: Vec<Draft>,
+    shown: Option<usize>,
+}
+
+impl Charts {
+    /// The chart for this time, if it may differ from the one returned last.
+    pub fn follow(&mut self, timeline: &Timeline, time: Time) -> Option<Chart> {
+        let middle = timeline.position_at(time) / STRIDE * STRIDE;
+        let (first, last) = (middle.saturating_sub(REACH), (middle + STRIDE + REACH).min(timeline.len()));
+        let is_new = self.searched.replace((first, last)) != Some((first, last));
+        if is_new {
+            self.rounds = sort::rounds(timeline, first..last);
+            self.drafts = sort::drafts(&self.rounds);
+        }
+        let shown = sort::current(&self.drafts, time);
+        let changed = core::mem::replace(&mut self.shown, shown) != shown || is_new;
+        changed.then(|| shown.map(|shown| self.chart(&self.drafts[shown], timeline)).unwrap_or_default())
+    }
+
+    fn chart(&self, draft: &Draft, timeline: &Timeline) -> Chart {
+        let keys = || draft.columns.iter().filter_map(|(round, _)| self.rounds[*round].key);
+        let has_rivals = keys().zip(keys().skip(1)).any(|(one, next)| (one.term, one.owner) != (next.term, next.owner));
+        let mut began = Time(0);
+        let mut column = |&(round, step): &(usize, Step)| {
+            let round = &self.rounds[round];
+            let flights: Vec<Flight> = round.of(step).filter_map(|trip| flight(trip, timeline)).collect();
+            // An empty phase would have begun with the one before it.
+            began = flights.first().map_or(began, |flight| flight.departed);
+            let chained = round.key.filter(|key| key.route.chained && matches!(step, Step::Phase(_)));
+            let rival = chained.filter(|_| has_rivals).map(|key| key.owner.map_or(key.term, |by| Term(by.0.into())));
+            Column {
+                phase: step.name(round.key),
+                round: chained.map(|key| key.named(key.route.label)).unwrap_or_default(),
+                title: title(round, timeline),
+                hue: rival.unwrap_or(if has_rivals { Term(0) } else { step.hue() }),
+                flights,
+                down: down(timeline, began),
+            }
+        };
+        let columns = draft.columns.iter().map(&mut column).collect();
+        Chart { columns, votes: draft.columns.first().and_then(|(round, _)| votes(&self.rounds[*round])) }
+    }
+}
+
+fn votes(round: &Round) -> Option<Votes> {
+    let key = round.key.filter(|key| !key.route.counted.is_empty())?;
+    let phase = |&(phase, word)| (Step::Phase(phase).name(Some(key)), Step::Phase(phase).hue(), word);
+    let phases = key.route.counted.iter().map(phase).collect();
+    Some(Votes { label: key.named(key.route.label), term: key.term, phases, requests: round.requests.clone() })
+}
+
+fn title(round: &Round, timeline: &Timeline) -> String {
+    let name = round.key.map_or("A request outside any round".into(), |key| key.named(key.route.title));
+    let asked = round.of(Step::Request).find_map(|trip| match &timeline.record(trip.position)?.body {
+        Body::Asked { operation, .. } => Some(operation),
+        _ => None,
+    });
+    match (asked, round.requests.len()) {
+        (Some(operation), 1) => format!("{name}: {operation}"),
+        (_, 0 | 1) => name,
+        (_, count) => format!("{name}: {count} requests"),
+    }
+}
+
+fn flight(trip: &Trip, timeline: &Timeline) -> Option<Flight> {
+    let record = timeline.record(trip.position)?;
+    let face = match &record.body {
+        Body::Sent { message, .. } => face::peer(message),
+        Body::Asked { number, operation, .. } => {
+            face::message(&Content::Request { number: *number, operation: operation.clone() })
+        }
+        Body::Answered { number, outcome, .. } => {
+            face::message(&Content::Answer { number: *number, outcome: outcome.clone() })
+        }
+        _ => return None,
+    };
+    let Trip { from, to, departed, end, .. } = *trip;
+    Some(Flight { key: (record.id, 0), from, to, departed, end: end?, face })
+}
+
+/// The nodes that are crashed at a time.
+fn down(timeline: &Timeline, time: Time) -> Vec<NodeId> {
+    let mut down = Vec::new();
+    for mark in timeline.marks().iter().take_while(|mark| mark.at <= time) {
+        if matches!(mark.kind, MarkKind::Crash | MarkKind::Restart) {
+            down.retain(|node| Some(*node) != mark.node);
+            down.extend(mark.node.filter(|_| mark.kind == MarkKind::Crash));
+        }
+    }
+    down
+}
+
+impl Chart {
+    /// All messages, phase by phase.
+    pub fn flights(&self) -> impl Iterator<Item = &Flight> {
+        self.columns.iter().flat_map(|column| &column.flights)
+    }
+
+    /// Whether a message of the chart has reached a node by a time.
+    #[must_use]
+    pub fn has_reached(&self, node: NodeId, time: Time) -> bool {
+        let mut of_peers = self.flights().filter(|flight| matches!(flight.from, Endpoint::Node(_)));
+        of_peers.any(|flight| flight.to == Endpoint::Node(node) && matches!(flight.end, End::Arrived(at) if at <= time))
+    }
+}

@@ -1,0 +1,272 @@
+//! Sorts messages into rounds, and rounds into charts.
+
+use core::ops::Range;
+
+use litemap::LiteMap;
+use quorumscope_core::few;
+use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
+use quorumscope_core::types::{RecordId, Term, Time};
+
+use super::{Key, Leg, Request, leg};
+use crate::trace::lanes::End;
+use crate::trace::timeline::Timeline;
+
+/// A column of a round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    Request,
+    Forward,
+    Phase(usize),
+    Reply,
+}
+
+impl Step {
+    pub fn name(self, key: Option<Key>) -> &'static str {
+        match self {
+            Self::Request => "request",
+            Self::Forward => "forward",
+            Self::Phase(phase) => key.and_then(|key| key.route.phases.get(phase)).copied().unwrap_or_default(),
+            Self::Reply => "reply",
+        }
+    }
+
+    /// Neighbours differ in hue. No phase takes the red one, which a loss has.
+    pub fn hue(self) -> Term {
+        match self {
+            Self::Request | Self::Reply => Term(4),
+            Self::Forward => Term(6),
+            Self::Phase(phase) => Term([1, 2, 3, 6][phase % 4]),
+        }
+    }
+}
+
+/// A message, without its display data.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Trip {
+    /// The position of the record that sent it.
+    pub position: u64,
+    pub step: Step,
+    pub from: Endpoint,
+    pub to: Endpoint,
+    pub departed: Time,
+    /// `None` until it leaves: it may wait for a write.
+    pub end: Option<End>,
+}
+
+impl Trip {
+    /// The last time at which it is known to travel.
+    fn over(&self) -> Time {
+        match self.end {
+            Some(End::Arrived(at) | End::Lost(at, _) | End::OnItsWay(Some(at))) => at,
+            Some(End::OnItsWay(None)) | None => self.departed,
+        }
+    }
+
+    fn is_lost(&self) -> bool {
+        matches!(self.end, Some(End::Lost(..)))
+    }
+
+    fn is_of_peers(&self) -> bool {
+        matches!(self.step, Step::Phase(_))
+    }
+}
+
+/// A round with its messages.
+#[derive(Debug)]
+pub(super) struct Round {
+    /// `None` for a request that no round orders.
+    pub key: Option<Key>,
+    pub requests: Vec<Request>,
+    /// In order of departure.
+    trips: Vec<Trip>,
+}
+
+impl Round {
+    pub fn of(&self, step: Step) -> impl Iterator<Item = &Trip> {
+        self.trips.iter().filter(move |trip| trip.step == step)
+    }
+
+    /// When its first phase begins.
+    fn begins(&self) -> Time {
+        let first = self.trips.iter().find(|trip| trip.is_of_peers()).or(self.trips.first());
+        first.map_or(Time(0), |trip| trip.departed)
+    }
+
+    /// Adds a message, unless an earlier one of its phase took the same way with the same fate.
+    fn add(&mut self, trip: Trip) {
+        let way = |trip: &Trip| (trip.step, trip.from, trip.to, trip.is_lost());
+        if !self.trips.iter().any(|other| way(other) == way(&trip)) {
+            self.trips.insert(self.trips.partition_point(|other| other.departed <= trip.departed), trip);
+        }
+    }
+}
+
+/// The messages of some records.
+#[derive(Default)]
+struct Scan {
+    /// Each with its round if it has one of its own, and its requests.
+    trips: Vec<(Trip, Option<Key>, Vec<Request>)>,
+    /// The trip that a record sent or delivered.
+    by_record: LiteMap<RecordId, usize>,
+}
+
+impl Scan {
+    fn see(&mut self, position: u64, record: &Record) -> Option<()> {
+        let (here, left) = (record.node.map(Endpoint::Node), Some(End::OnItsWay(None)));
+        let (from, to, step, key, requests, end) = match &record.body {
+            Body::Asked { client, number, to, .. } => {
+                (Endpoint::Client(*client), Endpoint::Node(*to), Step::Request, None, vec![(*client, *number)], left)
+            }
+            Body::Answered { client, number, .. } => {
+                (here?, Endpoint::Client(*client), Step::Reply, None, vec![(*client, *number)], left)
+            }
+            Body::Sent { to, message, .. } => {
+                let (step, key, requests) = match leg(message, record.node?)? {
+                    Leg::Of(key, phase, requests) => (Step::Phase(phase), Some(key), requests),
+                    Leg::Forward(requests) => (Step::Forward, None, requests),
+                    Leg::Answer => self.after(record.cause?).map(|(step, key)| (step, Some(key), Vec::new()))?,
+                };
+                (here?, Endpoint::Node(*to), step, key, requests, None)
+            }
+            _ => return self.travel(record),
+        };
+        self.by_record.insert(record.id, self.trips.len());
+        self.trips.push((Trip { position, step, from, to, departed: record.at, end }, key, requests));
+        Some(())
+    }
+
+    /// The phase after that of a delivered message.
+    fn after(&self, delivery: RecordId) -> Option<(Step, Key)> {
+        let &(Trip { step: Step::Phase(phase), .. }, Some(key), _) = self.trips.get(*self.by_record.get(&delivery)?)?
+        else {
+            return None;
+        };
+        (phase + 1 < key.route.phases.len()).then_some((Step::Phase(phase + 1), key))
+    }
+
+    fn travel(&mut self, record: &Record) -> Option<()> {
+        let (message, end) = match record.body {
+            Body::Departed { message, arrives, duplicate: false } => (message, End::OnItsWay(arrives)),
+            Body::Delivered { message } => (message, End::Arrived(record.at)),
+            Body::Dropped { reason: DropReason::SenderCrashed, .. } => return None,
+            Body::Dropped { message, reason } => (message, End::Lost(record.at, reason)),
+            _ => return None,
+        };
+        let number = *self.by_record.get(&message)?;
+        let (trip, ..) = self.trips.get_mut(number)?;
+        if trip.end.is_none() {
+            trip.departed = record.at;
+        }
+        // Of two copies, the first to arrive counts.
+        if !matches!(trip.end, Some(End::Arrived(_))) {
+            trip.end = Some(end);
+        }
+        if matches!(end, End::Arrived(_)) {
+            self.by_record.insert(record.id, number);
+        }
+        Some(())
+    }
+}
+
+/// The rounds of the records at these positions.
+pub(super) fn rounds(timeline: &Timeline, positions: Range<u64>) -> Vec<Round> {
+    let mut scan = Scan::default();
+    for position in positions {
+        timeline.record(position).and_then(|record| scan.see(position, record));
+    }
+    scan.trips.retain(|(trip, ..)| trip.end.is_some());
+    let mut rounds: Vec<Round> = Vec::new();
+    for (trip, key, requests) in scan.trips.iter().filter(|(_, key, _)| key.is_some()) {
+        let number = rounds.iter().rposition(|round| round.key == *key).unwrap_or_else(|| {
+            // A new view votes again on a position without sending its requests again.
+            let place = |key: Option<Key>| key.map(|key| (key.route, key.epoch, key.term.instance(), key.number));
+            let earlier = rounds.iter().rfind(|round| trip.step != Step::Phase(0) && place(round.key) == place(*key));
+            let requests = earlier.filter(|_| requests.is_empty()).map(|round| round.requests.clone());
+            rounds.push(Round { key: *key, requests: requests.unwrap_or_default(), trips: Vec::new() });
+            rounds.len() - 1
+        });
+        let round = &mut rounds[number];
+        round.add(*trip);
+        round.requests = few::distinct(round.requests.iter().chain(requests).copied());
+    }
+    for (trip, _, requests) in scan.trips.iter().filter(|(_, key, _)| key.is_none()) {
+        let orders = |round: &Round| requests.iter().any(|request| round.requests.contains(request));
+        let next = rounds.iter().position(|round| orders(round) && round.begins() >= trip.departed);
+        let last = rounds.iter().rposition(|round| orders(round) && round.begins() <= trip.departed);
+        match if trip.step == Step::Reply { last.or(next) } else { next.or(last) } {
+            Some(number) => rounds[number].add(*trip),
+            None => rounds.push(Round { key: None, requests: requests.clone(), trips: vec![*trip] }),
+        }
+    }
+    rounds
+}
+
+/// The columns of one chart, and the times at which it is busy.
+#[derive(Debug, Default)]
+pub(super) struct Draft {
+    /// Each as its round and step.
+    pub columns: Vec<(usize, Step)>,
+    /// The start and the end of each message, and whether it belongs to a phase.
+    trips: Vec<(Time, Time, bool)>,
+}
+
+impl Draft {
+    fn add(&mut self, rounds: &[Round], round: usize, step: Step) {
+        self.columns.push((round, step));
+        self.trips.extend(rounds[round].of(step).map(|trip| (trip.departed, trip.over(), trip.is_of_peers())));
+    }
+
+    /// Whether a message of a phase travels, or has just arrived: its receiver may write before it answers.
+    fn is_busy(&self, time: Time) -> bool {
+        self.trips.iter().any(|(from, to, of_peers)| *of_peers && *from <= time && time <= after_pause(*from, *to))
+    }
+
+    /// How long it is from a time to the nearest message. The past counts half, so a finished round stays a while.
+    fn distance(&self, time: Time) -> Option<u64> {
+        let to = |(from, to, _): &(Time, Time, bool)| from.0.saturating_sub(time.0) + time.0.saturating_sub(to.0) / 2;
+        self.trips.iter().map(to).min()
+    }
+}
+
+/// The end of a message, and as long again.
+fn after_pause(from: Time, to: Time) -> Time {
+    Time(to.0.saturating_add(to.0.saturating_sub(from.0)))
+}
+
+/// The charts of these rounds, oldest first.
+pub(super) fn drafts(rounds: &[Round]) -> Vec<Draft> {
+    let mut order: Vec<usize> = (0..rounds.len()).collect();
+    few::sort(&mut order, |a, b| rounds[*a].begins() < rounds[*b].begins());
+    let mut drafts: Vec<Draft> = Vec::new();
+    // The newest chart of chained rounds, and how long a further round may join it.
+    let mut chain: Option<(usize, Time)> = None;
+    for number in order {
+        let round = &rounds[number];
+        let chained = round.key.is_some_and(|key| key.route.chained);
+        let (at, open) = chain.filter(|(_, open)| chained && round.begins() <= *open).unwrap_or_else(|| {
+            drafts.push(Draft::default());
+            (drafts.len() - 1, Time(0))
+        });
+        let phases = (0..round.key.map_or(0, |key| key.route.phases.len())).map(Step::Phase);
+        for step in [Step::Request, Step::Forward].into_iter().chain(phases).chain([Step::Reply]) {
+            // A round by itself also shows the phases that it never reaches.
+            let is_due = matches!(step, Step::Phase(_)) || step == Step::Reply && !round.requests.is_empty();
+            if (is_due && !chained) || round.of(step).next().is_some() {
+                drafts[at].add(rounds, number, step);
+            }
+        }
+        if chained {
+            let ends = round.trips.iter().map(|trip| after_pause(trip.departed, trip.over()));
+            chain = Some((at, ends.fold(open, Time::max)));
+            let begins = |(round, step): &(usize, Step)| rounds[*round].of(*step).next().map(|trip| trip.departed);
+            few::sort(&mut drafts[at].columns, |a, b| begins(a) < begins(b));
+        }
+    }
+    drafts
+}
+
+/// The chart to show at a time: the oldest one that is busy, or else the nearest.
+pub(super) fn current(drafts: &[Draft], time: Time) -> Option<usize> {
+    let nearest = || (0..drafts.len()).min_by_key(|number| drafts[*number].distance(time));
+    drafts.iter().position(|draft| draft.is_busy(time)).or_else(nearest)
+}
