@@ -235,7 +235,7 @@ impl Component for App {
         let has_two = shown.has_two() && model.has_two;
         let views = match shown {
             Views::Both | Views::Lanes if has_two => "both",
-            Views::Both | Views::Ring | Views::Lanes => "ring-only",
+            Views::Both | Views::Ring | Views::Lanes | Views::Round => "ring-only",
             Views::Log => "log-only",
             Views::Board => "board-only",
         };
@@ -257,14 +257,14 @@ impl Component for App {
                 <main ref={self.stage.clone()} class={classes!("stage", views, model.computing().map(|_| "computing"))} {inert} aria-label={regions::STAGE}>
                     if shown.has_picture() {
                         <div class="ring-box">
-                            <div class="picture" ref={self.ring.clone()}>{ if shown == Views::Lanes { self.lanes() } else { self.stage() } }</div>
+                            <div class="picture" ref={self.ring.clone()}>{ if shown.has_lanes() { self.lanes() } else { self.stage() } }</div>
                             { self.caption() }
                         </div>
                     }
                     if shown == Views::Board || (has_two && kind.is_some()) {
                         { part(board::Props { view: model.cursor.view.clone(), width: self.table_width(), alone: shown == Views::Board, selection: model.selection, on: self.on.clone() }, board::board) }
                     } else if shown == Views::Log || has_two {
-                        { part(table::Props { view: model.cursor.view.clone(), width: self.table_width(), selection: model.selection, on: self.on.clone() }, table::log_table) }
+                        { part(table::Props { view: model.cursor.view.clone(), time: model.cursor.time, pace: model.pace, width: self.table_width(), selection: model.selection, on: self.on.clone() }, table::log_table) }
                     }
                     if !shown.has_picture() { { self.search() }{ self.notice() } }
                 </main>
@@ -416,12 +416,11 @@ impl App {
         }
     }
 
-    /// The width for logs and grids, in their own pixels. The style sheet enlarges them in lecture mode, and also
-    /// enlarges logs that fill the stage.
+    /// The width for logs and grids, in their own pixels. They are enlarged in lecture mode, and if they fill the stage.
     fn table_width(&self) -> f64 {
         const ENLARGED: f64 = 1.45;
-        let is_large = self.model.shown_views() == Views::Log && !self.room().is_phone();
-        self.stage_width / if self.model.lecture || is_large { ENLARGED } else { 1.0 }
+        let is_large = self.model.lecture || !self.model.shown_views().has_picture();
+        self.stage_width / if is_large && !self.room().is_phone() { ENLARGED } else { 1.0 }
     }
 
     /// Covers the page until a key press or a click.
@@ -445,6 +444,9 @@ impl App {
         let props = lanes::Props {
             view,
             lanes,
+            chart: (model.shown_views() == Views::Round).then(|| model.cursor.chart.clone()),
+            pace: model.pace,
+            large: model.lecture,
             window: model.cursor.window,
             time: model.cursor.time,
             size: self.ring_size,

@@ -86,6 +86,7 @@ fn meaning(key: &str, shift: bool, model: &Model) -> Option<Command> {
         "p" | "P" => return Some(Command::Focus("#propose-key", Some(Sheet::Inspector))),
         "d" | "D" => Action::ToggleTheme,
         "v" | "V" => Action::Views(model.shown_views().next(model.board_kind().is_some(), model.has_two)),
+        "r" | "R" => Action::Views(model.shown_views().other_axis()),
         "[" => Action::Span(2.0),
         "]" => Action::Span(0.5),
         "s" | "S" => Action::Share { lecture: model.lecture },
@@ -119,7 +120,7 @@ fn sheet(sheet: Sheet, model: &Model) -> Action {
 fn view(digit: &str, model: &Model) -> Option<Views> {
     match digit {
         "1" => Some(Views::Ring),
-        "2" => Some(Views::Lanes),
+        "2" => Some(Views::lanes(model.board_kind().is_some())),
         "3" => Some(Views::Log),
         "4" if model.board_kind().is_some() => Some(Views::Board),
         _ => None,

@@ -15,7 +15,7 @@ use quorumscope_core::record::{Body, Record, Role};
 use quorumscope_core::replica::epoch;
 use quorumscope_core::types::{NodeId, RecordId, Term, Time};
 
-use super::describe::Description;
+use super::describe::{Description, Succession};
 use crate::protocols::ProtocolName;
 use crate::view::{Liveness, View};
 
@@ -37,9 +37,9 @@ const MAX_MARKS: usize = 65_536;
 /// The kind of event that a mark shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MarkKind {
-    /// A node became candidate.
+    /// A node became candidate. Where leaders take turns: a node was the first to give a view up.
     Election,
-    /// A node became leader.
+    /// A node became leader, unless leaders take turns.
     Leader,
     /// The oracle reported a commit.
     Commit,
@@ -185,7 +185,11 @@ impl Timeline {
             Body::Noted(Event::Epoch(epoch::Event::Begun { epoch, .. })) => {
                 (*epoch > self.end.epoch && !before.is_some_and(|node| node.lies)).then_some(MarkKind::Epoch)
             }
-            Body::Noted(_) => Description::facts(record)?.mark,
+            Body::Noted(_) => {
+                let facts = Description::facts(record)?;
+                let gave_up = matches!(facts.succession, Some(Succession::GaveUp)) && self.end.presentation().rotates;
+                facts.mark.or_else(|| (gave_up && self.is_first_to_give_up()).then_some(MarkKind::Election))
+            }
             Body::Violated { .. } => Some(MarkKind::Violation),
             Body::Gap { .. } => Some(MarkKind::Gap),
             Body::Departed { message, arrives, duplicate } => {
@@ -197,6 +201,13 @@ impl Timeline {
             }
             _ => None,
         }
+    }
+
+    /// Whether no view was given up since a leader last began to lead.
+    fn is_first_to_give_up(&self) -> bool {
+        let since = self.terms.last().map_or(Time(0), |band| band.from);
+        let mut marks = self.marks.iter().rev().take_while(|mark| mark.at >= since);
+        !marks.any(|mark| mark.kind == MarkKind::Election)
     }
 
     /// Opens and closes bands as nodes gain and lose leadership. Returns a mark kind if the change is notable. `before`
@@ -218,7 +229,8 @@ impl Timeline {
         let known = self.terms.iter().rev().any(|band| band.leader == id && band.to.is_none());
         if leads && !known {
             self.terms.push(TermBand { term: now.1, epoch: node.epoch(), leader: id, from: record.at, to: None });
-            return Some(MarkKind::Leader);
+            // Where leaders take turns, a new one is nothing unusual.
+            return (!self.end.presentation().rotates).then_some(MarkKind::Leader);
         }
         let campaigned = before.is_some_and(|(role, _)| role == Role::Candidate);
         (now.0 == Role::Candidate && !campaigned).then_some(MarkKind::Election)

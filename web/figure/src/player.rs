@@ -6,6 +6,7 @@
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::share::{self, Link};
 use quorumscope_lab::scenario::{RunError, Scenario};
+use quorumscope_lab::trace::chart::{Chart, Charts};
 use quorumscope_lab::trace::lanes::Lanes;
 use quorumscope_lab::trace::timeline::MarkKind;
 use quorumscope_lab::view::View;
@@ -35,6 +36,8 @@ pub struct Figure {
     recording: Recording,
     /// The lanes drawn last, with their window and the number of records up to its end.
     lanes: (Lanes, Option<(Time, Time, u64)>),
+    /// The round drawn last.
+    chart: (Chart, Charts),
     /// A command and the run with it, while that catches up.
     replay: Option<((Time, String), Recording)>,
     filming: Option<Filming>,
@@ -54,7 +57,14 @@ impl Figure {
     /// Settings that cannot run.
     pub fn new(script: Script) -> Result<Self, Error> {
         let recording = Recording::new(&script.scenario)?;
-        Ok(Self { script, recording, lanes: Default::default(), replay: None, filming: None })
+        Ok(Self {
+            script,
+            recording,
+            lanes: Default::default(),
+            chart: Default::default(),
+            replay: None,
+            filming: None,
+        })
     }
 
     /// The script that it plays, with the commands so far.
@@ -193,6 +203,7 @@ impl Figure {
         self.script.captions.retain(|(caption, _)| *caption <= at);
         self.script.end = self.script.end.max(self.script.settled(at));
         (self.recording, self.lanes.1, self.filming) = (replay, None, None);
+        self.chart.1 = Charts::default();
         Ok(true)
     }
 
@@ -234,9 +245,20 @@ impl Figure {
         if look.panels.contains(&Panel::Lanes) && self.lanes.1 != key {
             self.lanes = (timeline.lanes(from, to), key);
         }
+        if let Some(chart) = look.panels.contains(&Panel::Round).then(|| self.chart.1.follow(timeline, at)).flatten() {
+            self.chart.0 = chart;
+        }
         let position = timeline.position_at(at);
         let recent = (position.saturating_sub(RECENT)..position).filter_map(|back| timeline.record(back));
         let losses = recent.filter_map(|record| Loss::of(record, timeline)).collect();
-        Moment { view: timeline.view_at(position), time, losses, linger, lanes: &self.lanes.0, window }
+        Moment {
+            view: timeline.view_at(position),
+            time,
+            losses,
+            linger,
+            lanes: &self.lanes.0,
+            window,
+            chart: &self.chart.0,
+        }
     }
 }

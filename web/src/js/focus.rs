@@ -86,7 +86,8 @@ impl Focus {
 
 /// Gives the focus to an element.
 pub(super) fn give(element: Option<Element>) {
-    if let Some(element) = element.and_then(|element| element.dyn_into::<HtmlElement>().ok()) {
+    // An SVG element has the same method.
+    if let Some(element) = element.map(Element::unchecked_into::<HtmlElement>) {
         // If the element cannot take the focus, the focus stays where it is.
         let _ = element.focus();
     }

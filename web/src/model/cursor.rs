@@ -8,6 +8,7 @@ use std::sync::Arc;
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::record::{Began, Body, Record};
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
+use quorumscope_lab::trace::chart::{Chart, Charts};
 use quorumscope_lab::trace::lanes::Lanes;
 use quorumscope_lab::trace::timeline::{Mark, MarkKind, TermBand, Timeline};
 use quorumscope_lab::trace::why::committed::{Support, support};
@@ -34,6 +35,10 @@ pub struct Cursor {
     pub window: (Micros, Micros),
     /// The marks at the last layout of the lanes. They change whenever the records do.
     laid: Shared<Marks>,
+    /// The round at the cursor, if it is shown.
+    pub chart: Shared<Chart>,
+    /// The rounds near the cursor, and the marks when they were found.
+    charts: (Charts, Shared<Marks>),
     /// Counts the views shown, so that callers can detect a change.
     pub shown: u64,
     /// The marks and terms of all known records.
@@ -97,6 +102,8 @@ impl Default for Cursor {
             lanes: Shared::default(),
             window: (0.0, 0.0),
             laid: Shared::default(),
+            chart: Shared::default(),
+            charts: Default::default(),
             shown: 0,
             marks: Shared::default(),
             time: 0.0,
@@ -162,6 +169,16 @@ impl Cursor {
         if self.window != window || self.laid != self.marks {
             self.lanes = Shared::new(self.timeline.lanes(instant(window.0), instant(window.1)));
             (self.window, self.laid) = (window, self.marks.clone());
+        }
+    }
+
+    /// Finds the round at the cursor.
+    pub fn lay_chart(&mut self) {
+        if self.charts.1 != self.marks {
+            self.charts = (Charts::default(), self.marks.clone());
+        }
+        if let Some(chart) = self.charts.0.follow(&self.timeline, instant(self.time)) {
+            self.chart = Shared::new(chart);
         }
     }
 

@@ -203,9 +203,8 @@ fn change_of_leaders(timeline: &Timeline, view: &View, selection: Option<Selecti
 
 /// The records up to the moment at which a node last became leader, newest first.
 fn since_it_leads(timeline: &Timeline, leader: NodeId) -> impl Iterator<Item = &Record> {
-    let marks = timeline.marks().iter().rev();
-    let began = marks.clone().find(|mark| mark.kind == MarkKind::Leader && mark.node == Some(leader));
-    let position = began.map_or(0, |mark| mark.position);
+    let band = timeline.terms().iter().rfind(|band| band.leader == leader);
+    let position = band.map_or(0, |band| timeline.position_at(band.from));
     (position.saturating_sub(SEARCHED)..position).rev().filter_map(|at| timeline.record(at))
 }
 

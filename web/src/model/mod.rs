@@ -354,6 +354,8 @@ impl Model {
         self.tell();
         if self.shown_views() == Views::Lanes {
             self.cursor.lay_lanes(lanes::window(self.cursor.time, self.span, self.cursor.began));
+        } else if self.shown_views() == Views::Round {
+            self.cursor.lay_chart();
         }
         effects
     }

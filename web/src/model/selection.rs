@@ -25,6 +25,8 @@ pub enum Views {
     Ring,
     /// One lane per node over time, and below them the board or the log.
     Lanes,
+    /// The lanes of one round, with a column for each phase and the votes beside them.
+    Round,
     /// The log alone.
     Log,
     /// The board alone: the votes that each replica has received.
@@ -37,12 +39,30 @@ impl Views {
     pub fn next(self, has_board: bool, has_two: bool) -> Self {
         match self {
             Self::Both => Self::Ring,
-            Self::Ring => Self::Lanes,
-            Self::Lanes => Self::Log,
+            Self::Ring => Self::lanes(has_board),
+            Self::Lanes | Self::Round => Self::Log,
             Self::Log if has_board => Self::Board,
             Self::Log | Self::Board if has_two => Self::Both,
             Self::Log | Self::Board => Self::Ring,
         }
+    }
+
+    /// The lanes that a run opens with. A protocol with a board has phases of votes, which show best by phase.
+    #[must_use]
+    pub fn lanes(has_board: bool) -> Self {
+        if has_board { Self::Round } else { Self::Lanes }
+    }
+
+    /// The lanes on the other axis: by phase, unless they are already.
+    #[must_use]
+    pub fn other_axis(self) -> Self {
+        if self == Self::Round { Self::Lanes } else { Self::Round }
+    }
+
+    /// Whether the picture is lanes, on either axis.
+    #[must_use]
+    pub fn has_lanes(self) -> bool {
+        matches!(self, Self::Lanes | Self::Round)
     }
 
     /// The views to show, depending on whether the run has a board.
@@ -50,14 +70,14 @@ impl Views {
     pub fn shown(self, has_board: bool) -> Self {
         match self {
             Self::Board if !has_board => Self::Both,
-            Self::Both | Self::Ring | Self::Lanes | Self::Log | Self::Board => self,
+            Self::Both | Self::Ring | Self::Lanes | Self::Round | Self::Log | Self::Board => self,
         }
     }
 
     /// Whether a picture of the nodes is among them: the ring, or lanes in its place.
     #[must_use]
     pub fn has_picture(self) -> bool {
-        matches!(self, Self::Both | Self::Ring | Self::Lanes)
+        matches!(self, Self::Both | Self::Ring | Self::Lanes | Self::Round)
     }
 
     /// Whether the log, or the run's board if it has one, appears below the picture.
@@ -73,6 +93,7 @@ impl Views {
             Self::Both => "both",
             Self::Ring => "ring",
             Self::Lanes => "lanes",
+            Self::Round => "round",
             Self::Log => "log",
             Self::Board => "board",
         }
@@ -84,6 +105,7 @@ impl Views {
         match name {
             "ring" => Self::Ring,
             "lanes" => Self::Lanes,
+            "round" => Self::Round,
             "log" => Self::Log,
             "board" => Self::Board,
             _ => Self::Both,

@@ -47,9 +47,11 @@ pub struct Props {
 pub fn bar(props: &Props) -> Html {
     let send = |action: Action| emits(&props.on, action);
     let view = |views: Views, text: &'static str| {
+        let pressed = props.views == views || props.views.has_lanes() && views.has_lanes();
+        let wanted = if views.has_lanes() { Views::lanes(props.board.is_some()) } else { views };
         html! {
-            <button aria-pressed={(props.views == views).to_string()} data-testid={format!("views-{}", views.name())}
-                onclick={send(Action::Views(views))}>{ text }</button>
+            <button aria-pressed={pressed.to_string()} data-testid={format!("views-{}", views.name())}
+                onclick={send(Action::Views(wanted))}>{ text }</button>
         }
     };
     let (theme_icon, theme) = if props.dark { (Icon::Sun, texts::TO_LIGHT) } else { (Icon::Moon, texts::TO_DARK) };

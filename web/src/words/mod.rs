@@ -16,7 +16,7 @@ pub use acts::act;
 pub use bar_and_help::{bar, help, notice, share};
 pub use inspectors::{checks, insight, inspect, inspector};
 pub use lessons::{lesson, own};
-pub use stages::{board, hints, log, stage};
+pub use stages::{hints, stage};
 pub use timeline::{marks, search, time};
 
 /// The text that replaces a run while it is being computed.

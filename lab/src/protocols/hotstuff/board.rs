@@ -6,12 +6,12 @@
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::few;
 use quorumscope_core::protocols::hotstuff::{BlockStatus, Replica};
-use quorumscope_core::record::Detail;
-use quorumscope_core::types::{NodeId, Term};
+use quorumscope_core::record::{AnyHard, Detail};
+use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use crate::protocols::replica::board::requests;
 use crate::text::{list, text};
-use crate::trace::face::{Block, Board, Tree, runs};
+use crate::trace::face::{self, Block, Board, Proof, Tree, runs};
 use crate::view::{NodeView, View};
 
 pub(super) fn tree(view: &View, most: usize) -> Board {
@@ -39,18 +39,49 @@ pub(super) fn tree(view: &View, most: usize) -> Board {
             term: *term,
             twin: known.iter().take(at).filter(|(view, _)| view == term).map(|_| 1).sum(),
             parent,
-            requests: one.requests,
+            commands: commands(view, one),
             certified: held.iter().any(|(_, block)| block.certified),
             committed: held.iter().filter(|(_, block)| block.committed).map(|(id, _)| *id).collect(),
             locked: by(&|replica| replica.lock.block == *hash),
             high: by(&|replica| replica.high.block == *hash),
             words: String::new(),
         };
-        block.words = told(&block, parent.and_then(|parent| known.get(parent)).map(|(view, _)| *view), replicas.len());
+        block.words = told(
+            &block,
+            one.requests,
+            parent.and_then(|parent| known.get(parent)).map(|(view, _)| *view),
+            replicas.len(),
+        );
         block.term = block.term.in_instance(view.epoch);
         blocks.push(block);
     }
-    Board::Tree(Tree { blocks })
+    Board::Tree(Tree { proof: chain_of_three(&blocks), blocks })
+}
+
+/// The labels of a block's requests, from any replica that stores it.
+fn commands(view: &View, block: &BlockStatus) -> Vec<String> {
+    if block.requests == 0 {
+        return Vec::new();
+    }
+    let stored = view.nodes.values().find_map(|node| match &node.hard {
+        Some(AnyHard::HotStuff(hard)) => hard.blocks.iter().rfind(|stored| stored.hash() == block.hash),
+        _ => None,
+    });
+    match stored.map(|stored| stored.batch().entries(LogIndex::ZERO, block.view)) {
+        Some(entries) => entries.iter().map(|entry| face::entry(entry).label).collect(),
+        None => vec![requests(block.requests)],
+    }
+}
+
+/// The newest committed block with its certified child and grandchild, if their views are consecutive (§5).
+fn chain_of_three(blocks: &[Block]) -> Option<Proof> {
+    let next = |parent: usize| {
+        let follows = |block: &Block| block.parent == Some(parent) && block.term.0 == blocks[parent].term.0 + 1;
+        blocks.iter().position(|block| block.certified && follows(block))
+    };
+    let first = blocks.iter().rposition(|block| !block.committed.is_empty())?;
+    let long = text!("three certified in a row commit view {view}", view = blocks[first].term.within_instance());
+    Some(Proof { first, last: next(next(first)?)?, words: [long, "three certified in a row".into()] })
 }
 
 fn replica_of(node: &NodeView) -> Option<&Replica> {
@@ -64,8 +95,11 @@ fn find(replica: &Replica, hash: Hash256) -> Option<&BlockStatus> {
     replica.blocks.iter().find(|block| block.hash == hash)
 }
 
-fn told(block: &Block, parent: Option<Term>, of: usize) -> String {
-    let held = requests(block.requests);
+fn told(block: &Block, count: u64, parent: Option<Term>, of: usize) -> String {
+    let mut held = requests(count);
+    if count > 0 && block.commands != [held.clone()] {
+        held = format!("{held} ({})", block.commands.join(", "));
+    }
     let mut text = match parent {
         Some(parent) => text!(
             "block of view {view}, after view {parent}: {requests}",

@@ -47,7 +47,9 @@ pub(crate) fn face(message: &Message) -> MessageFace {
         Body::Rejected => face.granted(false),
         Body::Heartbeat(beat) | Body::HeartbeatReply { beat, .. } => face.with(values![beat]),
         Body::Values(values) => face.with(values![values = Count::Entries(values.len() as u64)]),
-        Body::Chunk { meta, total, offset, .. } => face.with(values![index = meta.index, offset, total]),
+        Body::Chunk { meta, total, offset, data } => {
+            face.with(values![index = meta.index, offset, total]).carrying(*offset, data, *total)
+        }
     };
     face.named(name)
 }

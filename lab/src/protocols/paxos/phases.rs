@@ -23,7 +23,11 @@ pub(crate) fn leg(Message { ballot, chosen, body }: &Message, _: NodeId) -> Opti
         Body::Accept(value) => Leg::Of(round(&INSTANCE, value.index.0), 2, request_of(value).into_iter().collect()),
         Body::Chosen => round(&INSTANCE, chosen.0).phase(4),
         Body::Promise(_) | Body::Accepted(_) | Body::Rejected => Leg::Answer,
-        Body::Heartbeat(_) | Body::HeartbeatReply { .. } | Body::Fetch { .. } | Body::Values(_) | Body::Chunk { .. } => {
+        Body::Heartbeat(_)
+        | Body::HeartbeatReply { .. }
+        | Body::Fetch { .. }
+        | Body::Values(_)
+        | Body::Chunk { .. } => {
             return None;
         }
     })

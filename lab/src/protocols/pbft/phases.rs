@@ -29,7 +29,9 @@ pub(crate) fn leg(message: &Message, _: NodeId) -> Option<Leg> {
 pub(crate) fn of(message: &Message) -> Option<Leg> {
     Some(match message {
         Message::Requests(relayed) => Leg::Forward(requests(&relayed.bundles)),
-        Message::PrePrepare(proposal) => Leg::Of(slot(proposal.subject()), 0, requests(proposal.value.batch().bundles())),
+        Message::PrePrepare(proposal) => {
+            Leg::Of(slot(proposal.subject()), 0, requests(proposal.value.batch().bundles()))
+        }
         Message::Prepare(vote) => slot(vote.subject).phase(1),
         Message::Commit(vote) => slot(vote.subject).phase(2),
         Message::ViewChange(change) => VIEW_CHANGE.round(change.view, 0).phase(0),

@@ -135,6 +135,7 @@ fn install(InstallSnapshot { term, meta, offset, data, total, .. }: &InstallSnap
             .says("{from} sends {to} a part of its snapshot through entry {lastIncludedIndex}"),
     };
     face.in_term(*term)
+        .carrying(*offset, data, *total)
         .with(values![term, lastIncludedIndex = index, lastIncludedTerm = meta.term, offset])
         .with(values![data = Bytes(data.len() as u64), total = Bytes(*total), done = end == *total])
 }

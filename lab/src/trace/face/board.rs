@@ -167,6 +167,19 @@ pub(crate) fn heard_of(by: &[NodeId]) -> impl Fn(&NodeId) -> Mark {
 pub struct Tree {
     /// Sorted by view, parents first.
     pub blocks: Vec<Block>,
+    /// The blocks that commit the newest committed one, if all of them are shown.
+    pub proof: Option<Proof>,
+}
+
+/// A run of blocks that commits the first of them.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Proof {
+    /// The index of the first.
+    pub first: usize,
+    /// The index of the last.
+    pub last: usize,
+    /// What it proves, in a long and a short form.
+    pub words: [String; 2],
 }
 
 /// One block.
@@ -178,8 +191,8 @@ pub struct Block {
     pub twin: u32,
     /// The index of its parent, if the parent is shown.
     pub parent: Option<usize>,
-    /// How many requests it has.
-    pub requests: u64,
+    /// The label of each of its requests, or only their number if no replica stores the block any more.
+    pub commands: Vec<String>,
     /// Whether any replica knows that a quorum has voted for it.
     pub certified: bool,
     /// The replicas that have committed it.

@@ -99,7 +99,7 @@ fn whoever_has_left_its_view_shows_who_asks_for_the_next_one() {
 fn blocks_follow_each_other_and_are_locked_certified_and_committed_in_this_order() {
     let mut seen = (0, 0);
     watch(HOTSTUFF, 900, |view| {
-        let Tree { blocks } = tree(view);
+        let Tree { blocks, .. } = tree(view);
         for block in &blocks {
             assert!(block.parent.is_none_or(|parent| blocks[parent].term < block.term));
             if !block.locked.is_empty() || !block.committed.is_empty() {

@@ -126,6 +126,17 @@ impl Sign {
     }
 }
 
+/// The part of a snapshot that a message carries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Chunk {
+    /// Where it begins, in bytes.
+    pub offset: u64,
+    /// Its length.
+    pub bytes: u64,
+    /// The length of the whole snapshot.
+    pub total: u64,
+}
+
 /// A message as it is drawn and inspected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MessageFace {
@@ -143,6 +154,8 @@ pub struct MessageFace {
     pub term: Option<Term>,
     /// The subject of a vote or a proposal.
     pub subject: Option<Subject>,
+    /// The part of a snapshot that it carries.
+    pub chunk: Option<Chunk>,
     /// Its name: `AppendEntries 3–5`.
     pub name: String,
     /// Its fields under the paper's names.
@@ -194,6 +207,7 @@ impl MessageKind {
             sign: None,
             term: None,
             subject: None,
+            chunk: None,
             name: String::new(),
             fields: Vec::new(),
             says: "{from} sends {to} “{name}”".into(),
@@ -223,6 +237,10 @@ impl MessageFace {
     /// A reply that says yes or no.
     pub(crate) fn granted(self, yes: bool) -> Self {
         Self { sign: Some(if yes { Sign::Plus } else { Sign::Minus }), ..self }
+    }
+
+    pub(crate) fn carrying(self, offset: u64, data: &[u8], total: u64) -> Self {
+        Self { chunk: (!data.is_empty()).then_some(Chunk { offset, bytes: data.len() as u64, total }), ..self }
     }
 
     pub(crate) fn about(self, subject: Subject) -> Self {

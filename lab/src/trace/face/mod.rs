@@ -21,11 +21,13 @@ mod threat;
 mod verdict;
 
 pub use super::present::peer;
-pub use board::{Block, Board, Cell, Column, Grid, Group, Heading, Mark, Reached, Row, Table, Tree, board, board_kind};
+pub use board::{
+    Block, Board, Cell, Column, Grid, Group, Heading, Mark, Proof, Reached, Row, Table, Tree, board, board_kind,
+};
 pub(crate) use board::{heard_of, runs};
 pub use conflict::{Conflict, Side, conflict};
 pub use entries::{EntryClass, EntryFace, entry};
-pub use kinds::{Look, MessageFace, MessageKind, Shape, Sign};
+pub use kinds::{Chunk, Look, MessageFace, MessageKind, Shape, Sign};
 pub use messages::{legend, message};
 pub use nodes::{
     Liars, Ring, RoleFace, liars, marked, members, part_words, picked, role, short_role, standing, term, timer_words,

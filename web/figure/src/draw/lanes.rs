@@ -1,60 +1,94 @@
 //! How is a space-time diagram drawn? A lane for each client and node, an arrow for each message; time runs right.
+//!
+//! [`still`] stays as it is until the window of time moves. The [`cursor`] passes over it. Read `round` for the same
+//! lanes on an axis of equal steps.
 
 use quorumscope_core::record::Endpoint;
-use quorumscope_core::types::Time;
-use quorumscope_lab::trace::lanes::{Flight, Round, Stretch};
-use quorumscope_lab::view::Liveness;
+use quorumscope_core::types::{Term, Time};
+use quorumscope_lab::trace::face::Subjects;
+use quorumscope_lab::trace::lanes::{End, Flight, Lanes, Round, Stretch};
+use quorumscope_lab::view::{Liveness, View};
 
-use super::pen::{Layer, Motion, Pen, fill, font, stroke, tint};
-use super::theme::{ACCENT, BACKGROUND, BAD, GOOD, INK, Ink, LINE, MUTED, SURFACE};
-use super::{Moment, cluster};
+use super::note::{SMALL, first_fit, label, small};
+use super::{message, names, wording};
 use crate::scene::geometry::Point;
-use crate::scene::lanes::{Frame, Line};
-use crate::scene::layout::{Anchor, Size};
+use crate::scene::lanes::{Frame, Line, ROW};
+use crate::scene::layout::Anchor;
+use crate::scene::motion::Micros;
+use crate::scene::ring::hue;
 use crate::scene::{glyph, ruler};
+use crate::shape::ink::{ACCENT, BACKGROUND, BAD, FAINT, GOOD, INK, LINE, MUTED, SIDES, SOFT, SURFACE};
+use crate::shape::{Ink, Layer, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
 
-/// Messages carry their symbols while each has so many square pixels.
-const AREA_PER_SYMBOL: f64 = 1_800.0;
+/// More messages than these are drawn as lines alone.
+const WITH_SYMBOLS: usize = 260;
+/// The least distance between two symbols, in pixels.
+const APART: f64 = 24.0;
 
-pub(super) fn draw(pen: &mut Pen, moment: &Moment<'_>, size: Size, cursor: bool) {
-    let (lanes, frame) = (moment.lanes, Frame::compact(size, moment.view, moment.window));
-    for (_, round) in frame.rows(&lanes.rounds).into_iter().filter(|(row, _)| *row == 0) {
-        phases(pen, round, &frame);
+/// The whole diagram. With a time, it has a cursor.
+#[must_use]
+pub fn draw(view: &View, lanes: &Lanes, frame: &Frame, time: Option<Micros>) -> Vec<Shape> {
+    let mut shapes = still(lanes, frame, None);
+    shapes.extend(time.into_iter().flat_map(|time| cursor(frame, time)));
+    shapes.extend(names::names(view, frame, None));
+    shapes
+}
+
+/// The hue of a term. The first term has one too, because here every line would be grey.
+pub(super) fn ink(term: Term) -> Ink {
+    if hue(term) == 0 { SIDES[0] } else { Ink::of(term) }
+}
+
+/// All that does not move with the cursor.
+#[must_use]
+pub fn still(lanes: &Lanes, frame: &Frame, selection: Option<Selection>) -> Vec<Shape> {
+    let mut ground: Vec<Shape> = Vec::new();
+    for (row, round) in frame.rows(&lanes.rounds) {
+        ground.extend(phases(row, round, frame));
     }
-    axes(pen, &frame);
-    for part in &lanes.stretches {
-        stretch(pen, part, &frame);
-    }
-    let mut symbols = Vec::new();
+    ground.extend(axis(frame));
+    ground.extend(lanes.stretches.iter().filter_map(|part| stretch(part, frame)));
+    let is_chosen = |flight: &Flight| selection == Some(Selection::Message(flight.key.0, flight.key.1));
+    let subjects = Subjects::of(lanes.flights.iter().map(|flight| &flight.face));
+    let (mut arrows, mut symbols, mut taken) = (Vec::new(), Vec::new(), Vec::<Point>::new());
     for flight in &lanes.flights {
-        symbols.extend(arrow(pen, flight, &frame).map(|at| (at, &flight.face)));
-    }
-    if symbols.len() as f64 * AREA_PER_SYMBOL <= size.width * size.height {
-        let mut taken: Vec<Point> = Vec::new();
-        for (at, face) in symbols {
-            if taken.iter().all(|other| other.distance(at) > 16.0) {
-                cluster::message(pen, face, at, 0.58);
-                taken.push(at);
-            }
+        let Some(line) = frame.visible(flight) else { continue };
+        let (face, ink) = (&flight.face, flight.face.term.map_or(SOFT, ink));
+        arrows.push(arrow(flight, line, ink, is_chosen(flight)));
+        let is_free = |at: &Point| at.x > frame.gutter + 9.0 && taken.iter().all(|other| other.distance(*at) > APART);
+        let wanted = !face.letter.is_empty() && lanes.flights.len() <= WITH_SYMBOLS;
+        let mut places = [0.4, 0.65, 0.2].into_iter().map(|share| line.from.towards(line.to, share));
+        if let Some(at) = places.find(|at| wanted && is_free(at)) {
+            // Only conflicting votes say what they are for.
+            let tag = subjects.tag(face).filter(|tag| tag.ends_with(char::is_uppercase));
+            let tag = tag.map(|tag| Shape::placed(at.moved(4.0, 0.0), 1.0, vec![message::tag(tag)]));
+            let symbol = Shape::group([message::symbol(face, ink, at, 0.6)].into_iter().chain(tag).collect());
+            symbols.push(symbol.class("letter").selects(Selection::Message(flight.key.0, flight.key.1)));
+            taken.push(at);
         }
     }
-    for (node, _, at) in &lanes.learned {
+    for (node, index, at) in &lanes.learned {
         let Some(y) = frame.y(Endpoint::Node(*node)) else { continue };
-        let at = Point::new(x(&frame, Some(*at)), y);
-        pen.circle(at, 5.0, fill(BACKGROUND).stroke(GOOD, 1.3));
-        pen.path(&format!("M{at}m-2.4 0l1.8 2 3-4"), stroke(GOOD, 1.4));
+        let at = Point::new(x(frame, Some(*at)), y);
+        let sign = Shape::path(format!("M{at}m-2.4 0l1.8 2 3-4"), stroke(GOOD, 1.5));
+        let mark = Shape::group(vec![Shape::circle(at, 5.3, fill(BACKGROUND).stroke(GOOD, 1.3)), sign]);
+        symbols.push(mark.class("learned").title(wording::learned(*node, *index)));
     }
     if lanes.left_out > 0 {
-        let note = format!("{} more messages are not drawn", lanes.left_out);
-        pen.text(Point::new(size.width - 12.0, frame.ends.1), &note, font(BAD, 11.0).anchor(Anchor::End));
+        let at = Point::new(frame.size.width - 12.0, frame.ends.1 - 3.0);
+        symbols.push(Shape::text(at, wording::left_out(lanes.left_out), font(BAD, 11.0).anchor(Anchor::End).halo()));
     }
-    pen.rest(Layer::Ground);
-    if cursor {
-        let top = Point::new(0.0, frame.ends.0 - 14.0);
-        pen.rect(top, (size.width, frame.ends.1 - top.y), 0.0, tint(BACKGROUND, 0.6));
-        pen.line(top, Point::new(0.0, frame.ends.1), stroke(ACCENT, 1.4));
-        pen.sprite(Layer::Moving, (moment.window.0 as u64, 0), Motion::At(Point::new(frame.x(moment.time), 0.0)));
-    }
+    [ground, arrows, symbols].map(|shapes| Shape::group(shapes).on(Layer::Ground)).into()
+}
+
+/// The cursor, and a veil over what follows it.
+#[must_use]
+pub fn cursor(frame: &Frame, time: Micros) -> Vec<Shape> {
+    let (top, bottom) = (Point::new(0.0, frame.ends.0 - 16.0), Point::new(0.0, frame.ends.1));
+    let veil = Shape::rect(top, (frame.size.width, bottom.y - top.y), 0.0, tint(BACKGROUND, 0.62)).class("future");
+    let line = Shape::line(top, bottom, stroke(ACCENT, 1.4)).class("cursor");
+    let at = Motion::At(Point::new(frame.x(time).max(frame.gutter), 0.0));
+    vec![Shape::group(vec![veil, line]).on(Layer::Moving).moving(at).key((frame.window().0 as u64).to_string())]
 }
 
 /// The pixel of a time, within the window. No time means the end.
@@ -63,70 +97,89 @@ fn x(frame: &Frame, time: Option<Time>) -> f64 {
     frame.x(time.map_or(to, |time| (time.0 as f64).max(from).min(to)))
 }
 
-fn axes(pen: &mut Pen, frame: &Frame) {
-    let letters = ((frame.ends.1 - frame.ends.0) / frame.lanes().len() as f64).min(12.0);
-    for lane in frame.lanes() {
-        let y = frame.y(*lane).unwrap_or_default();
-        pen.text(Point::new(10.0, y + 4.0), &lane.to_string(), font(INK, letters).bold().anchor(Anchor::Start));
-        if let Endpoint::Client(_) = lane {
-            let [from, to] = [Some(Time(0)), None].map(|time| Point::new(x(frame, time), y));
-            pen.line(from, to, stroke(LINE, 1.2).dashed(2.0, 4.0));
-        }
+fn axis(frame: &Frame) -> Vec<Shape> {
+    let mut shapes = Vec::new();
+    for y in frame.lanes().iter().filter(|lane| matches!(lane, Endpoint::Client(_))).filter_map(|lane| frame.y(*lane)) {
+        let [from, to] = [Some(Time(0)), None].map(|time| Point::new(x(frame, time), y));
+        shapes.push(Shape::line(from, to, stroke(LINE, 1.2).dashed(2.0, 4.0)));
     }
-    let ticks = frame.ticks();
+    let (ticks, font) = (frame.ticks(), font(MUTED, SMALL));
     let step = if let [first, second, ..] = ticks[..] { second - first } else { 1_000.0 };
     for tick in ticks {
-        let at = Point::new(frame.x(tick), frame.ends.1 - 3.0);
-        let anchor = if at.x > frame.size.width - 28.0 { Anchor::End } else { Anchor::Middle };
-        pen.line(at, at.moved(0.0, 4.0), stroke(MUTED, 1.0));
-        pen.text(at.moved(0.0, 16.0), &ruler::label(tick, step), font(MUTED, 10.5).anchor(anchor));
+        let (at, text) = (Point::new(frame.x(tick), frame.ends.1 - 3.0), ruler::label(tick, step));
+        shapes.push(Shape::line(at, at.moved(0.0, 4.0), stroke(MUTED, 1.0)));
+        if at.x + font.width(&text) / 2.0 < frame.size.width {
+            shapes.push(label(at.moved(0.0, 13.0), text, font));
+        }
     }
+    shapes
 }
 
-/// The phases of a round, as named columns behind the lanes.
-fn phases(pen: &mut Pen, round: &Round, frame: &Frame) {
-    let font = font(MUTED, 10.5);
-    for phase in &round.phases {
-        let corner = Point::new(x(frame, Some(phase.from)), frame.head);
-        let width = x(frame, phase.to) - corner.x - 1.5;
-        pen.rect(corner, (width, frame.ends.1 - frame.head - 5.0), 3.0, fill(SURFACE));
-        pen.text(corner.moved(width / 2.0, 12.0), &font.fit(phase.name, width + 2.0), font);
+/// A round's phases as a row of names. Those of the first row are also columns behind the lanes.
+fn phases(row: usize, round: &Round, frame: &Frame) -> Vec<Shape> {
+    let (top, font) = (frame.head + row as f64 * ROW, small(SOFT));
+    let mut shapes = Vec::new();
+    for (place, phase) in round.phases.iter().enumerate() {
+        let left = x(frame, Some(phase.from));
+        let (width, both) = (x(frame, phase.to) - left - 1.5, format!("{} {}", round.name, phase.name));
+        let texts = [(place == 0).then(|| both.clone()), Some(phase.name.into()), phase.name.get(..1).map(Into::into)];
+        let text = first_fit(texts.into_iter().flatten(), font, width - 5.0);
+        let mut step = vec![
+            Shape::rect(Point::new(left, top), (width, ROW - 3.0), 3.0, fill(SURFACE)),
+            label(Point::new(left + 3.0, top + ROW / 2.0 - 1.5), text, font),
+        ];
+        if row == 0 {
+            let height = frame.ends.1 - frame.ends.0 + 7.0;
+            step.push(Shape::rect(Point::new(left, frame.ends.0 - 12.0), (width, height), 3.0, tint(SURFACE, 0.7)));
+        }
+        shapes.push(Shape::group(step).test("step").with("data-step", both.clone()).title(both));
     }
+    shapes
 }
 
-fn stretch(pen: &mut Pen, stretch: &Stretch, frame: &Frame) {
-    let Some(y) = frame.y(Endpoint::Node(stretch.node)) else { return };
+fn stretch(stretch: &Stretch, frame: &Frame) -> Option<Shape> {
+    let y = frame.y(Endpoint::Node(stretch.node))?;
     let [from, to] = [Some(stretch.from), stretch.to].map(|time| Point::new(x(frame, time), y));
-    let (state, ink) = (stretch.state, Ink::of(stretch.state.term));
-    let paint = match state.liveness {
-        Liveness::Up if state.lies => stroke(BAD, 1.6).dashed(6.0, 5.0),
-        Liveness::Up if state.leads => stroke(ink, 3.0),
-        Liveness::Up => stroke(LINE, 1.4),
-        Liveness::Paused => stroke(LINE, 1.4).dashed(3.0, 5.0),
-        Liveness::Down | Liveness::Crashed | Liveness::Broken => stroke(LINE, 1.4).dashed(0.5, 6.0),
+    let (state, ink) = (stretch.state, ink(stretch.state.term));
+    let (name, paint) = match state.liveness {
+        Liveness::Up if state.leads => ("leads", stroke(ink, 3.0)),
+        Liveness::Up => ("up", stroke(LINE, 1.4)),
+        Liveness::Paused => ("paused", stroke(LINE, 1.4).dashed(3.0, 5.0)),
+        Liveness::Down | Liveness::Crashed | Liveness::Broken => ("down", stroke(FAINT, 1.4).dashed(0.5, 6.0)),
     };
-    pen.line(from, to, paint);
-    if matches!(state.liveness, Liveness::Crashed | Liveness::Broken) {
-        pen.path(&glyph::cross(from, 4.0), stroke(BAD, 2.2));
-    } else if state.leads {
-        pen.glyph(glyph::CROWN, from.moved(6.0, -7.0), 0.5, fill(ink));
-    }
+    let lies = state.lies && state.liveness == Liveness::Up;
+    let line = Shape::line(from, to, if lies { stroke(BAD, 1.8).dashed(7.0, 5.0) } else { paint });
+    let sign = match state.liveness {
+        Liveness::Crashed | Liveness::Broken => Some(Shape::path(glyph::cross(from, 4.5), stroke(BAD, 2.3))),
+        Liveness::Paused => Some(Shape::path(format!("M{from}m0-5v10m4.5-10v10"), stroke(INK, 2.2))),
+        Liveness::Up if state.leads => Some(Shape::glyph(glyph::CROWN, from.moved(7.0, -8.0), 0.55, fill(ink))),
+        Liveness::Up | Liveness::Down => None,
+    };
+    let shape = Shape::group([line].into_iter().chain(sign).collect()).test("stretch");
+    Some(shape.with("data-of", stretch.node.to_string()).with("data-state", name))
 }
 
-/// Draws the part of a message that lies in the window. Returns the place for its symbol, if it has one.
-fn arrow(pen: &mut Pen, flight: &Flight, frame: &Frame) -> Option<Point> {
-    let Line { from, to, lost, open } = frame.line(flight)?;
-    let (left, right) = (x(frame, Some(Time(0))), x(frame, None));
-    let at = |x: f64| from.towards(to, (x - from.x) / (to.x - from.x).max(0.01));
-    let start = if from.x < left { at(left) } else { from };
-    let end = if to.x > right { at(right) } else { to };
-    let (ink, minor) = (flight.face.term.map_or(MUTED, Ink::of), flight.face.letter.is_empty());
-    let paint = stroke(ink, if minor { 0.45 } else { 1.1 });
-    pen.line(start, end, if lost { paint.dashed(3.0, 3.0) } else { paint });
+fn arrow(flight: &Flight, Line { from, to, lost, open }: Line, ink: Ink, chosen: bool) -> Shape {
+    let (ink, width) = if chosen { (ACCENT, 3.0) } else { (ink, 1.2) };
+    let opacity = if flight.face.letter.is_empty() && !chosen { 0.45 } else { 1.0 };
+    let paint = stroke(ink, width).opacity(opacity);
+    let mut shapes = vec![Shape::line(from, to, if lost { paint.dashed(3.0, 4.0) } else { paint }).class("line")];
     if lost {
-        pen.path(&glyph::cross(end, 3.0), stroke(BAD, 1.5));
+        shapes.push(Shape::path(glyph::cross(to, 3.5), stroke(BAD, 1.8)));
     } else if !open {
-        pen.path(&glyph::tip(from, end), tint(ink, if minor { 0.45 } else { 1.0 }));
+        shapes.push(Shape::path(glyph::tip(from, to), tint(ink, opacity)));
     }
-    (!minor && !lost).then(|| start.towards(end, 0.45))
+    selectable(flight, (from, to), shapes, chosen)
+}
+
+/// The shapes of a message, with its tooltip and a wide line that takes clicks.
+pub(super) fn selectable(flight: &Flight, (from, to): (Point, Point), mut shapes: Vec<Shape>, chosen: bool) -> Shape {
+    shapes.push(Shape::line(from, to, Paint::default()).class("reach"));
+    Shape::group(shapes)
+        .class("flight")
+        .class_if(matches!(flight.end, End::Lost(..)), "lost")
+        .class_if(chosen, "selected")
+        .test("flight")
+        .title(wording::flight(flight))
+        .selects(Selection::Message(flight.key.0, flight.key.1))
 }

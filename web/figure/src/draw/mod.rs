@@ -1,21 +1,31 @@
 //! How does one moment of a run become an SVG document?
 //!
-//! Panels are stacked vertically: `cluster`, `logs`, `lanes`. They draw what `scene` lays out, with a `pen`, and know
+//! Panels are stacked vertically: `cluster`, `round`, `board`, `logs`, `lanes`. They draw what `scene` lays out, and know
 //! no protocol. `film` merges many moments into an animation. A document has no ids, scripts or references, so any
 //! number of them can share a page.
 
+pub mod board;
+mod chain;
 mod cluster;
 mod film;
-mod lanes;
-mod logs;
+pub mod lanes;
+pub mod logs;
 pub mod message;
+pub mod names;
 mod node;
+mod note;
 mod pen;
+pub mod round;
+#[cfg(test)]
+mod round_tests;
 mod svg;
+mod tally;
 mod theme;
+pub mod wording;
 
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::scenario::unknown;
+use quorumscope_lab::trace::chart::Chart;
 use quorumscope_lab::trace::lanes::Lanes;
 use quorumscope_lab::view::View;
 
@@ -26,6 +36,7 @@ pub use theme::{Theme, stylesheet};
 
 use crate::Error;
 use crate::scene::geometry::{Fixed, Point};
+use crate::scene::lanes::Frame;
 use crate::scene::layout::{Layout, Size};
 use crate::scene::motion::{Loss, Micros, Pace};
 use crate::scene::ring;
@@ -39,10 +50,20 @@ pub enum Panel {
     Logs,
     /// A space-time diagram.
     Lanes,
+    /// The messages of one round, with a column for each phase.
+    Round,
+    /// The votes or blocks that the nodes hold. A protocol without a board shows its logs.
+    Board,
 }
 
 /// The panels from top to bottom, with their default heights in pixels.
-const PANELS: [(Panel, f64); 3] = [(Panel::Cluster, 340.0), (Panel::Logs, 150.0), (Panel::Lanes, 220.0)];
+const PANELS: [(Panel, f64); 5] = [
+    (Panel::Cluster, 340.0),
+    (Panel::Round, 340.0),
+    (Panel::Board, 180.0),
+    (Panel::Logs, 150.0),
+    (Panel::Lanes, 220.0),
+];
 
 /// The longest side of a figure, in pixels.
 const MAX_SIDE: f64 = 4_000.0;
@@ -81,7 +102,7 @@ impl Default for Look {
 }
 
 impl Panel {
-    /// Reads a name. The page's names for its views, `ring` and `log`, work too.
+    /// Reads a name. The page's names for its views, `ring`, `log`, `votes` and `blocks`, work too.
     ///
     /// # Errors
     /// An unknown name.
@@ -90,7 +111,9 @@ impl Panel {
             "cluster" | "ring" => Ok(Self::Cluster),
             "logs" | "log" => Ok(Self::Logs),
             "lanes" => Ok(Self::Lanes),
-            _ => Err(Error::Option(unknown("panel", name, ["cluster", "logs", "lanes"]))),
+            "round" => Ok(Self::Round),
+            "board" | "votes" | "blocks" => Ok(Self::Board),
+            _ => Err(Error::Option(unknown("panel", name, ["cluster", "logs", "lanes", "round", "board"]))),
         }
     }
 }
@@ -151,6 +174,8 @@ pub(crate) struct Moment<'a> {
     /// The events in `window`.
     pub lanes: &'a Lanes,
     pub window: (Micros, Micros),
+    /// The round at that time.
+    pub chart: &'a Chart,
 }
 
 impl Moment<'_> {
@@ -184,8 +209,16 @@ impl Moment<'_> {
             }
             match panel {
                 Panel::Cluster => cluster::draw(&mut pen, self, size, look),
-                Panel::Logs => logs::draw(&mut pen, self.view, size),
-                Panel::Lanes => lanes::draw(&mut pen, self, size, look.window.is_none()),
+                Panel::Logs => {
+                    pen.shapes(logs::draw(self.view, size, None));
+                    pen.shapes(logs::chunks(self.view, size, self.time, look.pace));
+                }
+                Panel::Lanes => {
+                    let (frame, cursor) = (Frame::compact(size, self.view, self.window), look.window.is_none());
+                    pen.shapes(lanes::draw(self.view, self.lanes, &frame, cursor.then_some(self.time)));
+                }
+                Panel::Round => pen.shapes(round::draw(self.view, self.chart, size, 0.0, self.time, look.pace)),
+                Panel::Board => pen.shapes(board::within(self.view, size)),
             }
             pen.top += size.height;
         }

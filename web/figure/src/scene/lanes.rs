@@ -5,7 +5,7 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::RecordId;
-use quorumscope_lab::trace::lanes::{End, Flight, Lanes, Round};
+use quorumscope_lab::trace::lanes::{End, Flight, Round};
 use quorumscope_lab::view::View;
 
 use super::geometry::Point;
@@ -77,7 +77,7 @@ impl Frame {
     /// Like `new`, for a figure: one row of steps, and names without roles.
     #[must_use]
     pub fn compact(size: Size, view: &View, (from, to): (Micros, Micros)) -> Self {
-        let (gutter, head) = (26.0, 6.0);
+        let (gutter, head) = (34.0, 6.0);
         let ends = (head + ROW + 12.0, size.height - 20.0);
         Self {
             gutter,
@@ -104,8 +104,13 @@ impl Frame {
     #[must_use]
     pub fn y(&self, of: Endpoint) -> Option<f64> {
         let place = self.lanes.iter().position(|lane| *lane == of)? as f64;
-        let gaps = self.lanes.len().saturating_sub(1).max(1) as f64;
-        Some(self.ends.0 + (self.ends.1 - self.ends.0 - 14.0) * place / gaps)
+        Some(self.ends.0 + self.pitch() * place)
+    }
+
+    /// The distance between two lanes.
+    #[must_use]
+    pub fn pitch(&self) -> f64 {
+        ((self.ends.1 - self.ends.0 - 14.0) / self.lanes.len().saturating_sub(1).max(1) as f64).max(1.0)
     }
 
     /// The pixel of a time, which may lie outside.
@@ -143,6 +148,16 @@ impl Frame {
         Some(Line { from, to, lost, open })
     }
 
+    /// The part of a message's line that lies in the window.
+    #[must_use]
+    pub fn visible(&self, flight: &Flight) -> Option<Line> {
+        let line = self.line(flight)?;
+        let (left, right) = (self.x(self.ruler.from), self.x(self.ruler.to));
+        let at = |x: f64| line.from.towards(line.to, (x - line.from.x) / (line.to.x - line.from.x).max(0.01));
+        let from = if line.from.x < left { at(left) } else { line.from };
+        Some(Line { from, to: if line.to.x > right { at(right) } else { line.to }, ..line })
+    }
+
     /// The duration of this many pixels.
     fn width_of(&self, pixels: f64) -> Micros {
         (self.ruler.to - self.ruler.from) * pixels / self.ruler.width
@@ -165,10 +180,14 @@ impl Frame {
     }
 }
 
-/// The message before or after the chosen one, in the order in which they left; without one, the first at the cursor.
+/// The message before or after the chosen one, in the order given; without one, the first at the cursor.
 #[must_use]
-pub fn beside(lanes: &Lanes, chosen: Option<(RecordId, u32)>, time: Micros, forward: bool) -> Option<(RecordId, u32)> {
-    let flights = &lanes.flights;
+pub fn beside(
+    flights: &[&Flight],
+    chosen: Option<(RecordId, u32)>,
+    time: Micros,
+    forward: bool,
+) -> Option<(RecordId, u32)> {
     let at = chosen.and_then(|chosen| flights.iter().position(|flight| flight.key == chosen));
     let next = match (at, forward) {
         (Some(at), true) => at + 1,
@@ -264,7 +283,8 @@ mod tests {
             departed: Time(departed),
             ..flight(End::OnItsWay(None))
         };
-        let lanes = Lanes { flights: vec![of(1, 10), of(2, 20), of(3, 30)], ..Lanes::default() };
+        let flights = [of(1, 10), of(2, 20), of(3, 30)];
+        let lanes = flights.each_ref();
         let key = |sequence| Some((RecordId { origin: NodeId(0), sequence }, 0));
         assert_eq!(beside(&lanes, None, 15.0, true), key(2));
         assert_eq!(beside(&lanes, None, 15.0, false), key(1));

@@ -2,8 +2,10 @@
 //!
 //! Pure functions of a view, a time and a size, shared by the page and by figures. `geometry` has the curves, `glyph`
 //! the outlines, and `layout` places nodes and clients. `ring` returns the shapes that rest, `motion` those that move.
-//! `table` lays out the logs, `lanes` the space-time diagram, and `ruler` maps time to pixels.
+//! `table` lays out the logs, `board` the votes, `lanes` the space-time diagram and `steps` one round of it.
+//! `ruler` maps time to pixels.
 
+pub mod board;
 pub mod geometry;
 pub mod glyph;
 pub mod lanes;
@@ -11,4 +13,5 @@ pub mod layout;
 pub mod motion;
 pub mod ring;
 pub mod ruler;
+pub mod steps;
 pub mod table;

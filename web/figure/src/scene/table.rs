@@ -23,6 +23,8 @@ pub struct Table {
     pub differs: Option<LogIndex>,
     /// For each column, whether the oracle counts it as committed.
     pub decided: Vec<bool>,
+    /// The first and last entry that is committed, though no running node knows it.
+    pub unknown: Option<(LogIndex, LogIndex)>,
     /// One row per node.
     pub rows: Vec<Row>,
 }
@@ -110,8 +112,15 @@ pub fn table(view: &View, fit: u64) -> Table {
         rows: rows.collect(),
         differs: broken(view).map(|conflict| conflict.index),
         decided: columns.iter().map(|index| view.decided.contains_key(index)).collect(),
+        unknown: unknown(view),
         columns,
     }
+}
+
+fn unknown(view: &View) -> Option<(LogIndex, LogIndex)> {
+    let running = view.nodes.values().filter(|node| up(node));
+    let known = running.map(|node| node.status.commit.max(node.base.index)).max()?;
+    view.decided.last().map(|(last, _)| (known.next(), *last)).filter(|(first, last)| first <= last)
 }
 
 fn arriving(transfer: Transfer, node: &NodeView, columns: &[LogIndex]) -> Option<Arriving> {

@@ -1,0 +1,218 @@
+//! How is the board drawn? A grid of votes for each replica, a table of accepted values, or a `chain` of blocks.
+//!
+//! A grid has one row per voter, one column per step, a mark for each received vote, and the count below. The
+//! laboratory chooses the kind of board and its contents; this module knows no protocol.
+
+use quorumscope_core::types::{NodeId, Term};
+use quorumscope_lab::trace::face::{self, Board, Cell, Column, Grid, Group, Mark, Reached, Table};
+use quorumscope_lab::view::View;
+
+use super::note::{LEADING, MARGIN, SMALL, label, legend, lines, scaled, small, wrap};
+use super::{chain, lanes, logs, wording};
+use crate::scene::board::{CELL, GROUP_GAP, ROW_NAMES, grids_that_fit};
+use crate::scene::geometry::Point;
+use crate::scene::layout::{Anchor, Size};
+use crate::shape::ink::{ACCENT, BAD, FAINT, GOOD, INK, LINE, MUTED, SOFT, SURFACE};
+use crate::shape::{Font, Ink, Paint, Selection, Shape, fill, font, stroke, tint};
+
+/// The height of a row of a grid.
+const ROW: f64 = 16.0;
+/// The height above a grid's rows: the replica, two lines of its activity, the group and the steps.
+const GRID_HEAD: f64 = 60.0;
+/// The width of a column of a table.
+const TABLE_COLUMN: f64 = 112.0;
+
+/// The board at a width, and its height. With `alone`, grids take two rows, so that each shows more positions. A
+/// protocol without a board has none.
+#[must_use]
+pub fn draw(view: &View, width: f64, alone: bool, selection: Option<Selection>) -> Option<(Vec<Shape>, f64)> {
+    let nodes = view.nodes.len();
+    let (across, groups) = grids_that_fit(width - 2.0 * MARGIN, if alone { nodes.div_ceil(2) } else { nodes });
+    let columns = (((width - 2.0 * MARGIN) / TABLE_COLUMN) as usize).saturating_sub(1).max(1);
+    Some(match face::board(view, groups.max(columns))? {
+        Board::Grids(all) => grids(&all, width, (across, groups), selection.and_then(Selection::node)),
+        Board::Table(table) => self::table(&table, width, columns),
+        Board::Tree(_) => chain::draw(view, width),
+    })
+}
+
+/// The board within a size: smaller if it is too high. A protocol without a board shows its logs.
+#[must_use]
+pub fn within(view: &View, size: Size) -> Vec<Shape> {
+    let mut drawn = (Vec::new(), 1.0);
+    for scale in [1.0, 0.85, 0.7, 0.55, 0.4] {
+        let Some((shapes, height)) = draw(view, size.width / scale, false, None) else {
+            return logs::draw(view, size, None);
+        };
+        drawn = (shapes, (size.height / height).min(scale));
+        if height * scale <= size.height {
+            break;
+        }
+    }
+    scaled(drawn.0, Point::default(), drawn.1)
+}
+
+fn grids(grids: &[Grid], width: f64, (across, groups): (usize, usize), selected: Option<NodeId>) -> (Vec<Shape>, f64) {
+    let voters = grids.first().map_or(0, |grid| grid.rows.len());
+    let (wide, high) = ((width - 2.0 * MARGIN) / across as f64, GRID_HEAD + voters as f64 * ROW + 18.0);
+    // Non-voters are asked for no votes, and come after the voters.
+    let ordered = grids.iter().filter(|grid| grid.votes).chain(grids.iter().filter(|grid| !grid.votes));
+    let place = |(number, of): (usize, &Grid)| {
+        let at = Point::new(MARGIN + (number % across) as f64 * wide, 4.0 + (number / across) as f64 * high);
+        let shapes = grid(of, wide - 8.0, groups, selected == Some(of.node));
+        let shape = Shape::placed(at, 1.0, shapes).class("grid").test(format!("grid-{}", of.node));
+        shape.with("role", "group").with("aria-label", wording::grid(of.node))
+    };
+    let mut shapes: Vec<Shape> = ordered.enumerate().map(place).collect();
+    let sample = |of| Some(Shape::group(mark(of, false, Point::new(-5.0, -5.0), (10.0, 10.0), SOFT)));
+    let mut key = vec![(sample(Mark::Heard), wording::HEARD), (sample(Mark::Awaited), wording::AWAITED)];
+    if grids.iter().flat_map(|grid| &grid.groups).any(|group| group.batch.is_some()) {
+        key.push((None, wording::BATCHES));
+    }
+    key.extend([(sample(Mark::Counts), wording::COUNTS), (None, wording::SHORT_OF)]);
+    let (top, most) = (4.0 + grids.len().div_ceil(across) as f64 * high, if width < 560.0 { 2 } else { 1 });
+    shapes.push(legend(key, (MARGIN, top), width, most));
+    (shapes, top + most as f64 * LEADING + 4.0)
+}
+
+fn grid(grid: &Grid, width: f64, most: usize, selected: bool) -> Vec<Shape> {
+    let (name, title) = (grid.node.to_string(), font(if grid.up { INK } else { MUTED }, 12.5).bold());
+    let button = title.width(&name) + 8.0;
+    let paint = if selected { fill(SURFACE).stroke(ACCENT, 1.5) } else { Paint::default() };
+    let back = Shape::rect(Point::new(-4.0, 0.0), (button, 24.0), 5.0, paint).class("back");
+    let owner = vec![
+        back.button(Selection::Node(grid.node), name.clone(), selected),
+        label(Point::new(0.0, 12.0), name, title.anchor(Anchor::Start)).silent(),
+    ];
+    let (words, room) = (if grid.up { &grid.words } else { wording::DOWN }, width - button);
+    let rise = if small(MUTED).width(words) > room { 6.0 } else { 0.0 };
+    let mut shapes = vec![
+        Shape::group(owner).class("lane-name").selects(Selection::Node(grid.node)),
+        Shape::group(lines(Point::new(button, 12.0 - rise), words, small(MUTED), room, 2)).class("says"),
+    ];
+    let groups = grid.groups.get(grid.groups.len().saturating_sub(most)..).unwrap_or_default();
+    if groups.is_empty() {
+        let text = if grid.up && grid.votes { wording::NOTHING } else { "" };
+        shapes.extend(lines(Point::new(0.0, GRID_HEAD), text, small(MUTED), width, 3));
+        return shapes;
+    }
+    let voter = |(row, voter): (usize, &NodeId)| {
+        label(Point::new(0.0, GRID_HEAD + (row as f64 + 0.5) * ROW - 1.0), voter.to_string(), small(SOFT))
+    };
+    shapes.push(Shape::group(grid.rows.iter().enumerate().map(voter).collect()).silent());
+    for (number, of) in groups.iter().enumerate() {
+        let left = ROW_NAMES + number as f64 * (3.0 * CELL + GROUP_GAP);
+        shapes.push(Shape::placed(Point::new(left, 0.0), 1.0, group(of, &grid.rows)));
+    }
+    shapes
+}
+
+/// One subject of votes, three cells wide.
+fn group(group: &Group, voters: &[NodeId]) -> Vec<Shape> {
+    let (ink, sign) = match group.reached {
+        Reached::Open => (SOFT, ""),
+        Reached::Half => (Ink::of(Term(2)), ""),
+        Reached::Done => (GOOD, " ✓"),
+    };
+    let (title, width) = (font(ink, SMALL).bold(), 3.0 * CELL);
+    let told = group.batch.map_or_else(|| group.words.clone(), |letter| wording::batch(&group.words, letter));
+    let at = Point::new(width / 2.0, GRID_HEAD - 26.0);
+    let mut head = vec![
+        label(at, format!("{}{sign}", group.label), title),
+        Shape::line(Point::new(0.0, at.y + 8.0), Point::new(width, at.y + 8.0), stroke(ink, 1.0)),
+    ];
+    let letter = font(BAD, SMALL).bold().anchor(Anchor::End);
+    head.extend(group.batch.map(|of| label(Point::new(width, at.y), of, letter).class("batch")));
+    let mut shapes = vec![described(Shape::group(head).class("subject"), told)];
+    let indent = (3.0 - group.columns.len() as f64) / 2.0;
+    for (place, of) in group.columns.iter().enumerate() {
+        // The steps have the colours of the phases of a round.
+        let ink = Ink::of(Term(place as u64 + 1));
+        shapes.push(column(of, voters, (indent + place as f64) * CELL, ink));
+    }
+    shapes
+}
+
+/// Gives a group one description, as its tooltip and for assistive technology.
+pub(super) fn described(shape: Shape, text: String) -> Shape {
+    shape.with("role", "img").with("aria-label", text.clone()).title(text)
+}
+
+fn column(column: &Column, voters: &[NodeId], left: f64, ink: Ink) -> Shape {
+    let middle = left + CELL / 2.0;
+    let mut shapes = vec![label(Point::new(middle, GRID_HEAD - 10.0), column.letter, font(ink, SMALL))];
+    for (row, of) in column.marks.iter().enumerate() {
+        let corner = Point::new(middle - 8.0, GRID_HEAD + row as f64 * ROW);
+        shapes.extend(mark(*of, column.full, corner, (16.0, ROW - 3.5), ink));
+    }
+    // A quorum of one has no count, nor has a decision of an earlier view, whose votes no longer count.
+    if column.needed > 1 {
+        let at = Point::new(middle, GRID_HEAD + column.marks.len() as f64 * ROW + 6.0);
+        let font = font(if column.full { GOOD } else { MUTED }, SMALL);
+        let font = Font { size: SMALL.min(SMALL * (CELL - 1.0) / font.width(&wording::of(column))), ..font };
+        shapes.push(label(at, wording::of(column), font).class("count").class_if(column.full, "full"));
+    }
+    let heard = voters.iter().zip(&column.marks).filter(|(_, mark)| matches!(mark, Mark::Heard | Mark::Counts));
+    described(Shape::group(shapes), wording::spoken(column, &heard.map(|(voter, _)| *voter).collect::<Vec<_>>()))
+}
+
+/// One voter's vote. An awaited vote is fainter once it is `spare`.
+pub(super) fn mark(mark: Mark, spare: bool, corner: Point, (width, height): (f64, f64), ink: Ink) -> Vec<Shape> {
+    let square = |paint| Shape::rect(corner, (width, height), 2.5, paint);
+    match mark {
+        Mark::Never => Vec::new(),
+        Mark::Awaited => vec![square(stroke(if spare { LINE } else { FAINT }, 1.2))],
+        Mark::Heard => vec![square(fill(ink).stroke(ink, 1.2)).class("heard")],
+        Mark::Counts => {
+            let half = format!("M{corner}L{}L{}Z", corner.moved(width, 0.0), corner.moved(0.0, height));
+            vec![square(stroke(ink, 1.2)), Shape::path(half, fill(ink))]
+        }
+    }
+}
+
+/// The newest columns of a table.
+fn table(table: &Table, width: f64, fit: usize) -> (Vec<Shape>, f64) {
+    const HEAD: f64 = 44.0;
+    const PITCH: f64 = 22.0;
+    let hidden = table.columns.len().saturating_sub(fit);
+    let left = |column: usize| MARGIN + TABLE_COLUMN + 14.0 + column as f64 * (TABLE_COLUMN - 4.0);
+    let (wide, mut shapes) = (TABLE_COLUMN - 8.0, Vec::new());
+    for (number, heading) in table.columns.iter().skip(hidden).enumerate() {
+        let (ink, sign) = match heading.reached {
+            Reached::Open => (MUTED, ""),
+            Reached::Half => (ACCENT, ""),
+            Reached::Done => (GOOD, " ✓"),
+        };
+        let at = Point::new(left(number) + wide / 2.0, 11.0);
+        shapes.push(label(at, wording::instance(&heading.label) + sign, font(ink, SMALL).bold()));
+        shapes.push(Shape::group(lines(at.moved(0.0, 12.5), &heading.state, font(ink, SMALL), wide, 2)).class("state"));
+    }
+    for (number, row) in table.rows.iter().enumerate() {
+        let (at, name) = (Point::new(MARGIN, HEAD + (number as f64 + 0.5) * PITCH), small(INK).bold());
+        let text = format!("{}{}", row.node, if row.up { "" } else { " ✕" });
+        let indent = name.width(&text) + 4.0;
+        let note = small(MUTED).fit(&row.note, left(0) - MARGIN - indent - 2.0);
+        let mut parts = vec![label(at, text, name), label(at.moved(indent, 0.0), note, small(MUTED))];
+        let cells = row.cells.iter().skip(hidden).enumerate();
+        parts.extend(cells.map(|(column, of)| cell(of, Point::new(left(column), at.y), wide)));
+        shapes.push(Shape::group(parts).test(format!("board-{}", row.node)));
+    }
+    let top = HEAD + table.rows.len() as f64 * PITCH + 10.0;
+    let count = wrap(table.key, small(MUTED), width - 2.0 * MARGIN).len();
+    let key = lines(Point::new(MARGIN, top), table.key, small(MUTED), width - 2.0 * MARGIN, count);
+    shapes.push(Shape::group(key).class("key"));
+    (shapes, top + count as f64 * (SMALL + 2.0))
+}
+
+fn cell(cell: &Cell, at: Point, width: f64) -> Shape {
+    let ink = cell.term.map_or(LINE, lanes::ink);
+    let paint = match cell.reached {
+        Reached::Open => stroke(ink, 1.3).dashed(3.0, 3.5),
+        Reached::Half => stroke(ink, 1.5),
+        Reached::Done => tint(ink, 0.25).stroke(ink, 1.5),
+    };
+    let font = font(INK, SMALL).mono();
+    let text = label(at.moved(width / 2.0, 0.0), font.fit(&cell.text, width - 4.0), font);
+    let shapes = vec![Shape::rect(at.moved(0.0, -9.0), (width, 18.0), 3.0, paint), text];
+    described(Shape::group(shapes).class("cell"), cell.words.clone())
+}

@@ -1,0 +1,122 @@
+//! How is a tree of blocks drawn? Each block shows its commands and how far it has come. An arrow leads to its parent,
+//! whose certificate it carries. A bracket spans the blocks that have committed the newest one.
+
+use quorumscope_lab::trace::face::{self, Block, Board, Tree};
+use quorumscope_lab::view::View;
+
+use super::note::{LEADING, MARGIN, SMALL, first_fit, label, legend, small};
+use super::wording;
+use crate::scene::board::{Placed, place};
+use crate::scene::geometry::{Fixed, Point};
+use crate::scene::glyph;
+use crate::shape::ink::{BACKGROUND, BAD, GOOD, INK, MUTED, SOFT, TERMS, WARN};
+use crate::shape::{Shape, fill, font, stroke, tint};
+
+/// The height above the blocks, which holds the bracket.
+const HEAD: f64 = 30.0;
+/// The height of a block, and of a lane of blocks with the words below them.
+const HEIGHT: f64 = 40.0;
+const LANE: f64 = 74.0;
+/// The most views that a tree shows, however wide it is.
+const MOST: usize = 12;
+
+/// The tree with its legend, and its height.
+pub(super) fn draw(view: &View, width: f64) -> (Vec<Shape>, f64) {
+    let (mut shapes, height) = without_legend(view, width);
+    let arrow = Shape::group(arrow(Point::new(7.0, 0.0), Point::new(-6.0, 0.0)));
+    shapes.push(legend(vec![(Some(arrow), wording::QC_MEANS)], (MARGIN, height), width, 1));
+    (shapes, height + LEADING + 4.0)
+}
+
+pub(super) fn without_legend(view: &View, width: f64) -> (Vec<Shape>, f64) {
+    // Four blocks always fit: a chain of three, and the block that carries its last certificate.
+    let room = width - 2.0 * MARGIN;
+    let gap = (room / 16.0).clamp(20.0, 30.0);
+    let pitch = ((room + gap) / 4.0).min(106.0);
+    let tree = match face::board(view, (((room + gap) / pitch + 0.01) as usize).min(MOST)) {
+        Some(Board::Tree(tree)) if !tree.blocks.is_empty() => tree,
+        Some(_) | None => {
+            return (vec![label(Point::new(MARGIN, HEAD + HEIGHT / 2.0), wording::NOTHING, small(MUTED))], HEAD + LANE);
+        }
+    };
+    let grid = Grid { placed: place(&tree), pitch, width: pitch - gap };
+    let voters = if view.voters.is_empty() { view.nodes.len() } else { view.voters.len() };
+    let mut shapes: Vec<Shape> = bracket(&tree, &grid, width).into_iter().collect();
+    let mut blocks = Vec::new();
+    for (number, of) in tree.blocks.iter().enumerate() {
+        let corner = grid.corner(number);
+        blocks.push(block(of, corner, grid.width, voters));
+        let Some(parent) = of.parent.map(|parent| grid.corner(parent)) else { continue };
+        let (from, to) = (corner.moved(0.0, HEIGHT / 2.0), parent.moved(grid.width + 1.0, HEIGHT / 2.0));
+        // An arrow to another lane runs along the block's own, and turns in the gap after its parent.
+        let bend = Point::new(to.x + gap - 3.0, from.y);
+        shapes.push(Shape::line(from, bend, stroke(SOFT, 1.5)));
+        shapes.extend(arrow(bend, to));
+        if from.y == to.y {
+            shapes.push(label(from.moved(-gap / 2.0, -11.0), wording::QC, font(SOFT, SMALL)));
+        }
+    }
+    shapes.push(Shape::group(blocks).class("tree").with("role", "list").with("aria-label", wording::TREE));
+    (shapes, HEAD + grid.placed.lanes as f64 * LANE)
+}
+
+/// The blocks' places in pixels.
+struct Grid {
+    placed: Placed,
+    pitch: f64,
+    width: f64,
+}
+
+impl Grid {
+    fn corner(&self, block: usize) -> Point {
+        let (column, lane) = self.placed.at.get(block).copied().unwrap_or_default();
+        Point::new(MARGIN + column as f64 * self.pitch, HEAD + lane as f64 * LANE)
+    }
+}
+
+fn arrow(from: Point, to: Point) -> Vec<Shape> {
+    vec![Shape::line(from, to, stroke(SOFT, 1.5)), Shape::path(glyph::tip(from, to), fill(SOFT))]
+}
+
+fn bracket(tree: &Tree, grid: &Grid, width: f64) -> Option<Shape> {
+    let proof = tree.proof.as_ref()?;
+    let (from, to) = (grid.corner(proof.first).x, grid.corner(proof.last).x + grid.width);
+    let (middle, font) = (f64::midpoint(from, to), font(GOOD, SMALL).bold());
+    let text = first_fit(proof.words.iter().cloned(), font, 2.0 * middle.min(width - middle) - 4.0);
+    let path = format!("M{}v-5H{}v5", Point::new(from, HEAD - 4.0), Fixed(to, 1));
+    let shapes = vec![Shape::path(path, stroke(GOOD, 1.5)), label(Point::new(middle, HEAD - 18.0), text, font)];
+    Some(Shape::group(shapes).test("chain-of-three"))
+}
+
+fn block(block: &Block, corner: Point, width: f64, voters: usize) -> Shape {
+    let (state, ink, paint, by) = match (block.committed.is_empty(), block.locked.is_empty(), block.certified) {
+        (false, ..) => (wording::COMMITTED, GOOD, fill(GOOD).stroke(GOOD, 1.6), &block.committed[..]),
+        (true, false, _) => (wording::LOCKED, WARN, tint(WARN, 0.22).stroke(WARN, 2.6), &block.locked[..]),
+        (true, true, true) => {
+            (wording::PREPARED, TERMS[1], tint(TERMS[1], 0.12).stroke(TERMS[1], 1.6), &block.high[..])
+        }
+        (true, true, false) => (wording::PROPOSED, MUTED, stroke(MUTED, 1.4).dashed(4.0, 4.0), &[][..]),
+    };
+    let on = |plain| if block.committed.is_empty() { plain } else { BACKGROUND };
+    let (middle, view) = (corner.moved(width / 2.0, 0.0), block.term.within_instance().0);
+    let command = if block.commands.is_empty() { font(on(MUTED), SMALL) } else { font(on(INK), 12.0).bold().mono() };
+    let commands = match block.commands.as_slice() {
+        [] => wording::EMPTY.into(),
+        [only] => command.fit(only, width - 4.0),
+        all @ [first, rest @ ..] => first_fit(
+            [all.join(" "), format!("{first} +{}", rest.len()), format!("{} ×", all.len())],
+            command,
+            width - 4.0,
+        ),
+    };
+    let (name, plain) = (font(on(if block.twin > 0 { BAD } else { SOFT }), SMALL), font(MUTED, SMALL));
+    let shapes = vec![
+        Shape::rect(corner, (width, HEIGHT), 6.0, if block.twin > 0 { paint.stroke(BAD, 2.4) } else { paint }),
+        label(middle.moved(0.0, 11.0), first_fit([format!("view {view}"), view.to_string()], name, width), name),
+        label(middle.moved(0.0, 27.0), commands, command).class("commands"),
+        label(middle.moved(0.0, HEIGHT + 10.0), state, font(ink, SMALL).bold()),
+        label(middle.moved(0.0, HEIGHT + 23.0), wording::at(by, voters), plain),
+    ];
+    let shape = Shape::group(shapes).class("block").class(state).test("block").title(&block.words);
+    shape.with("role", "listitem").with("aria-label", &block.words).with("data-view", view.to_string())
+}

@@ -1,0 +1,85 @@
+//! Whose lane is it? The names at the left of both kinds of lanes, with each node's role at the cursor.
+
+use quorumscope_core::record::Endpoint;
+use quorumscope_core::types::NodeId;
+use quorumscope_lab::trace::face;
+use quorumscope_lab::view::{Liveness, NodeView, View};
+
+use super::note::{SMALL, label};
+use crate::scene::geometry::Point;
+use crate::scene::lanes::Frame;
+use crate::scene::layout::Anchor;
+use crate::shape::ink::{BAD, INK, MUTED, SOFT, SURFACE};
+use crate::shape::{Paint, Selection, Shape, fill, font};
+
+/// Roles need a gutter of this width, and lanes this far apart.
+const ROOM_FOR_ROLES: (f64, f64) = (60.0, 28.0);
+
+/// The names of all lanes.
+#[must_use]
+pub fn names(view: &View, frame: &Frame, selected: Option<NodeId>) -> Vec<Shape> {
+    let name = |lane: &Endpoint| {
+        let at = Point::new(frame.gutter - 8.0, frame.y(*lane)?);
+        let shape = match *lane {
+            Endpoint::Node(id) => node(view, (id, view.nodes.get(&id)?), frame, at, selected == Some(id)),
+            Endpoint::Client(id) => {
+                let font = font(SOFT, frame.pitch().min(12.0)).bold().anchor(Anchor::End);
+                let back = back(frame, at, Paint::default()).button(Selection::Client(id), id.to_string(), false);
+                Shape::group(vec![back, label(at, id.to_string(), font).class("name").silent()])
+                    .selects(Selection::Client(id))
+            }
+        };
+        Some(shape.class("lane-name").test(format!("lane-{lane}")).key(lane.to_string()))
+    };
+    frame.lanes().iter().filter_map(name).collect()
+}
+
+fn back(frame: &Frame, at: Point, paint: Paint) -> Shape {
+    let height = frame.pitch().min(30.0);
+    Shape::rect(Point::new(2.0, at.y - height / 2.0), (frame.gutter - 6.0, height), 5.0, paint).class("back")
+}
+
+fn node(view: &View, (id, node): (NodeId, &NodeView), frame: &Frame, at: Point, selected: bool) -> Shape {
+    let convicted = view.convicted.contains_key(&id);
+    let standing = face::marked(&face::standing(view.role_face(node), view.part(id)), node.lies, convicted);
+    let ink = |plain| if node.lies { BAD } else { plain };
+    let (name, role) = (font(ink(INK), frame.pitch().min(13.0)).bold(), font(ink(MUTED), SMALL));
+    let (name, role) = (name.anchor(Anchor::End), role.anchor(Anchor::End));
+    // The seal's sign replaces the word for a conviction, and in a narrow gutter the whole role.
+    let (seal, room) = (if convicted { "§" } else { "" }, frame.gutter - 10.0);
+    let (before, below) = match (frame.gutter >= ROOM_FOR_ROLES.0, frame.pitch() >= ROOM_FOR_ROLES.1) {
+        (true, true) => {
+            let short = face::short_role(view, id, node);
+            let told = face::marked(&short, node.lies, false);
+            (seal, if node.lies && role.width(&told) > room { "lies".into() } else { role.fit(&told, room) })
+        }
+        (true, false) => (seal, String::new()),
+        (false, true) => ("", seal.into()),
+        (false, false) => ("", String::new()),
+    };
+    let rise = if below.is_empty() { 0.0 } else { 6.0 };
+    let texts = vec![
+        label(at.moved(0.0, -rise), format!("{before}{id}"), name).class("name"),
+        label(at.moved(0.0, 7.0), below, role).class("role"),
+    ];
+    let back = back(frame, at, if selected { fill(SURFACE) } else { Paint::default() });
+    Shape::group(vec![
+        back.button(Selection::Node(id), format!("{id}, {standing}"), selected),
+        Shape::group(texts).silent(),
+    ])
+    .selects(Selection::Node(id))
+    .with("data-node", id.to_string())
+    .with("data-role", node.status.role.name())
+    .with("data-term", node.status.term.0.to_string())
+    .with("data-status", status_name(node.liveness))
+}
+
+fn status_name(liveness: Liveness) -> &'static str {
+    match liveness {
+        Liveness::Up => "up",
+        Liveness::Paused => "paused",
+        Liveness::Down => "down",
+        Liveness::Crashed => "crashed",
+        Liveness::Broken => "broken",
+    }
+}

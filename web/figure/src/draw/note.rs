@@ -1,0 +1,83 @@
+//! How do words get their room? Helpers for the labels and legends of lanes, logs and boards.
+
+use crate::scene::geometry::Point;
+use crate::scene::layout::Anchor;
+use crate::shape::ink::MUTED;
+use crate::shape::{Font, Ink, Paint, Shape, font};
+
+/// The size of the smallest text that a reader needs, in pixels.
+pub(super) const SMALL: f64 = 10.5;
+/// The height of a line of it.
+pub(super) const LEADING: f64 = 15.0;
+/// The free pixels at the sides of a picture.
+pub(super) const MARGIN: f64 = 12.0;
+
+/// Small text that starts at its point.
+pub(super) fn small(ink: Ink) -> Font {
+    font(ink, SMALL).anchor(Anchor::Start)
+}
+
+/// A label whose letters are centred on the height of a point.
+pub(super) fn label(at: Point, text: impl Into<String>, font: Font) -> Shape {
+    Shape::text(at.moved(0.0, font.size * 0.35), text, font).label()
+}
+
+/// The first text that fits, or none.
+pub(super) fn first_fit(texts: impl IntoIterator<Item = String>, font: Font, room: f64) -> String {
+    texts.into_iter().find(|text| font.width(text) <= room).unwrap_or_default()
+}
+
+/// A text in lines of this width. Each line but the last keeps its trailing space.
+pub(super) fn wrap(text: &str, font: Font, room: f64) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
+    for word in text.split_inclusive([' ', '-']) {
+        match lines.last_mut() {
+            Some(line) if font.width(line) + font.width(word.trim_end()) <= room => *line += word,
+            Some(_) | None => lines.push(word.into()),
+        }
+    }
+    lines
+}
+
+/// At most `most` lines of a text, from a point down. The last one is cut if it has to be.
+pub(super) fn lines(at: Point, text: &str, font: Font, room: f64, most: usize) -> Vec<Shape> {
+    let mut lines = wrap(text, font, room);
+    let rest = lines.split_off(lines.len().min(most.max(1)).saturating_sub(1)).concat();
+    lines.push(font.fit(&rest, room));
+    let line = |(number, line)| label(at.moved(0.0, number as f64 * (font.size + 2.0)), line, font);
+    lines.into_iter().enumerate().map(line).collect()
+}
+
+/// A legend's small box, centred on the origin.
+pub(super) fn swatch(paint: Paint) -> Option<Shape> {
+    Some(Shape::rect(Point::new(-6.0, -5.0), (12.0, 10.0), 2.5, paint))
+}
+
+/// A legend of samples and their meanings, below `top`. What does not fit into `most` lines is left out.
+pub(super) fn legend(items: Vec<(Option<Shape>, &str)>, (left, top): (f64, f64), width: f64, most: usize) -> Shape {
+    let (mut shapes, mut x, mut line) = (Vec::new(), left, 0);
+    for (sample, text) in items {
+        let indent = if sample.is_some() { 17.0 } else { 0.0 };
+        let needed = indent + small(MUTED).width(text);
+        if x + needed > width - MARGIN / 2.0 {
+            if line + 1 >= most || MARGIN + needed > width {
+                continue;
+            }
+            (x, line) = (MARGIN, line + 1);
+        }
+        let at = Point::new(x, top + (line as f64 + 0.5) * LEADING);
+        shapes.extend(sample.map(|sample| Shape::placed(at.moved(6.0, 0.0), 1.0, vec![sample])));
+        shapes.push(label(at.moved(indent, 0.0), text, small(MUTED)));
+        x += needed + 14.0;
+    }
+    Shape::group(shapes).class("key")
+}
+
+/// Shrinks a picture towards its upper left corner, shape by shape.
+pub(super) fn scaled(shapes: Vec<Shape>, at: Point, scale: f64) -> Vec<Shape> {
+    let place = |shape: Shape| {
+        let layer = shape.layer;
+        Shape::placed(at, scale, vec![shape]).on(layer)
+    };
+    shapes.into_iter().map(place).collect()
+}

@@ -1,0 +1,241 @@
+//! How is a round drawn? As in the papers: a lane for each client and node, and a column of equal width for each phase.
+//!
+//! Every arrow crosses its column, however long its message took. [`still`] draws the whole round faintly, and
+//! [`filled`] draws over it what has happened by the cursor. `tally` adds what each node has counted.
+
+use quorumscope_core::record::{DropReason, Endpoint};
+use quorumscope_core::types::NodeId;
+use quorumscope_lab::trace::chart::{Chart, Column};
+use quorumscope_lab::trace::face::{Sign, Subjects};
+use quorumscope_lab::trace::lanes::{End, Flight};
+use quorumscope_lab::view::View;
+
+use super::lanes::selectable;
+use super::note::{MARGIN, SMALL, first_fit, label, lines};
+use super::{names, tally, wording};
+use crate::scene::geometry::Point;
+use crate::scene::glyph;
+use crate::scene::layout::{Anchor, Size};
+use crate::scene::motion::{Micros, Pace};
+use crate::scene::steps::Steps;
+use crate::shape::ink::{ACCENT, BAD, FAINT, INK, LINE, MUTED, SOFT};
+use crate::shape::{Ink, Layer, Paint, Selection, Shape, fill, font, stroke, tint};
+
+/// The opacity of a message that has not travelled yet.
+const AHEAD: f64 = 0.2;
+
+/// The whole picture. `reserved` pixels at the right of its title stay free.
+#[must_use]
+pub fn draw(view: &View, chart: &Chart, size: Size, reserved: f64, time: Micros, pace: Pace) -> Vec<Shape> {
+    let steps = Steps::new(size, reserved, view, chart, time);
+    let mut shapes = still(chart, &steps, None);
+    shapes.extend(filled(chart, &steps, time, pace));
+    shapes.extend(standing(view, chart, &steps, None));
+    shapes
+}
+
+/// What depends on the view: the lanes' names, and what each node has counted.
+#[must_use]
+pub fn standing(view: &View, chart: &Chart, steps: &Steps, selection: Option<Selection>) -> Vec<Shape> {
+    let mut shapes = names::names(view, &steps.frame, selection.and_then(Selection::node));
+    for (id, _) in view.nodes.iter().filter(|(_, node)| node.lies) {
+        let Some(y) = steps.frame.y(Endpoint::Node(*id)) else { continue };
+        let [from, to] = [0, steps.shown.len()].map(|place| Point::new(steps.x(place), y));
+        shapes.push(Shape::line(from, to, stroke(BAD, 1.8).dashed(7.0, 5.0)).on(Layer::Ground).class("future"));
+    }
+    shapes.extend(tally::draw(view, chart, steps));
+    shapes
+}
+
+/// The columns, the lanes, and all messages in faint.
+#[must_use]
+pub fn still(chart: &Chart, steps: &Steps, selection: Option<Selection>) -> Vec<Shape> {
+    let subjects = Subjects::of(chart.flights().map(|flight| &flight.face));
+    let (mut ground, mut arrows) = (Vec::new(), Vec::new());
+    if chart.columns.is_empty() {
+        let at = Point::new(MARGIN, steps.frame.head);
+        ground.push(label(at, wording::NO_ROUND, font(MUTED, 12.0).anchor(Anchor::Start)));
+        ground.extend(lanes(steps, (0, 1), None, &[]));
+    }
+    for (place, column) in steps.columns(chart) {
+        ground.push(heading(column, steps, place));
+        let before = place.checked_sub(1).and_then(|before| chart.columns.get(steps.shown.start + before));
+        ground.extend(lanes(steps, (place, place + 1), before, &column.down));
+        for flight in &column.flights {
+            let Some(arrow) = Arrow::of(flight, steps, place, &subjects) else { continue };
+            let chosen = selection == Some(Selection::Message(flight.key.0, flight.key.1));
+            let (ink, width, opacity) = if chosen { (ACCENT, 4.0, 1.0) } else { (ink(column), 1.2, AHEAD) };
+            let shapes = vec![
+                Shape::line(arrow.from, arrow.to, stroke(ink, width).opacity(opacity)).class("line"),
+                Shape::path(if arrow.lost { String::new() } else { arrow.end() }, tint(ink, opacity)),
+            ];
+            arrows.push(selectable(flight, (arrow.from, arrow.to), shapes, chosen));
+        }
+    }
+    vec![Shape::group(ground).on(Layer::Ground), Shape::group(arrows).class("ahead").on(Layer::Ground)]
+}
+
+fn ink(column: &Column) -> Ink {
+    Ink::of(column.hue)
+}
+
+fn refuses(flight: &Flight) -> bool {
+    flight.face.sign == Some(Sign::Minus)
+}
+
+/// A column's band, its phase and its round.
+fn heading(column: &Column, steps: &Steps, place: usize) -> Shape {
+    let (ink, left, width) = (ink(column), steps.x(place), steps.width);
+    let (top, middle, bottom) = (steps.top, left + width / 2.0, steps.frame.ends.1 - 2.0);
+    let refused = !column.flights.is_empty() && column.flights.iter().all(refuses);
+    let name = if refused { wording::REFUSED } else { column.phase };
+    let mut shapes = vec![
+        Shape::rect(Point::new(left + 1.0, top), (width - 2.0, bottom - top), 5.0, tint(ink, 0.07)),
+        Shape::rect(Point::new(left + 1.0, top), (width - 2.0, 3.0), 1.5, fill(ink)),
+    ];
+    let (at, font) = (Point::new(middle, top + 13.0), font(ink, steps.letters));
+    let font = if steps.bold { font.bold() } else { font };
+    shapes.extend(lines(at, name, font, width - 2.0, if column.round.is_empty() { 2 } else { 1 }));
+    let below = crate::shape::font(SOFT, SMALL);
+    let forms = [Some(&*column.round), column.round.split(',').next(), column.round.rsplit(' ').next()];
+    let round = first_fit(forms.into_iter().flatten().map(Into::into), below, width - 3.0);
+    shapes.push(label(at.moved(0.0, 13.5), round, below));
+    Shape::group(shapes).test("phase").with("data-phase", column.phase).title(&column.title)
+}
+
+/// The lanes between two columns. A node's lane ends with a cross where it is first down.
+fn lanes(steps: &Steps, (from, to): (usize, usize), before: Option<&Column>, down: &[NodeId]) -> Vec<Shape> {
+    let mut shapes = Vec::new();
+    for lane in steps.frame.lanes() {
+        let Some(y) = steps.frame.y(*lane) else { continue };
+        let [from, to] = [from, to].map(|place| Point::new(steps.x(place), y));
+        let paint = match lane {
+            Endpoint::Node(id) if down.contains(id) => {
+                if before.is_none_or(|before| !before.down.contains(id)) {
+                    let cross = Shape::path(glyph::cross(from.moved(9.0, 0.0), 5.5), stroke(BAD, 2.6));
+                    shapes.push(cross.test("down").with("data-of", id.to_string()));
+                }
+                stroke(FAINT, 1.4).dashed(0.5, 6.0)
+            }
+            Endpoint::Node(_) => stroke(FAINT, 1.4),
+            Endpoint::Client(_) => stroke(LINE, 1.4).dashed(3.0, 4.0),
+        };
+        shapes.push(Shape::line(from, to, paint));
+    }
+    shapes
+}
+
+/// A message in its column.
+struct Arrow {
+    from: Point,
+    to: Point,
+    lost: bool,
+    refuses: bool,
+    /// Whether it is about another batch than the first of several.
+    rival: bool,
+}
+
+impl Arrow {
+    fn of(flight: &Flight, steps: &Steps, place: usize, subjects: &Subjects) -> Option<Self> {
+        let from = Point::new(steps.x(place) + 1.0, steps.frame.y(flight.from)?);
+        let to = Point::new(steps.x(place + 1) - 1.0, steps.frame.y(flight.to)?);
+        // Tips stop short of their common point, so that each stays visible.
+        let short = |pixels: f64| 1.0 - pixels / from.distance(to).max(2.0 * pixels);
+        let share = match flight.end {
+            End::Lost(_, DropReason::ReceiverDown) => short(12.0),
+            End::Lost(..) => 0.58,
+            End::Arrived(_) | End::OnItsWay(_) => short(4.0),
+        };
+        let rival = subjects.tag(&flight.face).is_some_and(|tag| tag.ends_with(|letter| ('B'..='Z').contains(&letter)));
+        let lost = matches!(flight.end, End::Lost(..));
+        Some(Self { from, to: from.towards(to, share), lost, refuses: refuses(flight), rival })
+    }
+
+    /// The outline of its tip. A refusal ends in a bar.
+    fn end(&self) -> String {
+        if !self.refuses {
+            return glyph::tip(self.from, self.to);
+        }
+        let step = self.from.towards(self.to, 5.0 / self.from.distance(self.to).max(1.0));
+        let (x, y) = (step.x - self.from.x, step.y - self.from.y);
+        format!("M{}L{}", self.to.moved(-y, x), self.to.moved(y, -x))
+    }
+}
+
+/// How much of its way a message has gone; `None` before it leaves.
+fn progress(flight: &Flight, time: Micros, pace: Pace) -> Option<f64> {
+    let left = flight.departed.0 as f64;
+    let over = match flight.end {
+        End::Arrived(at) | End::Lost(at, _) | End::OnItsWay(Some(at)) => Some(at.0 as f64),
+        End::OnItsWay(None) => None,
+    };
+    (time >= left).then(|| match over {
+        Some(over) if time >= over => 1.0,
+        Some(over) if pace == Pace::Smooth => (time - left) / (over - left),
+        Some(_) | None => 0.5,
+    })
+}
+
+/// Outlines of one paint. A frame draws a few long paths, not one for each message.
+#[derive(Default)]
+struct Strokes(Vec<(Paint, String)>);
+
+impl Strokes {
+    fn add(&mut self, paint: Paint, path: &str) {
+        match self.0.iter_mut().find(|(other, _)| *other == paint) {
+            Some((_, paths)) => *paths += path,
+            None => self.0.push((paint, path.into())),
+        }
+    }
+
+    fn shape(self) -> Shape {
+        Shape::group(self.0.into_iter().map(|(paint, path)| Shape::path(path, paint)).collect()).class("filled")
+    }
+}
+
+/// The title, each message as far as it has come, and the count below each phase.
+#[must_use]
+pub fn filled(chart: &Chart, steps: &Steps, time: Micros, pace: Pace) -> Vec<Shape> {
+    let subjects = Subjects::of(chart.flights().map(|flight| &flight.face));
+    let (mut shapes, mut travelling, mut has_rival) = (Vec::new(), Strokes::default(), false);
+    for (place, column) in steps.columns(chart) {
+        let (mut over, mut sent, mut lost) = (Strokes::default(), 0, 0);
+        // Many arrows are thinner, so that a column does not become one patch.
+        let width = if column.flights.len() > 30 { 0.9 } else { 1.6 };
+        for flight in &column.flights {
+            let (Some(share), Some(arrow)) = (progress(flight, time, pace), Arrow::of(flight, steps, place, &subjects))
+            else {
+                continue;
+            };
+            let (ink, to) = (if arrow.refuses { BAD } else { ink(column) }, arrow.from.towards(arrow.to, share));
+            let is_lost = arrow.lost && share >= 1.0;
+            let line = match (is_lost, arrow.rival) {
+                (true, _) => stroke(ink, width).dashed(1.0, 4.5),
+                (false, true) => stroke(ink, width).dashed(6.0, 5.0),
+                (false, false) => stroke(ink, width),
+            };
+            let strokes = if share < 1.0 { &mut travelling } else { &mut over };
+            strokes.add(line, &format!("M{}L{to}", arrow.from));
+            if is_lost {
+                strokes.add(stroke(BAD, 1.8), &glyph::cross(to, 3.5));
+            } else if arrow.from.distance(to) > 7.0 {
+                strokes.add(fill(ink).stroke(ink, if arrow.refuses { 2.0 } else { 0.8 }), &Arrow { to, ..arrow }.end());
+            }
+            (sent, lost, has_rival) = (sent + 1, lost + usize::from(is_lost), has_rival || arrow.rival);
+        }
+        let font = font(if lost > 0 { BAD } else { MUTED }, SMALL);
+        let count = first_fit(wording::sent(sent, lost).into_iter().filter(|_| sent > 0), font, steps.width - 4.0);
+        let at = Point::new(steps.x(place) + steps.width / 2.0, steps.frame.ends.1 + 7.0);
+        shapes.extend([over.shape(), label(at, count, font).class("count")]);
+    }
+    shapes.push(travelling.shape().on(Layer::Moving));
+    if let Some(column) = chart.columns.get(steps.current) {
+        let font = font(INK, 12.0).bold().anchor(Anchor::Start);
+        let name = column.title.split(':').next().unwrap_or_default();
+        let told = has_rival.then(|| format!("{name} ({})", wording::TWO_BATCHES));
+        let title =
+            told.filter(|told| font.width(told) <= steps.title).unwrap_or_else(|| font.fit(&column.title, steps.title));
+        shapes.push(label(Point::new(MARGIN, steps.frame.head), title, font).test("round-title"));
+    }
+    shapes
+}

@@ -1,0 +1,148 @@
+//! What has each node counted in a round? Its votes stand beside its lane, or below the lanes on a phone.
+//!
+//! They come from the board, so they are what the node itself reports, and not what the arrows suggest.
+
+use quorumscope_core::record::Endpoint;
+use quorumscope_core::types::NodeId;
+use quorumscope_lab::trace::chart::{Chart, Votes};
+use quorumscope_lab::trace::face::{self, Board, Column, Grid, Mark, Reached, Row};
+use quorumscope_lab::view::View;
+
+use super::note::{MARGIN, SMALL, label, lines, scaled, small};
+use super::{board, chain, wording};
+use crate::scene::geometry::Point;
+use crate::scene::layout::Anchor;
+use crate::scene::steps::{Aside, Steps, TALLY_ROW, cell};
+use crate::shape::ink::{GOOD, INK, MUTED, SOFT};
+use crate::shape::{Ink, Shape, font};
+
+/// How many positions of a replica are searched for the round's.
+const POSITIONS: usize = 16;
+/// The width of a node's name before its tally below the lanes.
+const NAME: f64 = 24.0;
+
+pub(super) fn draw(view: &View, chart: &Chart, steps: &Steps) -> Vec<Shape> {
+    let half = (steps.frame.size.width - MARGIN) / 2.0;
+    let width = match steps.aside {
+        Aside::Nowhere => return Vec::new(),
+        Aside::Chain(at, size) => {
+            let (shapes, height) = chain::without_legend(view, size.width);
+            return scaled(shapes, at, (size.height / height).min(1.0));
+        }
+        Aside::Beside(_, width) => width,
+        Aside::Below(_) => half - NAME,
+    };
+    let (heading, tallies): (Vec<Shape>, Vec<(NodeId, Vec<Shape>)>) = match face::board(view, POSITIONS) {
+        Some(Board::Grids(grids)) => {
+            let tallies = grids.iter().map(|grid| (grid.node, votes(view, chart, grid, width)));
+            (chart.votes.as_ref().map(|_| voters(&view.voters)).unwrap_or_default(), tallies.collect())
+        }
+        Some(Board::Table(table)) => {
+            let name = table.columns.last().map(|last| wording::instance(&last.label));
+            let heading = name.map(|name| label(Point::default(), name, small(MUTED)));
+            (heading.into_iter().collect(), table.rows.iter().map(|row| (row.node, values(row, width))).collect())
+        }
+        Some(Board::Tree(_)) | None => return Vec::new(),
+    };
+    let mut shapes = Vec::new();
+    let mut put = |at: Point, parts: Vec<Shape>, test: &str| shapes.push(Shape::placed(at, 1.0, parts).test(test));
+    let names = |node: NodeId| format!("tally-{node}");
+    if let Aside::Below(top) = steps.aside {
+        put(Point::new(MARGIN + NAME, top + 7.0), heading, "tallies");
+        for (number, (node, mut parts)) in tallies.into_iter().enumerate() {
+            let at = Point::new(MARGIN + NAME + (number % 2) as f64 * half, top + 14.0);
+            parts.push(label(Point::new(-5.0, 0.0), node.to_string(), font(INK, 11.0).bold().anchor(Anchor::End)));
+            put(at.moved(0.0, ((number / 2) as f64 + 0.5) * TALLY_ROW), parts, &names(node));
+        }
+        return shapes;
+    }
+    let left = steps.x(steps.shown.len().max(1)) + 8.0;
+    let at = |lane: Endpoint| Point::new(left, steps.frame.y(lane).unwrap_or_default());
+    put(Point::new(left, steps.top + 13.0), heading, "tallies");
+    for (node, parts) in tallies {
+        put(at(Endpoint::Node(node)), parts, &names(node));
+    }
+    for (client, number) in chart.votes.iter().flat_map(|votes| &votes.requests) {
+        let operations = view.clients.get(client).map_or(&[][..], |client| &client.operations);
+        let heard = operations.iter().rfind(|operation| operation.number == *number).map(|operation| &operation.heard);
+        let is_first = chart.votes.as_ref().and_then(|votes| votes.requests.iter().find(|(of, _)| of == client));
+        let best = heard.and_then(|heard| heard.iter().max_by_key(|heard| heard.equal));
+        if let Some(best) = best.filter(|_| is_first == Some(&(*client, *number))) {
+            let font = small(if best.equal < best.needed { SOFT } else { GOOD });
+            let text = font.fit(&wording::replies(best.equal, best.needed), width);
+            put(at(Endpoint::Client(*client)), vec![label(Point::default(), text, font)], "replies");
+        }
+    }
+    shapes
+}
+
+/// The voters' numbers above their cells.
+fn voters(voters: &[NodeId]) -> Vec<Shape> {
+    let (side, font) = (cell(voters.len()), font(SOFT, SMALL));
+    let number = |(place, voter): (usize, &NodeId)| {
+        let text = voter.0.to_string();
+        (font.width(&text) < side).then(|| label(Point::new((place as f64 + 0.5) * side - 1.0, 0.0), text, font))
+    };
+    let mut shapes: Vec<Shape> = voters.iter().enumerate().filter_map(number).collect();
+    shapes.push(label(Point::new(side * voters.len() as f64 + 4.0, 0.0), wording::VOTES_FROM, small(MUTED)));
+    shapes
+}
+
+/// One row of cells for each phase that counts votes, centred on the height of the origin.
+fn votes(view: &View, chart: &Chart, grid: &Grid, width: f64) -> Vec<Shape> {
+    let said = |text: &str| lines(Point::new(0.0, -6.0), text, small(MUTED), width, 2);
+    let Some(votes) = chart.votes.as_ref().filter(|_| grid.up && grid.votes) else {
+        return said(if grid.up { &grid.words } else { wording::DOWN });
+    };
+    let group = group(grid, votes);
+    // A replica forgets the votes of a round that is over.
+    if group.is_none()
+        && chart.has_reached(grid.node, view.at)
+        && grid.term.within_instance() >= votes.term.within_instance()
+    {
+        return said(&grid.words);
+    }
+    let (side, count) = (cell(grid.rows.len()), votes.phases.len());
+    let mut shapes = Vec::new();
+    for (row, (phase, hue, reached)) in votes.phases.iter().enumerate() {
+        let column: Option<&Column> =
+            group.and_then(|group| group.columns.get((group.columns.len() + row).checked_sub(count)?));
+        let (y, ink) = ((row as f64 - (count - 1) as f64 / 2.0) * 13.0, Ink::of(*hue));
+        for place in 0..grid.rows.len() {
+            let mark = column.and_then(|column| column.marks.get(place).copied()).unwrap_or(Mark::Awaited);
+            let mark = if mark == Mark::Never { Mark::Awaited } else { mark };
+            let corner = Point::new(place as f64 * side, y - 5.0);
+            shapes.extend(board::mark(mark, false, corner, (side - 2.5, 10.0), ink));
+        }
+        let text = column.map_or_else(|| (*phase).into(), |column| wording::tally(phase, reached, column));
+        let batch = group.and_then(|group| group.batch).map(|letter| format!(" {letter}")).unwrap_or_default();
+        let font = if column.is_some_and(|column| column.full) { small(ink).bold() } else { small(MUTED) };
+        let left = side * grid.rows.len() as f64 + 4.0;
+        let font = if font.width(&text) + font.width(&batch) > width - left { small(font.ink) } else { font };
+        shapes.push(label(Point::new(left, y), font.fit(&(text + &batch), width - left), font));
+    }
+    shapes
+}
+
+fn group<'a>(grid: &'a Grid, votes: &Votes) -> Option<&'a face::Group> {
+    // The votes for leaving a view name it. The others count in the replica's own view.
+    let is_in_term = grid.term.within_instance() == votes.term.within_instance();
+    grid.groups.iter().find(|group| group.label == votes.label && (is_in_term || group.columns.len() == 1))
+}
+
+/// A node's promise, and its value for the newest position.
+fn values(row: &Row, width: f64) -> Vec<Shape> {
+    let Some(last) = row.cells.last().filter(|_| row.up) else {
+        return vec![label(Point::default(), wording::DOWN, small(MUTED))];
+    };
+    let (font, text) = match last.reached {
+        Reached::Done => (small(GOOD), wording::chosen(&last.text)),
+        Reached::Half | Reached::Open => {
+            (small(if last.text.is_empty() { MUTED } else { INK }), wording::accepted(&last.text))
+        }
+    };
+    vec![
+        label(Point::new(0.0, -6.5), small(SOFT).fit(&row.note, width), small(SOFT)),
+        label(Point::new(0.0, 6.5), font.fit(&text, width), font).title(&last.words),
+    ]
+}

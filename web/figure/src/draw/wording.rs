@@ -1,0 +1,182 @@
+//! The texts in lanes, logs and boards. The names of phases, roles and entries come from the laboratory.
+
+use quorumscope_core::record::Endpoint;
+use quorumscope_core::types::{LogIndex, NodeId, Time};
+use quorumscope_lab::trace::face::Column;
+use quorumscope_lab::trace::lanes::{End, Flight};
+use quorumscope_lab::trace::members::Part;
+
+use crate::scene::geometry::Fixed;
+
+pub(super) const NO_ROUND: &str = "No round near this moment";
+pub(super) const REFUSED: &str = "refused";
+pub(super) const VOTES_FROM: &str = "votes from";
+pub(super) const TWO_BATCHES: &str = "solid: batch A, dashed: batch B";
+
+pub(super) const INDEX: &str = "index";
+pub(super) const LEADS: &str = "leads";
+pub(super) const COMMIT_INDEX: &str = "its commit index";
+pub(super) const SNAPSHOT: &str = "snapshot";
+pub(super) const COMPACTED: &str = "a snapshot has replaced these entries";
+pub(super) const ARRIVING: &str = "the leader sends its snapshot, chunk by chunk";
+pub(super) const DIFFERS: &str = ", and others hold something else there";
+pub(super) const COMMITTED: &str = "committed";
+pub(super) const NOT_KNOWN: &str = "not known to be committed";
+pub(super) const NEXT: &str = "leader sends next";
+pub(super) const MATCHED: &str = "matches leader";
+
+pub(super) const DOWN: &str = "does not run";
+pub(super) const NOTHING: &str = "nothing has been proposed yet";
+pub(super) const HEARD: &str = "vote received";
+pub(super) const COUNTS: &str = "counts from the step before";
+pub(super) const AWAITED: &str = "awaited";
+pub(super) const SHORT_OF: &str = "2/3: two of a quorum of three";
+pub(super) const BATCHES: &str = "A, B: different batches for one number";
+
+pub(super) const TREE: &str = "Tree of blocks";
+pub(super) const EMPTY: &str = "empty";
+pub(super) const QC: &str = "QC";
+pub(super) const QC_MEANS: &str = "QC: a quorum's votes for the parent";
+pub(super) const PROPOSED: &str = "proposed";
+pub(super) const PREPARED: &str = "prepared";
+pub(super) const LOCKED: &str = "locked";
+
+/// Describes a message and its fate.
+#[must_use]
+pub fn flight(flight: &Flight) -> String {
+    let Flight { from, to, departed, end, face, .. } = flight;
+    let became = match end {
+        End::Arrived(time) => format!("arrived at {}", clock(*time)),
+        End::Lost(time, _) => format!("lost at {}", clock(*time)),
+        End::OnItsWay(_) => "has not arrived".into(),
+    };
+    let request = if matches!(from, Endpoint::Client(_)) { "request " } else { "" };
+    format!("{request}{}, {from} to {to}: left at {}, {became}", face.name, clock(*departed))
+}
+
+fn clock(time: Time) -> String {
+    match time.0 {
+        ..10_000_000 => format!("{} ms", Fixed(time.0 as f64 / 1_000.0, 1)),
+        _ => format!("{} s", Fixed(time.0 as f64 / 1_000_000.0, 3)),
+    }
+}
+
+pub(super) fn learned(node: NodeId, index: LogIndex) -> String {
+    format!("{node} knows that the log up to entry {} is committed", index.0)
+}
+
+pub(super) fn left_out(count: u64) -> String {
+    format!("{count} more messages are not drawn")
+}
+
+/// The count below a phase, from the longest form to the shortest.
+pub(super) fn sent(sent: usize, lost: usize) -> [String; 2] {
+    match lost {
+        0 => [format!("{sent} sent"), sent.to_string()],
+        _ => [format!("{sent} sent, {lost} lost"), format!("{lost} lost")],
+    }
+}
+
+/// A node's votes in one phase: the word for a quorum, or how many it has.
+pub(super) fn tally(phase: &str, reached: &str, column: &Column) -> String {
+    if column.full { format!("✓ {reached}") } else { format!("{phase} {}", of(column)) }
+}
+
+/// The equal replies that a client has.
+pub(super) fn replies(equal: u32, needed: u32) -> String {
+    if equal < needed { format!("{equal} of {needed} equal replies") } else { format!("✓ {equal} equal replies") }
+}
+
+pub(super) fn instance(label: &str) -> String {
+    format!("instance {label}")
+}
+
+/// The votes received out of those needed, or a check mark for a quorum.
+pub(super) fn of(column: &Column) -> String {
+    let (heard, needed) = (column.heard(), column.needed as usize);
+    match column.full {
+        true if heard < needed => "✓".into(),
+        true => format!("✓{heard}"),
+        false => format!("{}/{needed}", heard.min(needed)),
+    }
+}
+
+/// One step of a grid as a sentence.
+pub(super) fn spoken(column: &Column, by: &[NodeId]) -> String {
+    let (by, end) =
+        (if by.is_empty() { "nobody".into() } else { names(by) }, if column.full { ", enough" } else { "" });
+    format!("{}: heard from {by}; {} are needed{end}", column.name, column.needed)
+}
+
+pub(super) fn batch(words: &str, letter: char) -> String {
+    format!("{words}, {letter} of the conflicting batches")
+}
+
+pub(super) fn grid(node: NodeId) -> String {
+    format!("What {node} has heard")
+}
+
+/// The nodes at which something holds.
+pub(super) fn at(nodes: &[NodeId], of: usize) -> String {
+    match nodes.len() {
+        0 => String::new(),
+        all if all >= of => "at all".into(),
+        1 | 2 => format!("at {}", names(nodes)),
+        some => format!("at {some} of {of}"),
+    }
+}
+
+fn names(nodes: &[NodeId]) -> String {
+    nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}
+
+/// A sign for a part that is not that of a plain voter.
+pub(super) fn part(part: Part) -> Option<&'static str> {
+    match part {
+        Part::Voter | Part::Spare | Part::StandsBy | Part::Retired => None,
+        Part::Joining => Some("+"),
+        Part::Leaving => Some("−"),
+        Part::Learner => Some("L"),
+        Part::Observer => Some("O"),
+        Part::Edge => Some("E"),
+    }
+}
+
+pub(super) fn folded(through: LogIndex) -> String {
+    format!("entries up to {}, folded into a snapshot", through.0)
+}
+
+pub(super) fn arriving(offset: u64, total: u64) -> [String; 2] {
+    [format!("snapshot: {offset} of {total} bytes"), format!("{}%", offset.saturating_mul(100) / total.max(1))]
+}
+
+pub(super) fn earlier(through: LogIndex) -> String {
+    format!("… {}", through.0)
+}
+
+/// Entries are committed, and no running node has learned it.
+pub(super) fn unknown(first: LogIndex, last: LogIndex) -> String {
+    match first == last {
+        true => format!("entry {} is committed: no node knows yet", first.0),
+        false => format!("entries {}–{} are committed: no node knows yet", first.0, last.0),
+    }
+}
+
+pub(super) fn state(committed: bool, durable: bool) -> &'static str {
+    match (committed, durable) {
+        (true, true) => "committed, on disk",
+        (true, false) => "committed, not on this disk yet",
+        (false, true) => "on disk, not known to be committed",
+        (false, false) => "not on disk yet",
+    }
+}
+
+/// An acceptor's value.
+pub(super) fn accepted(value: &str) -> String {
+    format!("accepted {}", if value.is_empty() { "nothing" } else { value })
+}
+
+/// A value that a node knows to be chosen.
+pub(super) fn chosen(value: &str) -> String {
+    format!("✓ chosen {}", value.trim_start_matches('✓'))
+}

@@ -1,0 +1,154 @@
+//! The layout of a round: lanes on an axis of equal steps, and the room for what the nodes have counted.
+//!
+//! A chart with more columns than fit is cut into pages. The page with the newest phase is shown.
+
+use core::ops::Range;
+
+use quorumscope_lab::trace::chart::{Chart, Column};
+use quorumscope_lab::trace::face::{self, Board};
+use quorumscope_lab::view::View;
+
+use super::geometry::Point;
+use super::lanes::Frame;
+use super::layout::Size;
+use super::motion::Micros;
+use crate::shape::{font, ink};
+
+/// The least width of a column, in pixels, if a chart can be cut.
+const LEAST_COLUMN: f64 = 60.0;
+/// A few columns do not grow beyond this width.
+const MOST_COLUMN: f64 = 190.0;
+/// The height of one row of tallies below the lanes.
+pub const TALLY_ROW: f64 = 36.0;
+/// The width of a tally's words.
+pub const TALLY_WORDS: f64 = 88.0;
+/// The height of the chain of blocks below the lanes.
+const CHAIN: f64 = 104.0;
+/// The least distance between lanes that leaves room for something below them.
+const LEAST_PITCH: f64 = 26.0;
+
+/// The geometry of a round.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Steps {
+    /// The lanes. Its head is the height of the title.
+    pub frame: Frame,
+    /// The columns of the chart that are shown.
+    pub shown: Range<usize>,
+    /// The newest column that has begun, or else the first.
+    pub current: usize,
+    /// The width of a column.
+    pub width: f64,
+    /// The upper edge of the columns.
+    pub top: f64,
+    /// The size of the names of phases.
+    pub letters: f64,
+    /// Whether those names have room to be bold.
+    pub bold: bool,
+    /// The width that the title may take.
+    pub title: f64,
+    /// Where the nodes' counts go.
+    pub aside: Aside,
+}
+
+/// The place of what the nodes have counted.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Aside {
+    /// They count nothing, or there is no room.
+    Nowhere,
+    /// Beside each lane: the left edge and the width.
+    Beside(f64, f64),
+    /// Below the lanes in two columns, from this height.
+    Below(f64),
+    /// One chain of blocks below the lanes, with this corner and size.
+    Chain(Point, Size),
+}
+
+impl Steps {
+    /// Lays out a chart at a time. `reserved` pixels at the right of the title stay free.
+    #[must_use]
+    pub fn new(size: Size, reserved: f64, view: &View, chart: &Chart, time: Micros) -> Self {
+        let mut frame = Frame::compact(size, view, (0.0, 0.0));
+        let (top, lanes) = (30.0, frame.lanes().len() as f64);
+        let spare = size.height - top - 62.0 - (lanes - 1.0) * LEAST_PITCH;
+        let aside = aside(size, view, spare);
+        let (right, bottom) = match aside {
+            Aside::Nowhere => (size.width - 8.0, size.height),
+            Aside::Beside(left, _) => (left - 8.0, size.height),
+            Aside::Below(top) | Aside::Chain(Point { y: top, .. }, _) => (size.width - 8.0, top - 2.0),
+        };
+        frame.gutter = if frame.is_narrow() { 32.0 } else { 72.0 };
+        let (room, all) = (right - frame.gutter, chart.columns.len());
+        let has_begun = |column: &Column| column.flights.first().is_some_and(|first| first.departed.0 as f64 <= time);
+        let current = chart.columns.iter().rposition(has_begun).unwrap_or(0);
+        let is_chain = chart.columns.iter().any(|column| !column.round.is_empty());
+        let shown = if is_chain { page(all, ((room / LEAST_COLUMN) as usize).max(2), current) } else { 0..all };
+        let width = if all == 0 { room } else { (room / shown.len() as f64).min(MOST_COLUMN) };
+        let names = || chart.columns[shown.clone()].iter().map(|column| column.phase);
+        let widest = |bold: bool| {
+            let font = if bold { font(ink::INK, 1.0).bold() } else { font(ink::INK, 1.0) };
+            names().map(|name| font.width(name)).fold(1.0, f64::max)
+        };
+        let bold = widest(true) * 10.5 <= width - 4.0;
+        let letters = if bold { ((width - 4.0) / widest(true)).min(13.5) } else { 10.5 };
+        let first = top + if is_chain || widest(bold) * letters > width - 2.0 { 46.0 } else { 36.0 };
+        (frame.head, frame.ends) = (15.0, (first, (bottom - 16.0).max(first + 20.0)));
+        Self { frame, shown, current, width, top, letters, bold, title: size.width - 18.0 - reserved, aside }
+    }
+
+    /// The left edge of the column at a place of the page.
+    #[must_use]
+    pub fn x(&self, place: usize) -> f64 {
+        self.frame.gutter + self.width * place as f64
+    }
+
+    /// The columns that are shown, each with its place.
+    pub fn columns<'a>(&self, chart: &'a Chart) -> impl Iterator<Item = (usize, &'a Column)> + use<'a> {
+        chart.columns.get(self.shown.clone()).unwrap_or_default().iter().enumerate()
+    }
+}
+
+/// The side of a cell in a tally of so many voters.
+#[must_use]
+pub fn cell(voters: usize) -> f64 {
+    (84.0 / voters.max(1) as f64).min(15.0)
+}
+
+fn aside(size: Size, view: &View, spare: f64) -> Aside {
+    let width = match face::board(view, 1) {
+        Some(Board::Grids(_)) => cell(view.voters.len()) * view.voters.len() as f64 + TALLY_WORDS + 6.0,
+        Some(Board::Table(_)) => 132.0,
+        Some(Board::Tree(_)) if spare >= CHAIN => {
+            return Aside::Chain(Point::new(0.0, size.height - CHAIN), Size { height: CHAIN, ..size });
+        }
+        Some(Board::Tree(_)) | None => return Aside::Nowhere,
+    };
+    let below = view.nodes.len().div_ceil(2) as f64 * TALLY_ROW + 14.0;
+    match (size.width >= 560.0, spare >= below) {
+        (true, _) if spare > -8.0 => Aside::Beside(size.width - width - 6.0, width),
+        (false, true) => Aside::Below(size.height - below),
+        (true, _) | (false, false) => Aside::Nowhere,
+    }
+}
+
+/// The page that holds a column, of as few and as equal pages as possible.
+fn page(all: usize, most: usize, column: usize) -> Range<usize> {
+    let length = all.div_ceil(all.div_ceil(most).max(1)).max(1);
+    // The last page reaches back, so that all pages have one length.
+    let first = (column / length * length).min(all.saturating_sub(length));
+    first..(first + length).min(all)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_column_is_on_its_page_and_no_page_is_too_long() {
+        for (all, most) in (1..40).flat_map(|all| (2..14).map(move |most| (all, most))) {
+            for column in 0..all {
+                let page = page(all, most, column);
+                assert!(page.contains(&column) && page.len() <= most && page.end <= all, "{all} {most} {column}");
+            }
+        }
+    }
+}
