@@ -67,6 +67,7 @@ export class Player {
     this.#info = this.#figure.info();
     this.#opening = !this.#autoplays() && this.#host.start === null;
     await this.#moveTo(this.#opening ? this.#info.poster : this.#info.start);
+    if (this.#opening) await this.#moveTo(this.#figure.opening());
     await pause();
     // The first picture compiles the code that draws. Nothing shows it, so this task has no layout.
     this.#figure.frame(this.time, { width: 720, height: 490, panels: this.#panels(), theme: "page" });

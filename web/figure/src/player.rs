@@ -13,7 +13,7 @@ use quorumscope_lab::view::View;
 
 use crate::Error;
 use crate::draw::{FRAME_MS, Film, Look, Moment, Panel};
-use crate::recording::{Event, Recording};
+use crate::recording::{Event, EventKind, Recording};
 use crate::scene::lanes;
 use crate::scene::motion::{Loss, Micros};
 use crate::script::Script;
@@ -118,6 +118,22 @@ impl Figure {
         let wanted = Time(hurried.max(time + speed.span(real_ms)).ceil() as u64);
         let caption = captions.iter().map(|(at, _)| *at).find(|caption| *caption > at);
         wanted.min(caption.unwrap_or(*end)).min(*end).min(self.known()).max(at)
+    }
+
+    /// A moment at which something happens, for the first picture. Prepare the script's [`poster`](Script::poster)
+    /// first. With captions it is that moment. Without, it is shortly before the last commit, while the messages that
+    /// decide it travel; after a later fault or any violation it is the end.
+    #[must_use]
+    pub fn opening(&self) -> Time {
+        let Script { scenario, captions, start, end } = &self.script;
+        let events = || self.events().iter().filter(|event| (*start..=*end).contains(&event.at));
+        let is_broken = events().any(|event| matches!(event.kind, EventKind::Violation(_)));
+        match events().rfind(|event| matches!(event.kind, EventKind::Commit(..) | EventKind::Fault)) {
+            Some(Event { at, kind: EventKind::Commit(..), .. }) if captions.is_empty() && !is_broken => {
+                Time(at.0.saturating_sub(latency(scenario) as u64 / 2)).max(*start)
+            }
+            Some(_) | None => self.script.poster(),
+        }
     }
 
     /// The state of the cluster.

@@ -31,11 +31,9 @@ impl App {
     /// The caption below the picture, with the note, the search field and the notice.
     pub(super) fn caption(&self) -> Html {
         let model = &self.model;
-        let left_out = model.cursor.lanes.left_out;
-        let choosing = matches!(model.tool, Tool::Partition(_)) && model.shown_views() != Views::Lanes;
+        let choosing = matches!(model.tool, Tool::Partition(_)) && !model.shown_views().has_lanes();
         let instead = match model.computing() {
             Some(computing) => Some(words::computing(&computing)),
-            None if model.shown_views() == Views::Lanes && left_out > 0 => Some(lanes::left_out(left_out)),
             None if choosing => None,
             None => {
                 let silence = || model.hurries().then(|| hints::SILENCE.into());

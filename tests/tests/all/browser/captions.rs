@@ -14,7 +14,7 @@ const COVERED: &str = r#"
     const apart = (a, b) => a.right <= b.left + 1 || b.right <= a.left + 1 || a.bottom <= b.top + 1 || b.bottom <= a.top + 1;
     const shown = (element) => { const box = element.getBoundingClientRect(); return box.width > 0 && box.height > 0; };
     const lines = [...document.querySelectorAll('.hint, .notice')].filter(shown).map(line => line.getBoundingClientRect());
-    const seen = '.node .body, .node .disk, .node .meter, .node .name, .node .role, .client, .grid, .board, .log table, .tree, .lane-name, .strip';
+    const seen = '.node .body, .node .disk, .node .meter, .node .name, .node .role, .client, .grid, .board, .log .row, .tree, .lane-name, .strip';
     return [lines.length, [...document.querySelectorAll(seen)].filter(shown)
         .filter(element => lines.some(line => !apart(line, element.getBoundingClientRect())))
         .map(element => element.className.baseVal ?? element.className)];
@@ -78,7 +78,7 @@ fn a_notice_goes_by_itself_but_not_from_whoever_is_at_it_and_can_be_closed() {
         page.click("notice-close").await;
         page.wait_for(none).await;
         // The pointer would be on the next line as well.
-        page.click_on(".brand").await;
+        page.click_on(".clock b").await;
 
         say_something(page).await;
         page.press(Key::Escape.into()).await;
@@ -156,7 +156,8 @@ fn a_message_that_leaves_later_says_that_it_is_not_sent_yet() {
     browse(Look::WIDE, async |page, server| {
         open_at(page, server, "pbft-silent-primary", 0.02).await;
         page.click("views-lanes").await;
-        page.wait_for("return document.querySelector('[data-testid=lanes]') !== null").await;
+        page.click("lanes-axis").await;
+        page.wait_for("return document.querySelector('.lanes .cursor') !== null").await;
         super::keyboard::tab_to(page, "lanes").await;
         page.press(Key::Down.into()).await;
         page.wait_for("return document.querySelector('[data-testid=not-on-its-way]') !== null").await;
@@ -238,7 +239,7 @@ fn liars_and_other_faults_have_marks_of_their_own_and_the_help_names_them_and_al
         }
         fits_sideways(page).await;
         page.screenshot("wide-light-help").await;
-        page.read::<Option<bool>>("document.querySelector('.help').scrollTop = 9999; return null").await;
+        page.read::<Option<bool>>("document.querySelector('.sheet').scrollTop = 9999; return null").await;
         page.screenshot("wide-light-help-end").await;
     });
 }

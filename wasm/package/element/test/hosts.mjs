@@ -43,6 +43,10 @@ inTab("figures follow the code blocks that navigation brings and takes", async (
   assert.equal((await events(page, "ready"))[0].nodes.length, 5);
   const received = await page.evaluate(() => [content.firstChild.source, content.firstChild.label]);
   assert.deepEqual(received, [BLOCK, "Five nodes"]);
+  assert.ok(await page.locator(".language-toml").isVisible());
+  await show('<div class="language-toml"><pre><code>#: quorum-scope protocol=pbft panels="round votes"\n</code></pre></div>');
+  await page.locator("quorum-scope text", { hasText: "pre-prepare" }).first().waitFor();
+  assert.ok(!(await page.locator(".language-toml").isVisible()), "a block without a scenario is not shown");
   await page.evaluate(() => content.lastChild.remove());
   assert.equal(await page.locator("quorum-scope").count(), 0);
 
