@@ -10,13 +10,13 @@ use super::App;
 use super::Message;
 use crate::js;
 use crate::model::Action;
-use crate::model::selection::{Tool, Views};
+use crate::model::selection::Tool;
 use crate::parts::emits;
 use crate::parts::icons::{Icon, glyph};
 use crate::parts::part::part;
 use crate::parts::search::SearchField;
 use crate::parts::stage::{HintProps, hint_line};
-use crate::words::{self, act, hints, inspect, lanes, share};
+use crate::words::{self, act, hints, inspect, share};
 
 /// How long a notice stays, in milliseconds: long enough to read it twice.
 const NOTICE_MS: i32 = 7_000;

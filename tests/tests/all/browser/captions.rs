@@ -257,12 +257,12 @@ async fn in_full(page: &Page, server: &Server) {
     page.until("a pause", |seen| !seen.playing).await;
     page.click("views-log").await;
     page.wait_for("return document.querySelector('.log-only') !== null").await;
-    let entry = format!(".log .entry[title*='{VALUE}']");
-    assert!(
-        !text(page, &format!("{} .what", entry.replace('\'', "\\'"))).await.contains(VALUE),
-        "the cell has no room for it"
+    let find = format!(
+        "const entry = [...document.querySelectorAll('.log .entry')].find(entry => entry.firstChild.textContent.includes('{VALUE}'));
+         entry.id = 'long'; return entry.querySelector('.what').textContent"
     );
-    page.click_on(&entry).await;
+    assert!(!page.read::<String>(&find).await.contains(VALUE), "the cell has no room for it");
+    page.click_on("#long").await;
     page.wait_for(&format!(
         "return document.querySelector('.inspect .title')?.textContent.includes('{VALUE}') === true"
     ))

@@ -42,8 +42,9 @@ fn back(frame: &Frame, at: Point, paint: Paint) -> Shape {
 fn node(view: &View, (id, node): (NodeId, &NodeView), frame: &Frame, at: Point, selected: bool) -> Shape {
     let convicted = view.convicted.contains_key(&id);
     let standing = face::marked(&face::standing(view.role_face(node), view.part(id)), node.lies, convicted);
+    let letters = frame.pitch().min(13.0).min((frame.gutter - 9.0) / font(INK, 1.0).bold().width(&id.to_string()));
     let ink = |plain| if node.lies { BAD } else { plain };
-    let (name, role) = (font(ink(INK), frame.pitch().min(13.0)).bold(), font(ink(MUTED), SMALL));
+    let (name, role) = (font(ink(INK), letters).bold(), font(ink(MUTED), SMALL));
     let (name, role) = (name.anchor(Anchor::End), role.anchor(Anchor::End));
     // The seal's sign replaces the word for a conviction, and in a narrow gutter the whole role.
     let (seal, room) = (if convicted { "§" } else { "" }, frame.gutter - 10.0);

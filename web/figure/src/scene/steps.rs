@@ -124,7 +124,7 @@ fn aside(size: Size, view: &View, spare: f64) -> Aside {
     };
     let below = view.nodes.len().div_ceil(2) as f64 * TALLY_ROW + 14.0;
     match (size.width >= 560.0, spare >= below) {
-        (true, _) if spare > -8.0 => Aside::Beside(size.width - width - 6.0, width),
+        (true, _) if spare > -40.0 => Aside::Beside(size.width - width - 6.0, width),
         (false, true) => Aside::Below(size.height - below),
         (true, _) | (false, false) => Aside::Nowhere,
     }
