@@ -15,20 +15,20 @@ use crate::parts::forms::{ChecksProps, ClientsProps, checks, clients};
 use crate::parts::glossary::Glossary;
 use crate::parts::icons::{Icon, glyph};
 use crate::parts::part::part;
-use crate::parts::stage::Stage;
 use crate::parts::timeline::TimelineBar;
 use crate::parts::{board, inspector, lanes, lesson, table};
-use crate::scene::layout::{Layout, Size};
+use crate::scene::layout::Size;
 use crate::scene::motion::Pace;
 use crate::scene::room::Room;
-use crate::shared::Shared;
 use crate::source::file::Trace;
 use crate::source::{Answer, Source, live, worker};
 use crate::words::{inspect, regions};
 
 mod address;
+mod breaking;
 mod caption;
 mod files;
+mod picture;
 mod shell;
 
 /// The storage key of the learner's progress in each lesson.
@@ -57,8 +57,6 @@ pub struct App {
     ring_size: Size,
     strip_width: f64,
     stage_width: f64,
-    layout: Shared<Layout>,
-    laid_out: (usize, usize, Size),
     watches: Vec<SizeWatch>,
     ring_watch: Option<SizeWatch>,
     /// The dialog that has the focus.
@@ -145,8 +143,6 @@ impl Component for App {
             ring_size: Size::default(),
             strip_width: 800.0,
             stage_width: 860.0,
-            layout: Shared::new(Layout::new(Size::default(), &[], &[])),
-            laid_out: (0, 0, Size::default()),
             watches: Vec::new(),
             ring_watch: None,
             dialog: None,
@@ -200,12 +196,14 @@ impl Component for App {
         self.model.sheet = self.model.sheet.filter(|sheet| self.is_sheet(*sheet));
         self.let_pass(context);
         self.keep_address(context);
-        self.lay_out();
         self.tick(context);
         true
     }
 
     fn view(&self, _context: &Context<Self>) -> Html {
+        if self.model.is_outside() {
+            return self.door();
+        }
         let model = &self.model;
         let live = !model.offers.past;
         let sheet = |which: Sheet| (model.sheet == Some(which)).then_some("open");
@@ -242,6 +240,7 @@ impl Component for App {
                         { part(table::Props { view: model.cursor.view.clone(), time: model.cursor.time, pace: model.pace, width: self.table_width(), selection: model.selection, on: self.on.clone() }, table::log_table) }
                     }
                     if !shown.has_picture() { { self.search() }{ self.notice() } }
+                    { self.rules_strip() }
                 </main>
                 <aside class={classes!("panel", "inspect", sheet(Sheet::Inspector))} {inert} aria-label={regions::INSPECTOR}>
                     { self.sheet_close() }
@@ -328,6 +327,7 @@ impl App {
                 Effect::Ask(request) => self.source.ask(request),
                 Effect::ShowAnswer => self.answered = true,
                 Effect::KeepProgress(progress) => js::keep(PROGRESS, &progress),
+                Effect::Break(number, chore) => self.do_chore(number, chore),
                 Effect::Save => self.save(),
                 Effect::Share { lecture } => self.share(context, lecture),
             }
@@ -370,18 +370,6 @@ impl App {
         }
     }
 
-    /// Recomputes the layout if the size or the members have changed.
-    fn lay_out(&mut self) {
-        let view = &self.model.cursor.view;
-        let wanted = (view.nodes.len(), view.clients.len(), self.ring_size);
-        if self.laid_out != wanted {
-            self.laid_out = wanted;
-            let nodes: Vec<_> = view.nodes.keys().copied().collect();
-            let clients: Vec<_> = view.clients.keys().copied().collect();
-            self.layout = Shared::new(Layout::new(self.ring_size, &nodes, &clients));
-        }
-    }
-
     /// The width for logs and grids, in their own pixels. They are enlarged in lecture mode, and if they fill the stage.
     fn table_width(&self) -> f64 {
         const ENLARGED: f64 = 1.45;
@@ -392,16 +380,6 @@ impl App {
     /// Covers the page until a key press or a click.
     fn blank(&self) -> Html {
         html! { <button class="blank" aria-label={regions::BLANK} data-testid="blank" onclick={emits(&self.on, Action::Blank(false))}></button> }
-    }
-
-    fn stage(&self) -> Html {
-        let model = &self.model;
-        html! {
-            <Stage view={model.cursor.view.clone()} recent={model.cursor.recent.clone()} insight={model.insight.clone()} layout={self.layout.clone()}
-                time={model.cursor.time} linger={model.linger()} pace={model.pace}
-                selection={model.selection} tool={model.tool.clone()} offers={model.offered()}
-                history={(model.can_undo(), model.can_redo())} on={self.on.clone()} />
-        }
     }
 
     fn lanes(&self) -> Html {
@@ -434,6 +412,7 @@ impl App {
             offers: self.model.offered(),
             machine: self.model.scenario.machine(),
             subscribed: self.model.subscribed.clone(),
+            switches: self.switches(),
             on: self.on.clone(),
         };
         part(props, inspector::inspector)

@@ -14,9 +14,11 @@ use web_sys::{
 };
 use yew::Callback;
 
+pub mod dialog;
 pub mod files;
 pub mod focus;
 pub mod shell;
+pub mod tab;
 
 use crate::scene::geometry::Point;
 use crate::scene::layout::Size;

@@ -29,6 +29,7 @@ export const KEYS = [
   [{ X: "partition", Enter: "confirm" }, LABORATORY, "choose the nodes of one side, then partition the network"],
   [{ H: "heal" }, LABORATORY, "heal all links"],
   [{ P: "propose" }, LABORATORY, "ask as a client"],
+  [{ F: "rules" }, ["laboratory"], "switch rules off, and find a run that breaks"],
   [{ V: "views" }, LABORATORY, "both views, ring, lanes, log, votes or blocks"],
   [{ R: "phases" }, LABORATORY, "lanes by phase or in real time"],
   [{ "↑": null, "↓": null }, LABORATORY, "the message in the lanes, the entry in the logs, or the underlined word before, after"],

@@ -19,9 +19,9 @@ impl App {
     pub(super) fn top(&self, has_tools: bool) -> Html {
         let model = &self.model;
         let page = match (has_tools, model.offers.past) {
-            (false, _) => "learn",
+            (false, true) => "learn",
             (true, true) => "laboratory",
-            (true, false) => "live",
+            (_, false) => "live",
         };
         // A link holds a scenario, so a run without one can only be saved.
         let (link, offers) = match model.scenario.parsed() {
@@ -59,6 +59,7 @@ impl App {
     fn tools(&self) -> Html {
         html! {
             <>
+                { self.rules_button() }
             </>
         }
     }
@@ -73,6 +74,7 @@ impl App {
                 }
                 self.wanted = Some(selector);
             }
+            Some(Command::Rules) => js::dialog::open(crate::parts::rules::LIST),
             Some(Command::Help) => self.help = js::shell::help_place(),
             Some(Command::Embed) => {
                 let model = &self.model;

@@ -11,6 +11,8 @@ pub enum Icon {
     Back,
     /// A die.
     Dice,
+    /// A switch.
+    Switch,
     /// Undo.
     Undo,
     /// Redo.
@@ -31,6 +33,12 @@ pub enum Icon {
     Split,
     /// Two sides with a link.
     Heal,
+    /// A stopwatch.
+    Timer,
+    /// Two bars.
+    Pause,
+    /// A triangle.
+    Resume,
 }
 
 impl Icon {
@@ -45,6 +53,10 @@ impl Icon {
             }
             Self::Dice => (
                 "M3.500 2.500h9a1 1 0 0 1 1 1v9a1 1 0 0 1-1 1h-9a1 1 0 0 1-1-1v-9a1 1 0 0 1 1-1ZM5.500 5.500h.01M10.500 10.500h.01M8 8h.01M10.500 5.500h.01M5.500 10.500h.01",
+                false,
+            ),
+            Self::Switch => (
+                "M5 4h6a4 4 0 0 1 0 8H5a4 4 0 0 1 0-8ZM11 6.700a1.300 1.300 0 1 0 0 2.600 1.300 1.300 0 0 0 0-2.600Z",
                 false,
             ),
             Self::Undo => ("M5.500 3 2.500 6l3 3M2.800 6h6.700a3.500 3.500 0 0 1 0 7H7", false),
@@ -63,6 +75,9 @@ impl Icon {
             Self::Heal => {
                 ("M5.500 8h5M3.500 6a2 2 0 1 0 0 4 2 2 0 0 0 0-4ZM12.500 6a2 2 0 1 0 0 4 2 2 0 0 0 0-4Z", false)
             }
+            Self::Timer => ("M8 4a5 5 0 1 0 0 10A5 5 0 0 0 8 4ZM8 6.500V9l1.800 1.200M6.500 1.800h3", false),
+            Self::Pause => ("M5.500 3.500v9M10.500 3.500v9", false),
+            Self::Resume => ("M5 3v10l7.500-5Z", false),
             Self::Facts => ("M2.500 4h2M7 4h6.500M2.500 8h2M7 8h6.500M2.500 12h2M7 12h6.500", false),
             Self::Lens => ("M7 2.500a4.500 4.500 0 1 0 0 9 4.500 4.500 0 0 0 0-9ZM10.300 10.300l3.400 3.400", false),
         }

@@ -9,6 +9,8 @@ mod bar_and_help;
 mod inspectors;
 pub mod lanes;
 mod lessons;
+pub mod live;
+pub mod rules;
 mod stages;
 mod timeline;
 

@@ -1,6 +1,7 @@
 //! Descriptions of HotStuff's events.
 
 use quorumscope_core::protocols::hotstuff::{Event, IgnoreReason, ViewReason, VoteRefusal};
+use quorumscope_core::rules::Rule;
 
 use super::present::PRESENTATION;
 use crate::protocols::replica::describe::{CHECKPOINT, bad_state, forged};
@@ -9,37 +10,41 @@ use crate::trace::describe::{Basis, Description, Proof, RoleCause, Succession, w
 use crate::trace::lanes::Track;
 
 const ROTATE: Basis =
-    Basis("Every view has another leader, so a faulty leader costs only one view.", "DiemBFT v4 §3.3");
+    Basis("Every [[view]] has another leader, so a faulty leader costs only one view.", "DiemBFT v4 §3.3");
 const CHAIN: Basis = Basis(
-    "Each block carries the certificate of its parent: one vote serves three phases of three blocks.",
+    "Each [[block]] carries the [[certificate|quorum certificate]] of its parent: one vote serves three phases of three blocks.",
     "HotStuff §5",
 );
 const VOTE: Basis = Basis(
-    "A replica votes once a view, and only for what its lock allows, so that no two blocks of a view get a \
+    "A replica votes once a [[view]], and only for what its [[lock|locked]] allows, so that no two blocks of a view get a \
      certificate.",
     "HotStuff §5, Algorithm 1",
 );
 const LOCK: Basis = Basis(
-    "A replica locks on a certified block with a certified child. Only a later certificate lets it leave that branch.",
+    "A replica [[locks|locked]] on a certified [[block]] with a certified child. Only a later certificate lets it leave that branch.",
     "HotStuff §5, Algorithm 1",
 );
-const ONE_VOTE: Basis = Basis("Two votes in one view could certify two blocks.", "HotStuff §5, Algorithm 1");
+const ONE_VOTE: Basis = Basis("Two votes in one view could certify two [[blocks|block]].", "HotStuff §5, Algorithm 1");
 const LOG_TIME: Basis =
     Basis("A leader that lies about the time could expire sessions and values early.", "HotStuff §5, Algorithm 1");
 const BOUNDED: Basis =
     Basis("Uncommitted blocks stay in memory, so empty blocks must commit them first.", "HotStuff §5, Algorithm 1");
-const CERTIFICATE: Basis =
-    Basis("While at most f lie, two quorums share an honest replica, and that one votes once a view.", "HotStuff §4.2");
+const CERTIFICATE: Basis = Basis(
+    "While at most f lie, two [[quorums|quorum]] share an honest replica, and that one votes once a view.",
+    "HotStuff §4.2",
+);
 pub(crate) const COMMIT: Basis = Basis(
-    "Three certified blocks in consecutive views lock a quorum, so no other branch can be certified.",
+    "[[Three certified blocks|three-chain]] in consecutive views lock a quorum, so no other branch can be certified.",
     "HotStuff §5, Theorem 2",
 );
 const CONSECUTIVE: Basis =
     Basis("Another branch could have been certified in the view between them.", "HotStuff §5, Theorem 2");
-const TIMEOUT: Basis =
-    Basis("A quorum gives up a view that makes no progress. The timeout doubles, up to a bound.", "DiemBFT v4 §3.3");
+const TIMEOUT: Basis = Basis(
+    "A [[quorum]] gives up a [[view]] that makes no progress. The timeout doubles, up to a bound.",
+    "DiemBFT v4 §3.3",
+);
 const LAST_VOTE: Basis = Basis(
-    "A timeout carries its sender's last vote and highest certificate, so a silent leader loses no votes.",
+    "A timeout carries its sender's last vote and [[highest certificate]], so a silent leader loses no votes.",
     "DiemBFT v4 §3.3",
 );
 const FETCH: Basis = Basis("A certificate proves that honest replicas have the block, so others can fetch it.", "");
@@ -81,24 +86,29 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                  lock of view {lock}.",
             )
             .because(VOTE)
+            .by(&[Rule::HotStuffVoteOncePerView, Rule::HotStuffSafeNode])
             .step(&BLOCK, *view, view.0, 1),
         Event::VoteRefused { view, block, reason } => {
             with!(out, view, block)
                 .says("{node} did not vote for block {block} of view {view}: {reason}.")
-                .headline("{node} did not vote for {block}");
+                .headline("{node} did not vote for block {block}");
             match reason {
-                VoteRefusal::Voted { voted } => {
-                    with!(out, voted).reason("it votes only in views after {voted}").because(ONE_VOTE)
-                }
+                VoteRefusal::Voted { voted } => with!(out, voted)
+                    .reason("it votes only in views after {voted}")
+                    .because(ONE_VOTE)
+                    .by(&[Rule::HotStuffVoteOncePerView]),
                 VoteRefusal::Unsafe { justify, lock } => with!(out, justify, lock)
                     .reason("the block leaves its lock (view {lock}) without a later certificate (view {justify})")
-                    .because(LOCK),
+                    .because(LOCK)
+                    .by(&[Rule::HotStuffSafeNode]),
                 VoteRefusal::LogTime { stamp, clock } => with!(out, stamp, clock)
                     .reason("its log time {stamp} µs is implausible at {clock} µs")
-                    .because(LOG_TIME),
-                VoteRefusal::Equivocation => {
-                    out.reason("the leader has proposed another block in this view").because(ONE_VOTE)
-                }
+                    .because(LOG_TIME)
+                    .by(&[Rule::HotStuffLogTime]),
+                VoteRefusal::Equivocation => out
+                    .reason("the leader has proposed another block in this view")
+                    .because(ONE_VOTE)
+                    .by(&[Rule::HotStuffVoteOncePerView]),
                 VoteRefusal::TooLong => {
                     out.reason("it has requests, and too many blocks before it are not committed").because(BOUNDED)
                 }
@@ -110,28 +120,33 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 .says("{node} has the vote of {voter} for block {block} of view {view}{source}: {have} of {needed}.")
                 .because(if *in_timeout { LAST_VOTE } else { CERTIFICATE })
                 .cites(CERTIFICATE.1)
+                .by(if *in_timeout { &[Rule::HotStuffVotesInTimeouts] } else { &[Rule::HotStuffQuorum] })
         }
         Event::CertificateFormed { view, block, voters } => with!(out, view, block, voters)
             .says("{node} has a quorum certificate for block {block} of view {view}: {voters} voted for it.")
             .detail("{node} certified block {block} of view {view}")
             .because(CERTIFICATE)
+            .by(&[Rule::HotStuffQuorum])
             .step(&BLOCK, *view, view.0, 2),
         Event::HighCertificate { view, block } => with!(out, view, block)
             .says("The highest certificate that {node} knows is that of block {block}, view {view}.")
             .because(CHAIN),
         Event::Locked { view, block } => with!(out, view, block)
             .says("{node} is locked on block {block} of view {view}: it has a certified child.")
-            .detail("{node} is locked on view {view}")
-            .because(LOCK),
+            .detail("{node} is locked on the block of view {view}")
+            .because(LOCK)
+            .by(&[Rule::HotStuffSafeNode]),
         Event::Committed { view, block, blocks, index } => with!(out, view, block, index, blocks = Blocks(*blocks))
-            .says("{node} committed block {block} of view {view}, {blocks} at once: its log ends at index {index} now.")
+            .says("{node} committed {blocks}, up to block {block} of view {view}. Its log ends at index {index} now.")
             .detail("{node} committed block {block} of view {view}")
             .because(COMMIT)
+            .by(&[Rule::HotStuffConsecutiveViews])
             .proves(Proof::EntriesThrough(*index, BY_CHAIN)),
         Event::CommitHeld { views: [first, second, third] } => with!(out, first, second, third)
             .says("{node} commits nothing: the views {first}, {second} and {third} of its chain are not consecutive.")
             .detail("{node} commits nothing: the three views are not consecutive")
-            .because(CONSECUTIVE),
+            .because(CONSECUTIVE)
+            .by(&[Rule::HotStuffConsecutiveViews]),
         Event::TimedOut { view, waited, others } => with!(out, view, waited, others)
             .says(match others {
                 0 => "{node} gave view {view} up after {waited}.",
@@ -139,14 +154,17 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             })
             .headline("{node} gave view {view} up")
             .because(TIMEOUT)
+            .by(&[Rule::HotStuffTimeoutCertificates, Rule::HotStuffTimerIsCapped])
             .succession(Succession::GaveUp),
         Event::TimeoutCounted { view, voter, have, needed } => with!(out, view, voter, have, needed)
             .says("{node} has the timeout of {voter} for view {view}: {have} of {needed}.")
-            .because(LAST_VOTE),
+            .because(LAST_VOTE)
+            .by(&[Rule::HotStuffVotesInTimeouts]),
         Event::TimeoutCertificateFormed { view, highest } => with!(out, view, highest)
             .says("{node} has a quorum's timeouts for view {view}; their highest certificate is of view {highest}.")
             .detail("{node}: a quorum has given view {view} up")
-            .because(TIMEOUT),
+            .because(TIMEOUT)
+            .by(&[Rule::HotStuffTimeoutCertificates, Rule::HotStuffTimerIsCapped]),
         Event::FetchBegan { block, view, from } => with!(out, block, view, from)
             .says("{node} lacks block {block}, certified in view {view}, and asked {from} for it.")
             .detail("{node} asked {from} for block {block}")
@@ -165,7 +183,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::TransferSpoilt { by } => bad_state(*by, out).because(CHECKPOINT),
         Event::StateInstalled { index } => with!(out, index)
             .says("{node} installed the checkpoint at entry {index}.")
-            .headline("{node} took over the state after entry {index}")
+            .headline("{node} installed the checkpoint at entry {index}")
             .because(CHECKPOINT),
         Event::Ignored { from, reason } => {
             with!(out, from).says("{node} ignored a message of {from}: {reason}.").reason(match reason {

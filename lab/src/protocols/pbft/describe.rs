@@ -1,6 +1,7 @@
 //! Descriptions of PBFT's events.
 
 use quorumscope_core::protocols::pbft::{Event, Ignored, NewViewRefusal, Refusal, ViewChangeReason};
+use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{LogIndex, NodeId, Sequence};
 
 use super::present::PRESENTATION;
@@ -10,36 +11,38 @@ use crate::trace::describe::{Basis, Description, Proof, RoleCause, Succession, w
 use crate::trace::lanes::Track;
 
 const RELAY: Basis =
-    Basis("A replica that holds a request makes the primary order it, or replaces the primary.", "PBFT §4.1");
-const ORDER: Basis =
-    Basis("The primary orders requests; the backups check that each sequence number gets only one batch.", "PBFT §4.2");
+    Basis("A replica that holds a request makes the [[primary]] order it, or replaces the primary.", "PBFT §4.1");
+const ORDER: Basis = Basis(
+    "The [[primary]] orders requests; the [[backups|backup]] check that each [[sequence number]] gets only one [[batch]].",
+    "PBFT §4.2",
+);
 const ONE_DIGEST: Basis = Basis(
-    "A replica accepts one digest for a sequence number in a view, whatever a lying primary sends later.",
+    "A replica accepts one [[digest]] for a [[sequence number]] in a [[view]], whatever a lying primary sends later.",
     "PBFT §4.2",
 );
 const LOG_TIME: Basis =
     Basis("A primary that lies about the time could expire sessions and values early.", "PBFT §4.2");
 const PREPARED: Basis = Basis(
-    "While at most f lie, two quorums share an honest replica: no other batch is prepared at that number in that view.",
+    "While at most f lie, two [[quorums|quorum]] share an honest replica: no other batch is [[prepared]] at that number in that view.",
     "PBFT §4.2",
 );
 pub(crate) const COMMITTED: Basis = Basis(
-    "A quorum has the proof that it is prepared: while at most f lie, every later view finds it and orders it there \
+    "A [[quorum]] has the proof that it is [[prepared]]: while at most f lie, every later view finds it and orders it there \
      again.",
     "PBFT §4.2",
 );
 const EXECUTED: Basis =
-    Basis("Every honest replica executes batches in the order of their sequence numbers.", "PBFT §4.2");
+    Basis("Every honest replica executes [[batches|batch]] in the order of their sequence numbers.", "PBFT §4.2");
 const TIMER: Basis = Basis(
-    "A primary that does not order a request in time is replaced; the time doubles with each attempt.",
+    "A [[primary]] that does not order a request in time is replaced; the time doubles with each attempt.",
     "PBFT §4.5.2",
 );
 const VIEW_CHANGE: Basis =
-    Basis("A view change proves what its sender has prepared, so no committed batch is lost.", "PBFT §4.4");
+    Basis("A [[view change]] proves what its sender has [[prepared]], so no committed batch is lost.", "PBFT §4.4");
 const JOIN: Basis = Basis("One of f+1 replicas is honest, so a timer has really expired.", "PBFT §4.5.2");
-const NEW_VIEW: Basis = Basis("Every replica can recompute a new view from its view changes.", "PBFT §4.4");
+const NEW_VIEW: Basis = Basis("Every replica can recompute a [[new view]] from its view changes.", "PBFT §4.4");
 const TRANSFER: Basis =
-    Basis("A state that matches the checkpoint's hash is correct, whichever peer sent it.", "PBFT §4.3, §5.3.2");
+    Basis("A state that matches the [[checkpoint]]'s hash is correct, whichever peer sent it.", "PBFT §4.3, §5.3.2");
 
 const BY_COMMITS: &str = "Entry {entry} is committed: {node} has commits for sequence number {sequence} in view \
                           {view} from {have} of {of} replicas ({by}), and {needed} are a quorum.";
@@ -52,7 +55,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
     match event {
         Event::Recovered { view, changing, stable, executed } => with!(out, view, stable, executed)
             .clause("state", if *changing { "in the change to view {view}" } else { "in view {view}" })
-            .says("{node} begins {state} from its store: executed up to {executed}, stable checkpoint {stable}.")
+            .says("{node} starts {state}. It has executed up to sequence number {executed}; its stable checkpoint is {stable}.")
             .recovers(&PRESENTATION),
         Event::RequestsRelayed { primary, bundles } => with!(out, primary, bundles = Requests(*bundles))
             .says("{node} passed {bundles} on to {primary}, the primary.")
@@ -60,7 +63,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::Proposed { view, sequence, hash, requests } => {
             with!(out, view, sequence, requests = Requests(*requests))
                 .says("{node}, the primary of view {view}, gave {requests} the sequence number {sequence}.")
-                .detail("{node} puts {requests} at {sequence}")
+                .detail("{node} gave {requests} the sequence number {sequence}")
                 .because(ORDER)
                 .shows("view", view)
                 .shows("n", sequence)
@@ -70,6 +73,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::PrePrepareAccepted { view, sequence, hash } => with!(out, view, sequence)
             .says("{node} accepted the pre-prepare for sequence number {sequence} in view {view} and sends prepare.")
             .because(ONE_DIGEST)
+            .by(&[Rule::PbftOneDigestPerSlot])
             .shows("view", view)
             .shows("n", sequence)
             .shows("d", hash)
@@ -77,33 +81,41 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::PrePrepareRefused { view, sequence, reason } => {
             with!(out, view, sequence)
                 .says("{node} refused the pre-prepare for sequence number {sequence} in view {view}: {reason}.")
-                .headline("{node} refuses the pre-prepare for {sequence}");
+                .headline("{node} refused the pre-prepare for sequence number {sequence}");
             match reason {
-                Refusal::OtherDigest { accepted } => {
-                    with!(out, accepted).reason("it has accepted another batch, {accepted}").because(ONE_DIGEST)
-                }
+                Refusal::OtherDigest { accepted } => with!(out, accepted)
+                    .reason("it has accepted another batch, {accepted}")
+                    .because(ONE_DIGEST)
+                    .by(&[Rule::PbftOneDigestPerSlot]),
                 Refusal::LogTime => out.reason("its log time is implausible").because(LOG_TIME),
                 Refusal::Malformed => out.reason("the batch is malformed").cites("PBFT §4.2"),
-                Refusal::Decided => out.reason("another batch is committed there").because(COMMITTED),
+                Refusal::Decided => out
+                    .reason("another batch is committed there")
+                    .because(COMMITTED)
+                    .by(&[Rule::PbftQuorum, Rule::PbftCommitAfterPrepared]),
             }
         }
-        Event::Prepared { view, sequence, hash, by, needed } => with!(out, view, sequence, by, needed, have = by.len())
-            .says("Sequence number {sequence} is prepared at {node} in view {view}: {have} of {needed} agree ({by}).")
-            .detail("{node}: {sequence} is prepared")
+        Event::Prepared { view, sequence, hash, by, needed } => with!(out, view, sequence, by, needed)
+            .says("{node} prepared sequence number {sequence} in view {view}: {by} agree, and {needed} are a quorum.")
+            .detail("{node} prepared sequence number {sequence}")
             .because(PREPARED)
+            .by(&[Rule::PbftQuorum, Rule::PbftVotesMatchDigest])
             .shows("d", hash)
             .shows("needed", needed)
             .step(&SLOT, *view, sequence.0, 2),
         Event::Committed { view, sequence, hash, by } => with!(out, view, sequence, by, have = by.len())
             .says("Sequence number {sequence} is committed at {node} in view {view}: {by} have prepared it.")
-            .detail("{node}: {sequence} is committed")
+            .detail("{node} committed sequence number {sequence}")
             .because(COMMITTED)
+            .by(&[Rule::PbftQuorum, Rule::PbftCommitAfterPrepared])
             .shows("d", hash)
             .step(&SLOT, *view, sequence.0, 3)
             .proves(Proof::Batch(*sequence, BY_COMMITS))
             .signed(by, "commits of {have} of {of}"),
         Event::Executed { sequence, entries, last } => executed(*sequence, *entries, *last, out).because(EXECUTED),
-        Event::CaughtUp { sequence, from } => caught_up(*sequence, *from, out).because(COMMITTED),
+        Event::CaughtUp { sequence, from } => {
+            caught_up(*sequence, *from, out).because(COMMITTED).by(&[Rule::PbftQuorum, Rule::PbftCommitAfterPrepared])
+        }
         Event::CheckpointTaken { sequence, index, snapshot } => with!(out, sequence, index)
             .says("{node} signed its state after sequence number {sequence} (index {index} of its log).")
             .because(CHECKPOINT)
@@ -115,19 +127,24 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .because(CHECKPOINT),
         Event::TransferBegan { sequence, from, bytes } => with!(out, sequence, from, bytes = Bytes(*bytes))
             .says("{node} fetches the state of the checkpoint at sequence number {sequence} from {from}: {bytes}.")
-            .headline("{node} fetches the state at {sequence} from {from}")
-            .because(TRANSFER),
-        Event::TransferSpoilt { sequence, by } => bad_state(*by, out).because(TRANSFER).shows("n", sequence),
+            .headline("{node} fetches checkpoint {sequence} from {from}")
+            .because(TRANSFER)
+            .by(&[Rule::PbftSnapshotMatchesProof]),
+        Event::TransferSpoilt { sequence, by } => {
+            bad_state(*by, out).because(TRANSFER).by(&[Rule::PbftSnapshotMatchesProof]).shows("n", sequence)
+        }
         Event::Transferred { sequence, index } => with!(out, sequence, index)
             .says("{node} installed the checkpoint at sequence number {sequence} (index {index} of its log).")
-            .headline("{node} took over the state at {sequence}")
-            .because(TRANSFER),
+            .headline("{node} installed checkpoint {sequence}")
+            .because(TRANSFER)
+            .by(&[Rule::PbftSnapshotMatchesProof]),
         Event::RequestTimerSet { timeout, attempts } => with!(out, timeout, attempts)
             .says(match attempts {
                 0 => "{node} waits {timeout} for its oldest request.",
                 _ => "{node} waits {timeout} for its oldest request, after {attempts} view changes in a row.",
             })
-            .because(TIMER),
+            .because(TIMER)
+            .by(&[Rule::PbftTimerGrows]),
         Event::ViewChangeBegan { from, to, reason } => {
             with!(out, from, to)
                 .says("{node} left view {from} for view {to}: {reason}.")
@@ -135,25 +152,31 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 .role(RoleCause::Change)
                 .succession(Succession::GaveUp);
             match reason {
-                ViewChangeReason::RequestWaited(span) => {
-                    with!(out, span).reason("a request had waited {span}").because(TIMER).cites("PBFT §4.4")
-                }
-                ViewChangeReason::NewViewMissing(span) => {
-                    with!(out, span).reason("the new view had not begun within {span}").because(TIMER)
-                }
-                ViewChangeReason::OthersLeft { others } => {
-                    with!(out, others).reason("{others} others had left it").because(JOIN)
-                }
+                ViewChangeReason::RequestWaited(span) => with!(out, span)
+                    .reason("a request had waited {span}")
+                    .because(TIMER)
+                    .by(&[Rule::PbftTimerGrows])
+                    .cites("PBFT §4.4"),
+                ViewChangeReason::NewViewMissing(span) => with!(out, span)
+                    .reason("the new view had not begun within {span}")
+                    .because(TIMER)
+                    .by(&[Rule::PbftTimerGrows]),
+                ViewChangeReason::OthersLeft { others } => with!(out, others)
+                    .reason("{others} others had left it")
+                    .because(JOIN)
+                    .by(&[Rule::PbftJoinViewChange]),
             }
         }
         Event::ViewChangeCounted { view, from, count, needed } => with!(out, view, from, count, needed)
-            .says("{node} has a view change of {from} for view {view}; {count} of {needed} ask for its own view.")
-            .because(VIEW_CHANGE),
+            .says("{node} has a view change of {from} for view {view}; {count} of {needed} ask for the view it wants.")
+            .because(VIEW_CHANGE)
+            .by(&[Rule::PbftViewChangeKeepsPrepared]),
         Event::NewViewMade { view, by, after, through } => with!(out, view, by, after, through)
-            .clause("again", if through > after { "orders again up to {through}" } else { "orders nothing again" })
+            .clause("again", if through > after { "orders the batches up to sequence number {through} again" } else { "orders nothing again" })
             .says("{node} built view {view} from the view changes of {by}: after checkpoint {after}, it {again}.")
             .headline("{node} became primary of view {view}")
-            .because(NEW_VIEW),
+            .because(NEW_VIEW)
+            .by(&[Rule::PbftNewViewFollows]),
         Event::NewViewRefused { view, reason } => with!(out, view)
             .reason(match reason {
                 NewViewRefusal::ViewChanges => "its view changes are not those of a quorum for this view",
@@ -161,19 +184,21 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             })
             .says("{node} refused the new view {view}: {reason}.")
             .headline("{node} refused the new view {view}")
-            .because(NEW_VIEW),
+            .because(NEW_VIEW)
+            .by(&[Rule::PbftNewViewFollows]),
         Event::ViewEntered { view, primary, reordered, missing } => with!(out, view, primary, reordered, missing)
-            .clause("lacks", if *missing == 0 { "" } else { ", and it lacks the batches of {missing}" })
+            .clause("lacks", if *missing == 0 { "" } else { ", and it lacks {missing} of their batches" })
             .says(
                 "{node} takes part in view {view}, whose primary is {primary}; {reordered} sequence numbers are \
                  ordered again{lacks}.",
             )
             .detail("{node} takes part in view {view}")
             .because(NEW_VIEW)
+            .by(&[Rule::PbftNewViewFollows])
             .role(RoleCause::Change)
             .succession(Succession::TurnOf(*primary)),
         Event::AskedForMissing { executed } => {
-            with!(out, executed).says("{node} has executed up to {executed} and asks for what it lacks.").because(RETRY)
+            with!(out, executed).says("{node} has executed up to sequence number {executed} and asks for what it lacks.").because(RETRY)
         }
         Event::Forged { from } => forged(*from, out),
         Event::Ignored { from, reason } => {

@@ -14,6 +14,7 @@
 mod access;
 mod attached;
 mod board;
+mod breaking;
 mod captions;
 mod cluster;
 mod download;
@@ -112,6 +113,7 @@ fn run(look: Look, turns: u32, serve: fn() -> Server, test: impl AsyncFnOnce(&Pa
         let outcome = guarded(async {
             page.prepare().await;
             test(&page, &server).await;
+            page.seen().await;
         })
         .await;
         let complaints = match &outcome {

@@ -6,21 +6,23 @@
 
 pub mod board;
 mod chain;
-mod cluster;
+pub mod cluster;
 mod film;
+mod labels;
 pub mod lanes;
 pub mod logs;
 pub mod message;
 pub mod names;
-mod node;
+pub mod node;
 mod note;
-mod pen;
+mod ring;
 pub mod round;
 #[cfg(test)]
 mod round_tests;
 mod svg;
 mod tally;
 mod theme;
+pub mod traffic;
 pub mod wording;
 
 use quorumscope_core::types::{NodeId, Time};
@@ -30,7 +32,7 @@ use quorumscope_lab::trace::lanes::Lanes;
 use quorumscope_lab::view::View;
 
 pub(crate) use film::{FRAME_MS, Film};
-use pen::{Layer, Pen, stroke};
+pub(crate) use ring::Outlook;
 use svg::{LAYERS, Sprite, escape};
 pub use theme::{Theme, stylesheet};
 
@@ -39,7 +41,8 @@ use crate::scene::geometry::{Fixed, Point};
 use crate::scene::lanes::Frame;
 use crate::scene::layout::{Layout, Size};
 use crate::scene::motion::{Loss, Micros, Pace};
-use crate::scene::ring;
+use crate::shape::ink::{BACKGROUND, LINE};
+use crate::shape::{Layer, Shape, fill, stroke};
 
 /// A part of a figure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,6 +86,8 @@ pub struct Look {
     pub selected: Option<NodeId>,
     /// How messages move.
     pub pace: Pace,
+    /// Whether this is one frame of many. The sides of a partition then glide; in a still picture they rest.
+    pub playing: bool,
     /// The time that the lanes cover. Without it they follow the moment drawn, and mark it with a cursor.
     pub window: Option<(Time, Time)>,
 }
@@ -96,6 +101,7 @@ impl Default for Look {
             theme: Theme::Auto,
             selected: None,
             pace: Pace::Smooth,
+            playing: false,
             window: None,
         }
     }
@@ -160,7 +166,7 @@ impl Look {
     /// The positions of a view's nodes; `None` without the cluster panel.
     #[must_use]
     pub fn layout(&self, view: &View) -> Option<Layout> {
-        self.sized().find(|(panel, _)| *panel == Panel::Cluster).map(|(_, size)| cluster::layout(view, size))
+        self.sized().find(|(panel, _)| *panel == Panel::Cluster).map(|(_, size)| ring::layout(view, size))
     }
 }
 
@@ -171,6 +177,7 @@ pub(crate) struct Moment<'a> {
     /// Messages lost within `linger` before.
     pub losses: Vec<Loss>,
     pub linger: Micros,
+    pub outlook: Outlook,
     /// The events in `window`.
     pub lanes: &'a Lanes,
     pub window: (Micros, Micros),
@@ -188,7 +195,7 @@ impl Moment<'_> {
             }
         }
         let mut label = format!("{} at {}", self.view.name, self.clock());
-        for node in ring::nodes(self.view, &cluster::layout(self.view, look.size())) {
+        for node in crate::scene::ring::nodes(self.view, &ring::layout(self.view, look.size())) {
             label.extend([". ", &node.label()]);
         }
         document(look, &label, &body)
@@ -199,30 +206,33 @@ impl Moment<'_> {
     }
 
     fn sprites(&self, look: &Look) -> Vec<Sprite> {
-        let (mut pen, whole) = (Pen::new(look.theme), look.size());
-        pen.rect(Point::default(), (whole.width, whole.height), 0.0, pen::fill(theme::BACKGROUND));
-        pen.rest(Layer::Ground);
+        let (whole, mut corner) = (look.size(), Point::default());
+        let ground = Shape::rect(corner, (whole.width, whole.height), 0.0, fill(BACKGROUND)).on(Layer::Ground);
+        let mut sprites: Vec<Sprite> = svg::sprites(vec![ground], corner, look.theme).collect();
         for (panel, size) in look.sized() {
-            if pen.top > 0.0 {
-                pen.line(Point::new(0.0, 0.5), Point::new(size.width, 0.5), stroke(theme::LINE, 0.6));
-                pen.rest(Layer::Ground);
+            let mut shapes = self.panel(panel, size, look);
+            if corner.y > 0.0 {
+                let rule = Shape::line(Point::new(0.0, 0.5), Point::new(size.width, 0.5), stroke(LINE, 0.6));
+                shapes.push(rule.on(Layer::Ground));
             }
-            match panel {
-                Panel::Cluster => cluster::draw(&mut pen, self, size, look),
-                Panel::Logs => {
-                    pen.shapes(logs::draw(self.view, size, None));
-                    pen.shapes(logs::chunks(self.view, size, self.time, look.pace));
-                }
-                Panel::Lanes => {
-                    let (frame, cursor) = (Frame::compact(size, self.view, self.window), look.window.is_none());
-                    pen.shapes(lanes::draw(self.view, self.lanes, &frame, cursor.then_some(self.time)));
-                }
-                Panel::Round => pen.shapes(round::draw(self.view, self.chart, size, 0.0, self.time, look.pace)),
-                Panel::Board => pen.shapes(board::within(self.view, size)),
-            }
-            pen.top += size.height;
+            sprites.extend(svg::sprites(shapes, corner, look.theme));
+            corner.y += size.height;
         }
-        pen.sprites
+        sprites
+    }
+
+    fn panel(&self, panel: Panel, size: Size, look: &Look) -> Vec<Shape> {
+        let Self { view, time, .. } = *self;
+        match panel {
+            Panel::Cluster => ring::shapes(self, size, look),
+            Panel::Logs => [logs::draw(view, size, None), logs::chunks(view, size, time, look.pace)].concat(),
+            Panel::Lanes => {
+                let frame = Frame::compact(size, view, self.window);
+                lanes::draw(view, self.lanes, &frame, look.window.is_none().then_some(time))
+            }
+            Panel::Round => round::draw(view, self.chart, size, 0.0, time, look.pace),
+            Panel::Board => board::within(view, size),
+        }
     }
 }
 

@@ -3,12 +3,13 @@
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::trace::face;
-use quorumscope_lab::view::{Liveness, NodeView, View};
+use quorumscope_lab::view::{NodeView, View};
 
 use super::note::{SMALL, label};
 use crate::scene::geometry::Point;
 use crate::scene::lanes::Frame;
 use crate::scene::layout::Anchor;
+use crate::scene::ring::status_name;
 use crate::shape::ink::{BAD, INK, MUTED, SOFT, SURFACE};
 use crate::shape::{Paint, Selection, Shape, fill, font};
 
@@ -73,14 +74,4 @@ fn node(view: &View, (id, node): (NodeId, &NodeView), frame: &Frame, at: Point, 
     .with("data-role", node.status.role.name())
     .with("data-term", node.status.term.0.to_string())
     .with("data-status", status_name(node.liveness))
-}
-
-fn status_name(liveness: Liveness) -> &'static str {
-    match liveness {
-        Liveness::Up => "up",
-        Liveness::Paused => "paused",
-        Liveness::Down => "down",
-        Liveness::Crashed => "crashed",
-        Liveness::Broken => "broken",
-    }
 }

@@ -29,7 +29,7 @@ impl Figure {
         let nodes: Array = scenario.nodes.iter().map(|node| JsValue::from(node.to_string())).collect();
         object(&[
             ("name", scenario.name.as_str().into()),
-            ("about", scenario.about.as_str().into()),
+            ("about", quorumscope_figure::glossary::plain(&scenario.about).into()),
             ("protocol", scenario.protocol.name().into()),
             ("nodes", nodes.into()),
             ("start", millis(script.start).into()),
@@ -212,6 +212,7 @@ fn read_look(look: &JsValue) -> Result<Look, Error> {
         theme: text("theme").map_or(Ok(default.theme), |name| Theme::named(&name))?,
         selected: text("selected").and_then(|name| name.strip_prefix('n')?.parse().ok().map(NodeId)),
         pace: if get(look, "still").is_truthy() { Pace::Steps } else { Pace::Smooth },
+        playing: get(look, "playing").is_truthy(),
         window: number("from").map(time).zip(number("to").map(time)),
     })
 }
