@@ -64,6 +64,8 @@ impl Model {
             }
             Answer::Hunted(number, reply) => return self.hunted(number, reply),
             Answer::Attached { offers } => self.offers = offers,
+            // Its pair has ended.
+            Answer::Second { .. } => {}
         }
         Vec::new()
     }

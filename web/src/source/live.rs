@@ -222,7 +222,7 @@ impl Source for Live {
                 }
             }
             // A live cluster has neither a beginning to go back to nor a future to run to.
-            Request::Open { .. } | Request::Until(_) | Request::Hunt(..) => {}
+            Request::Open { .. } | Request::Until(_) | Request::Hunt(..) | Request::Second { .. } => {}
         }
     }
 

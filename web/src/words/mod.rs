@@ -10,6 +10,7 @@ mod inspectors;
 pub mod lanes;
 mod lessons;
 pub mod live;
+pub mod pair;
 pub mod rules;
 mod stages;
 mod timeline;
