@@ -215,7 +215,7 @@ impl Component for App {
         let has_two = shown.has_two() && model.has_two;
         let views = match shown {
             Views::Both | Views::Lanes if has_two => "both",
-            Views::Both | Views::Ring | Views::Lanes => "ring-only",
+            Views::Both | Views::Ring | Views::Lanes | Views::Round => "ring-only",
             Views::Log => "log-only",
             Views::Board => "board-only",
         };

@@ -62,7 +62,7 @@ fn the_documented_commands_draw_the_documented_figures() {
             compared += 1;
         }
     }
-    assert_eq!(compared, 2);
+    assert_eq!(compared, 3);
 }
 
 #[test]

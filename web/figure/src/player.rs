@@ -8,13 +8,14 @@ use quorumscope_core::record::Body;
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::share::{self, Link};
 use quorumscope_lab::scenario::{RunError, Scenario};
+use quorumscope_lab::trace::chart::{Chart, Charts};
 use quorumscope_lab::trace::lanes::Lanes;
 use quorumscope_lab::trace::timeline::MarkKind;
 use quorumscope_lab::view::View;
 
 use crate::Error;
 use crate::draw::{FRAME_MS, Film, Look, Moment, Outlook, Panel};
-use crate::recording::{Event, Recording};
+use crate::recording::{Event, EventKind, Recording};
 use crate::scene::lanes;
 use crate::scene::layout::GLIDE_MS;
 use crate::scene::motion::{Loss, Micros, Pace};
@@ -39,6 +40,8 @@ pub struct Figure {
     recording: Recording,
     /// The lanes drawn last, with their window and the number of records up to its end.
     lanes: (Lanes, Option<(Time, Time, u64)>),
+    /// The round drawn last.
+    chart: (Chart, Charts),
     /// A command and the run with it, while that catches up.
     replay: Option<((Time, String), Recording)>,
     filming: Option<Filming>,
@@ -58,7 +61,14 @@ impl Figure {
     /// Settings that cannot run.
     pub fn new(script: Script) -> Result<Self, Error> {
         let recording = Recording::new(&script.scenario)?;
-        Ok(Self { script, recording, lanes: Default::default(), replay: None, filming: None })
+        Ok(Self {
+            script,
+            recording,
+            lanes: Default::default(),
+            chart: Default::default(),
+            replay: None,
+            filming: None,
+        })
     }
 
     /// The script that it plays, with the commands so far.
@@ -112,6 +122,22 @@ impl Figure {
         let wanted = Time(hurried.max(time + speed.span(real_ms)).ceil() as u64);
         let caption = captions.iter().map(|(at, _)| *at).find(|caption| *caption > at);
         wanted.min(caption.unwrap_or(*end)).min(*end).min(self.known()).max(at)
+    }
+
+    /// A moment at which something happens, for the first picture. Prepare the script's [`poster`](Script::poster)
+    /// first. With captions it is that moment. Without, it is shortly before the last commit, while the messages that
+    /// decide it travel; after a later fault or any violation it is the end.
+    #[must_use]
+    pub fn opening(&self) -> Time {
+        let Script { scenario, captions, start, end } = &self.script;
+        let events = || self.events().iter().filter(|event| (*start..=*end).contains(&event.at));
+        let is_broken = events().any(|event| matches!(event.kind, EventKind::Violation(_)));
+        match events().rfind(|event| matches!(event.kind, EventKind::Commit(..) | EventKind::Fault)) {
+            Some(Event { at, kind: EventKind::Commit(..), .. }) if captions.is_empty() && !is_broken => {
+                Time(at.0.saturating_sub(latency(scenario) as u64 / 2)).max(*start)
+            }
+            Some(_) | None => self.script.poster(),
+        }
     }
 
     /// The state of the cluster.
@@ -198,6 +224,7 @@ impl Figure {
         self.script.captions.retain(|(caption, _)| *caption <= at);
         self.script.end = self.script.end.max(self.script.settled(at));
         (self.recording, self.lanes.1, self.filming) = (replay, None, None);
+        self.chart.1 = Charts::default();
         Ok(true)
     }
 
@@ -240,6 +267,9 @@ impl Figure {
         if look.panels.contains(&Panel::Lanes) && self.lanes.1 != key {
             self.lanes = (timeline.lanes(from, to), key);
         }
+        if let Some(chart) = look.panels.contains(&Panel::Round).then(|| self.chart.1.follow(timeline, at)).flatten() {
+            self.chart.0 = chart;
+        }
         let position = timeline.position_at(at);
         let recent = (position.saturating_sub(RECENT)..position).filter_map(|back| timeline.record(back));
         let losses = recent.filter_map(|record| Loss::of(record, timeline)).collect();
@@ -251,6 +281,6 @@ impl Figure {
         });
         let view = timeline.view_at(position);
         let outlook = Outlook { weakened, coming: change.map(|(cut, share)| (split(view, &cut), share)) };
-        Moment { view, time, losses, linger, outlook, lanes: &self.lanes.0, window }
+        Moment { view, time, losses, linger, outlook, lanes: &self.lanes.0, window, chart: &self.chart.0 }
     }
 }

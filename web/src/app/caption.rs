@@ -12,14 +12,14 @@ use super::Message;
 use crate::js;
 use crate::model::Action;
 use crate::model::pair::{Pairing, With};
-use crate::model::selection::{Tool, Views};
+use crate::model::selection::Tool;
 use crate::parts::door::Door;
 use crate::parts::emits;
 use crate::parts::icons::{Icon, glyph};
 use crate::parts::part::part;
 use crate::parts::search::SearchField;
 use crate::parts::stage::{HintProps, hint_line};
-use crate::words::{self, act, hints, inspect, lanes, share};
+use crate::words::{self, act, hints, inspect, share};
 
 /// How long a notice stays, in milliseconds: long enough to read it twice.
 const NOTICE_MS: i32 = 7_000;
@@ -34,12 +34,10 @@ impl App {
     /// The caption below the picture, with the note, the search field and the notice.
     pub(super) fn caption(&self) -> Html {
         let model = &self.model;
-        let left_out = model.cursor.lanes.left_out;
-        let choosing = matches!(model.tool, Tool::Partition(_)) && model.shown_views() != Views::Lanes;
+        let choosing = matches!(model.tool, Tool::Partition(_)) && !model.shown_views().has_lanes();
         let instead = match model.computing() {
             Some(computing) => Some(words::computing(&computing)),
             None if !choosing && let Some(age) = model.age() => Some(age),
-            None if model.shown_views() == Views::Lanes && left_out > 0 => Some(lanes::left_out(left_out)),
             None if choosing => None,
             None => {
                 let silence = || model.hurries().then(|| hints::SILENCE.into());

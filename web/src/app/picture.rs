@@ -20,7 +20,7 @@ impl App {
 
     /// The cluster or the lanes of a run.
     pub(super) fn picture_of(&self, run: &Model, on: &Callback<Action>) -> Html {
-        if self.model.shown_views() == Views::Lanes { self.lanes_of(run, on) } else { self.cluster_of(run, on) }
+        if self.model.shown_views().has_lanes() { self.lanes_of(run, on) } else { self.cluster_of(run, on) }
     }
 
     fn cluster_of(&self, run: &Model, on: &Callback<Action>) -> Html {
@@ -38,6 +38,9 @@ impl App {
         let props = lanes::Props {
             view,
             lanes,
+            chart: (self.model.shown_views() == Views::Round).then(|| model.cursor.chart.clone()),
+            pace: model.pace,
+            large: self.model.lecture,
             window: model.cursor.window,
             time: model.cursor.time,
             size: self.ring_size,
@@ -55,16 +58,15 @@ impl App {
         if shown != Views::Log && face::board_kind(&view).is_some() {
             part(board::Props { view, width, alone: shown == Views::Board, selection, on }, board::board)
         } else {
-            part(table::Props { view, width, selection, on }, table::log_table)
+            part(table::Props { view, time: run.cursor.time, pace: run.pace, width, selection, on }, table::log_table)
         }
     }
 
-    /// The width for logs and grids, in their own pixels. The style sheet enlarges them in lecture mode, and also
-    /// enlarges logs that fill the stage.
+    /// The width for logs and grids, in their own pixels. They are enlarged in lecture mode, and if they fill the stage.
     fn table_width(&self) -> f64 {
         const ENLARGED: f64 = 1.45;
-        let is_large = self.model.shown_views() == Views::Log && !self.room().is_phone() && self.model.pair.is_none();
+        let is_large = self.model.lecture || !self.model.shown_views().has_picture() && self.model.pair.is_none();
         let across = if self.model.pair.is_some() && !self.room().is_phone() { 2.0 } else { 1.0 };
-        self.stage_width / across / if self.model.lecture || is_large { ENLARGED } else { 1.0 }
+        self.stage_width / across / if is_large && !self.room().is_phone() { ENLARGED } else { 1.0 }
     }
 }

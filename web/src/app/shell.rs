@@ -94,7 +94,9 @@ impl App {
 fn panels(views: Views) -> &'static str {
     match views {
         Views::Both => "ring+log",
-        Views::Ring | Views::Board => "ring",
+        Views::Ring => "ring",
+        Views::Round => "round",
+        Views::Board => "board",
         Views::Lanes => "ring+lanes",
         Views::Log => "log",
     }

@@ -14,23 +14,11 @@ const REST_MS: i32 = 350;
 
 /// A text whose marked terms have tips, reachable by keyboard too.
 pub fn explained(text: &str) -> Html {
-    marked(text, true)
-}
-
-/// Like `explained`, inside a button. The button takes the focus, so only a pointer opens these tips.
-pub fn hinted(text: &str) -> Html {
-    marked(text, false)
-}
-
-fn marked(text: &str, alone: bool) -> Html {
     let piece = |piece: Piece| match piece {
         Piece::Plain(text) => html! { { text.to_owned() } },
-        Piece::Term(form, word) if alone => html! {
+        Piece::Term(form, word) => html! {
             <span class="word" tabindex="0" role="button" data-keys="" data-stop="words" data-word={word.to_string()} aria-describedby={id(word)}>{ form.to_owned() }</span>
         },
-        Piece::Term(form, word) => {
-            html! { <span class="word" data-word={word.to_string()} data-drawn="">{ form.to_owned() }</span> }
-        }
     };
     glossary::pieces(text).into_iter().map(piece).collect()
 }

@@ -1,9 +1,11 @@
 //! The laboratory's part of the help sheet: the meaning of the signs. The shell lists the keys above it.
 
+use quorumscope_figure::draw::message::sample;
 use quorumscope_lab::trace::face::MessageKind;
 use yew::prelude::*;
 
-use super::message::sample;
+use super::canvas::sign;
+use crate::scene::geometry::Point;
 use crate::words::help as words;
 
 /// The signs and the messages.
@@ -16,7 +18,7 @@ pub fn signs() -> Html {
             </dl>
             <h3>{ words::MESSAGES_TITLE }</h3>
             <dl class="signs messages" data-testid="help-messages">
-                { for MessageKind::all().map(|kind| html! { <div><dt>{ sample(kind) }</dt><dd>{ kind.help() }</dd></div> }) }
+                { for MessageKind::all().map(|kind| html! { <div><dt>{ sign(&[sample(kind, Point::default(), 1.0)]) }</dt><dd>{ kind.help() }</dd></div> }) }
             </dl>
         </>
     }

@@ -17,8 +17,6 @@ pub mod lanes;
 pub mod lesson;
 pub mod members;
 pub mod menu;
-pub mod message;
-pub mod nodes;
 pub mod operations;
 pub mod own;
 pub mod pages;

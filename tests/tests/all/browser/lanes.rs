@@ -40,6 +40,10 @@ async fn lanes_at(page: &Page, server: &Server, scenario: &str, seconds: f64) ->
     open_at(page, server, scenario, seconds).await;
     page.click("views-lanes").await;
     page.wait_for("return document.querySelector('[data-testid=lanes]') !== null").await;
+    if page.read("return document.querySelector('.lanes .round') !== null").await {
+        page.click("lanes-axis").await;
+    }
+    page.wait_for("return document.querySelector('.lanes .cursor') !== null").await;
     see(page).await
 }
 
@@ -57,7 +61,7 @@ async fn tell(page: &Page, server: &Server) {
         assert!(pbft.steps.iter().any(|known| known == step), "{step}: {pbft:?}");
     }
     assert!(pbft.flights >= 20, "a pre-prepare, prepares and commits: {pbft:?}");
-    assert!(page.read::<bool>("return document.querySelector('.grids') !== null").await, "with a grid a replica below");
+    assert!(page.read::<bool>("return document.querySelector('.grid') !== null").await, "with a grid a replica below");
     picture("pbft").await;
 
     // A click on a line selects the message, and what is said of it is in the inspector.
@@ -106,7 +110,8 @@ fn lanes_are_reached_zoomed_and_walked_through_by_keys_and_kept_in_a_link() {
         open_at(page, server, "pbft-silent-primary", 0.06).await;
         page.press('v').await;
         page.press('v').await;
-        page.wait_for("return document.querySelector('[data-testid=lanes]') !== null").await;
+        page.press('r').await;
+        page.wait_for("return document.querySelector('.lanes .cursor') !== null").await;
         super::keyboard::tab_to(page, "lanes").await;
         page.press(Key::Up.into()).await;
         page.wait_for("return document.querySelector('.flight.selected') !== null").await;
@@ -146,5 +151,23 @@ fn lanes_follow_the_cursor_while_time_passes() {
             return (path.left - all.left) / all.width";
         let share: f64 = page.read(place).await;
         assert!((0.25..0.85).contains(&share), "the cursor is in the middle of the diagram: {share}");
+    });
+}
+
+#[test]
+fn a_round_has_a_column_for_each_phase_and_stays_in_a_link() {
+    const PHASES: &str = "return [...document.querySelectorAll('[data-phase]')].map(phase => phase.dataset.phase).join(' ') \
+                          === 'request pre-prepare prepare commit reply'";
+    browse(Look::WIDE, async |page, server| {
+        open_at(page, server, "pbft-normal-case", 0.137).await;
+        page.click("views-lanes").await;
+        page.wait_for(PHASES).await;
+        assert_eq!(text(page, "[data-testid=tally-n2]").await, "✓ preparedcommit 1/3");
+        page.screenshot("wide-dark-round").await;
+        page.share().await;
+        page.until("the link is there", |seen| seen.notices.iter().any(|notice| !notice.bad)).await;
+        let link = page.address().await;
+        page.open(&link).await;
+        page.wait_for(PHASES).await;
     });
 }

@@ -43,6 +43,11 @@ impl Figure {
         self.0.prepare(time(at))
     }
 
+    /// The moment of the first picture, once the poster's time is prepared.
+    pub fn opening(&self) -> f64 {
+        millis(self.0.opening())
+    }
+
     /// The cursor after so much playback.
     pub fn advance(&mut self, at: f64, real_ms: f64) -> f64 {
         millis(self.0.advance(time(at), real_ms))
