@@ -1,11 +1,14 @@
 //! Connects the rules' switches and the search for a run that breaks to the page.
 
+use core::cmp::Ordering;
+
 use yew::prelude::*;
 
 use super::App;
 use crate::js;
 use crate::model::Action;
 use crate::model::breaking::{Breaking, Chore};
+use crate::model::cursor::instant;
 use crate::parts::bar;
 use crate::parts::icons::Icon;
 use crate::parts::part::part;
@@ -34,8 +37,8 @@ impl App {
     /// The strip below the stage, and the list of rules.
     pub(super) fn rules_strip(&self) -> Html {
         let (search, pin) = (self.model.hunt().cloned(), self.model.pin().cloned());
-        let reached = pin.as_ref().is_some_and(|pin| pin.found.at.0 as f64 <= self.model.cursor.time);
-        let props = StripProps { switches: self.switches(), search, pin, reached };
+        let cursor = pin.as_ref().map_or(Ordering::Less, |pin| instant(self.model.cursor.time).cmp(&pin.found.at));
+        let props = StripProps { switches: self.switches(), search, pin, cursor };
         // In a pair, the titles name the rules that differ and the properties that break.
         let has_strip = self.model.pair.is_none() || props.search.is_some();
         html! { <>if has_strip { { part(props, rules::strip) } }{ part(self.switches(), rules::list) }</> }

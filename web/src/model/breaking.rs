@@ -211,11 +211,12 @@ impl Model {
         Vec::new()
     }
 
-    /// Runs the scenario again with one rule changed, and returns to the same time.
+    /// Runs the scenario again with one rule changed, and returns to the same time. A pair keeps its inspected run.
     fn switch(&mut self, rule: Rule, on: bool) -> Vec<Effect> {
         let Some(scenario) = self.scenario.with_rule(rule, on).filter(|_| self.computing().is_none()) else {
             return Vec::new();
         };
+        self.end_pair();
         self.remember(self.now());
         let place = Place { time: self.cursor.time, position: None };
         (self.playing, self.notice, self.key) = (false, None, None);

@@ -9,6 +9,7 @@ use quorumscope_lab::scenario::ProtocolName;
 use super::*;
 use crate::link;
 use crate::model::Action;
+use crate::model::pair::{Pairing, With};
 use crate::model::tests::Page;
 use crate::source::{Answer, Offers};
 use crate::{sweep, words};
@@ -147,6 +148,19 @@ fn a_switch_is_an_edit_that_keeps_the_time_and_goes_into_links() {
     assert_eq!(page.model.scenario.off(), [Rule::MajorityQuorum]);
     page.run(Action::Redo);
     assert_eq!(page.model.scenario, link.scenario);
+}
+
+#[test]
+fn a_witness_compares_with_its_rule_on_and_a_switch_leaves_the_pair() {
+    let mut page = without(Rule::UpToDateCheck);
+    run(&mut page, Breaking::Witness(Rule::UpToDateCheck), PATIENT);
+    page.run(Action::Break(Breaking::Jump));
+    page.run(Action::Pair(Pairing::Open(With::Rule(Rule::UpToDateCheck))));
+    let broken = page.model.both().expect("a pair").map(|run| !run.cursor.view.violations.is_empty());
+    assert_eq!(broken, [false, true]);
+    page.run(Action::Break(Breaking::Switch(Rule::UpToDateCheck, true)));
+    assert!(page.model.pair.is_none() && page.model.scenario.off().is_empty());
+    assert!(page.model.goal.is_none() && page.model.cursor.view.violations.is_empty());
 }
 
 #[test]

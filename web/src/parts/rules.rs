@@ -2,6 +2,8 @@
 //!
 //! The strip names the rules that are off, reports the search for a run that breaks, and pins its violation.
 
+use core::cmp::Ordering;
+
 use quorumscope_core::rules::{Rule, RuleKind};
 use yew::prelude::*;
 
@@ -100,13 +102,14 @@ pub struct StripProps {
     pub search: Option<Search>,
     /// The violation of the open run.
     pub pin: Option<Pin>,
-    /// Whether the cursor is at the violation or after it.
-    pub reached: bool,
+    /// Whether the cursor is before the violation, at it, or after it.
+    pub cursor: Ordering,
 }
 
 /// The strip below the stage. It is empty while all rules are on and nothing is searched.
 pub fn strip(props: &StripProps) -> Html {
-    let StripProps { switches, search, pin, reached } = props;
+    let StripProps { switches, search, pin, cursor } = props;
+    let reached = cursor.is_ge();
     let off = switches.scenario.off();
     if off.is_empty() && search.is_none() && pin.is_none() {
         return Html::default();
@@ -117,12 +120,12 @@ pub fn strip(props: &StripProps) -> Html {
     // One button changes its part, so the keyboard's focus stays on it from the search to the violation.
     let first = match pin {
         _ if busy => switches.button(words::CANCEL, "cancel-search", Breaking::Cancel),
-        Some(_) if *reached => switches.button(words::REPLAY, "replay", Breaking::Replay),
+        Some(_) if reached => switches.button(words::REPLAY, "replay", Breaking::Replay),
         Some(_) => switches.button(words::JUMP, "to-violation", Breaking::Jump),
         None => switches.button(words::FIND, "find", Breaking::Find),
     };
     html! {
-        <section class={classes!("breaking", pin.map(|_| "pinned"), reached.then_some("reached"))} aria-label={words::REGION} data-testid="breaking">
+        <section class={classes!("breaking", pin.map(|_| "pinned"), reached.then_some("reached"), cursor.is_eq().then_some("now"))} aria-label={words::REGION} data-testid="breaking">
             <div class="told">
                 <div role="status" aria-busy={busy.to_string()}>
                     if let Some(pin) = pin { { pinned(pin) } }
