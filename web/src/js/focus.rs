@@ -45,8 +45,10 @@ impl Focus {
         let Some(key) = event.dyn_ref::<KeyboardEvent>().map(KeyboardEvent::key) else {
             let mut state = self.0.borrow_mut();
             state.by_key &= event.type_() == "focusin";
+            // The browser itself gives the focus back when a dialog of the shell closes.
+            let is_ours = target.closest("dialog").is_ok_and(|dialog| dialog.is_none());
             let around = core::iter::successors(Some(target), |element| element.parent_element());
-            state.around = if state.by_key { around.collect() } else { Vec::new() };
+            state.around = if state.by_key && is_ours { around.collect() } else { Vec::new() };
             return;
         };
         self.0.borrow_mut().by_key = true;
