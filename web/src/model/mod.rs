@@ -17,6 +17,7 @@ use crate::source::{Answer, Expectation, Offers, Request};
 use crate::words;
 
 mod answers;
+pub mod breaking;
 pub mod cursor;
 mod edits;
 pub mod hint;
@@ -111,6 +112,8 @@ pub struct Model {
     skipped: Vec<(Time, String)>,
     /// The nodes that the user has crashed, with the times.
     crashed: Vec<(Time, NodeId)>,
+    /// The search for a run that breaks, and its result.
+    breaking: breaking::State,
     /// The last command sent to the source.
     commanded: Option<Command>,
     undo: Vec<Past>,
@@ -209,6 +212,8 @@ pub enum Action {
     Sheet(Option<Sheet>),
     /// Do something to the cluster, at the cursor.
     Act(Command),
+    /// Switch a rule, or search for a run that breaks.
+    Break(breaking::Breaking),
     /// Undo the last edit.
     Undo,
     /// Redo it.
@@ -260,6 +265,8 @@ pub enum Effect {
         /// Whether it opens in lecture mode.
         lecture: bool,
     },
+    /// Do this for the search with this number.
+    Break(u32, breaking::Chore),
     /// Save the run as a file.
     Save,
     /// Scroll the answer to a prediction into view.
@@ -315,6 +322,7 @@ impl Model {
             pending: Vec::new(),
             skipped: Vec::new(),
             crashed: Vec::new(),
+            breaking: breaking::State::default(),
             commanded: None,
             undo: Vec::new(),
             redo: Vec::new(),
@@ -335,7 +343,9 @@ impl Model {
     /// Applies one action and returns its effects.
     pub fn update(&mut self, action: Action) -> Vec<Effect> {
         let before = self.cursor.time;
+        let is_frame = matches!(action, Action::Frame(_));
         let mut effects = self.reduce(action);
+        effects.extend(self.follow_breaking(before, is_frame));
         effects.extend(self.reveal());
         if let Some(search) = &mut self.search {
             search.follow(&self.cursor.timeline);
@@ -421,6 +431,7 @@ impl Model {
             Action::Views(views) => self.views = views,
             Action::Sheet(sheet) => self.sheet = sheet,
             Action::Act(command) => return self.act(command),
+            Action::Break(action) => return self.break_it(action),
             Action::Undo => return self.travel(true),
             Action::Redo => return self.travel(false),
             Action::Open { scenario, at } => {
