@@ -1,4 +1,5 @@
-// Draws a figure above each code block whose first line is `#: quorum-scope`. The block itself stays as it is.
+// Draws a figure above each code block whose first line is `#: quorum-scope`. A block without a scenario of its own
+// is hidden, because it holds nothing to read.
 // Generators disagree on class names, so only the first line counts.
 
 import { make } from "./dom.js";
@@ -12,7 +13,7 @@ const PAIR = /([^\s=]+)(?:=(?:"([^"]*)"|(\S*)))?/g;
 const WRAPPERS = `.highlight, div[class^="highlight-"], div[class*="language-"], div.sourceCode, .theme-code-block,
   .expressive-code, .listingblock, .example-wrap`;
 
-/** Maps each block to `{ text, figure }`. */
+/** Maps each block to `{ text, figure, hidden }`. */
 const drawnBlocks = new Map();
 
 /** Docusaurus and Starlight put each line in an element and leave out the line breaks. */
@@ -33,6 +34,7 @@ function drawBlock(block) {
   const drawn = drawnBlocks.get(block);
   if (drawn?.text === text) return;
   drawn?.figure.remove();
+  drawn?.hidden?.style.removeProperty("display");
   drawnBlocks.delete(block);
   const header = FIRST_LINE.exec(text);
   if (!header) return;
@@ -46,8 +48,12 @@ function drawBlock(block) {
   if (figure.scenario !== text || figure.src) {
     figure.captions = [...text.matchAll(/^#: *(?:mark +)?(\d\S*) +(.+)/gm)].map(([, at, text]) => ({ at, text }));
   }
-  drawnBlocks.set(block, { text, figure });
-  outermost(block).before(figure);
+  const box = outermost(block);
+  const hidden = /^(?! *#:).*\S/m.test(text.trim()) ? null : box;
+  // The host's style sheet may override the attribute `hidden`.
+  hidden?.style.setProperty("display", "none", "important");
+  drawnBlocks.set(block, { text, figure, hidden });
+  box.before(figure);
 }
 
 function onMutations(records) {

@@ -7,7 +7,7 @@ const LOOK_OPTIONS = ["speed", "pause-at", "panels", "theme", "height", "poster"
 export const OPTIONS = [...RUN_OPTIONS, ...FLAGS, ...LOOK_OPTIONS];
 
 /** Heights in CSS pixels. They depend on no scenario, so a figure can reserve its space before it loads. */
-const PANEL_HEIGHTS = { ring: 340, log: 150, lanes: 220, cluster: 340, logs: 150 };
+const PANEL_HEIGHTS = { ring: 340, log: 150, lanes: 220, round: 340, board: 180, cluster: 340, logs: 150, votes: 180, blocks: 180 };
 const CONTROLS_HEIGHT = 160;
 const CHOICES = {
   panels: Object.keys(PANEL_HEIGHTS),

@@ -4,19 +4,22 @@
 //! notice replaces the caption, never the picture or the board. It disappears by itself unless it has the pointer or
 //! the focus.
 
+use quorumscope_figure::glossary::literal;
 use yew::prelude::*;
 
 use super::App;
 use super::Message;
 use crate::js;
 use crate::model::Action;
-use crate::model::selection::{Tool, Views};
+use crate::model::pair::{Pairing, With};
+use crate::model::selection::Tool;
+use crate::parts::door::Door;
 use crate::parts::emits;
 use crate::parts::icons::{Icon, glyph};
 use crate::parts::part::part;
 use crate::parts::search::SearchField;
 use crate::parts::stage::{HintProps, hint_line};
-use crate::words::{self, act, hints, inspect, lanes, share};
+use crate::words::{self, act, hints, inspect, share};
 
 /// How long a notice stays, in milliseconds: long enough to read it twice.
 const NOTICE_MS: i32 = 7_000;
@@ -31,15 +34,14 @@ impl App {
     /// The caption below the picture, with the note, the search field and the notice.
     pub(super) fn caption(&self) -> Html {
         let model = &self.model;
-        let left_out = model.cursor.lanes.left_out;
-        let choosing = matches!(model.tool, Tool::Partition(_)) && model.shown_views() != Views::Lanes;
+        let choosing = matches!(model.tool, Tool::Partition(_)) && !model.shown_views().has_lanes();
         let instead = match model.computing() {
             Some(computing) => Some(words::computing(&computing)),
-            None if model.shown_views() == Views::Lanes && left_out > 0 => Some(lanes::left_out(left_out)),
+            None if !choosing && let Some(age) = model.age() => Some(age),
             None if choosing => None,
             None => {
                 let silence = || model.hurries().then(|| hints::SILENCE.into());
-                model.look().map(Into::into).or_else(|| model.sentence()).or_else(silence)
+                model.look().map(Into::into).or_else(|| model.sentence().map(|told| literal(&told))).or_else(silence)
             }
         };
         let props = HintProps {
@@ -47,7 +49,6 @@ impl App {
             playing: model.playing,
             choosing,
             offers: model.offered(),
-            gone: model.gone,
             instead,
             asks: (self.room().is_snug() && model.lesson().is_some() && model.look().is_some())
                 .then(|| self.on.clone()),
@@ -55,8 +56,14 @@ impl App {
         html! { <div class="caption">{ self.note() }{ part(props, hint_line) }{ self.search() }{ self.notice() }</div> }
     }
 
+    /// The page that asks for the link of a live cluster.
+    pub(super) fn door(&self) -> Html {
+        let problem = self.model.notice.as_ref().map(|notice| notice.text.clone()).unwrap_or_default();
+        html! { <div class={classes!("app", self.room().names())}>{ self.top(false) }<Door {problem} /></div> }
+    }
+
     /// The note attached to a share link, until the user closes it.
-    fn note(&self) -> Html {
+    pub(super) fn note(&self) -> Html {
         if self.model.note.is_empty() {
             return Html::default();
         }
@@ -84,6 +91,9 @@ impl App {
             <div class={classes!("notice", notice.bad.then_some("bad"))} role="status" data-testid="notice">
                 <span>{ &notice.text }</span>
                 if notice.undo && self.model.can_undo() { <button onclick={send(Action::Undo)}>{ act::UNDO }</button> }
+                if notice.undo && self.model.before().is_some() {
+                    <button data-testid="compare-futures" onclick={send(Action::Pair(Pairing::Open(With::Before)))}>{ words::pair::BOTH_FUTURES }</button>
+                }
                 <button class="square small" data-testid="notice-close" aria-label={inspect::CLOSE} onclick={send(Action::Notice(None))}>{ glyph(Icon::Close) }</button>
             </div>
         }
@@ -101,7 +111,8 @@ impl App {
 
     /// Removes the notice with this number after its timeout, if it is still shown and has neither pointer nor focus.
     pub(super) fn forget(&mut self, context: &Context<Self>, number: u32) {
-        if self.noticed.1 != number {
+        // Outside a live cluster, the notice says why.
+        if self.noticed.1 != number || self.model.is_outside() {
             return;
         }
         if js::is_there(IN_USE) {

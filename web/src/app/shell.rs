@@ -19,9 +19,9 @@ impl App {
     pub(super) fn top(&self, has_tools: bool) -> Html {
         let model = &self.model;
         let page = match (has_tools, model.offers.past) {
-            (false, _) => "learn",
+            (false, true) => "learn",
             (true, true) => "laboratory",
-            (true, false) => "live",
+            (_, false) => "live",
         };
         // A link holds a scenario, so a run without one can only be saved.
         let (link, offers) = match model.scenario.parsed() {
@@ -60,6 +60,7 @@ impl App {
         html! {
             <>
                 { self.rules_button() }
+                { self.compare_button() }
             </>
         }
     }
@@ -93,7 +94,9 @@ impl App {
 fn panels(views: Views) -> &'static str {
     match views {
         Views::Both => "ring+log",
-        Views::Ring | Views::Board => "ring",
+        Views::Ring => "ring",
+        Views::Round => "round",
+        Views::Board => "board",
         Views::Lanes => "ring+lanes",
         Views::Log => "log",
     }

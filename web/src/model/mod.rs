@@ -25,8 +25,10 @@ pub mod insight;
 pub mod lesson;
 #[cfg(test)]
 mod lesson_tests;
+mod live;
 #[cfg(test)]
 mod moment_tests;
+pub mod pair;
 mod playing;
 mod reading;
 pub mod search;
@@ -102,6 +104,9 @@ pub struct Model {
     pub progress: String,
     /// The filter text of the scenario list, and the index of the marked match; `None` while the list is closed.
     pub list: Option<(String, usize)>,
+    /// The second run, while two runs share the cursor.
+    pub pair: Option<Box<pair::Pair>>,
+    pairs: pair::Pairs,
     /// The lesson that is open.
     lesson: Option<Lesson>,
     /// The results of its question's choices.
@@ -244,6 +249,8 @@ pub enum Action {
     Predict(usize),
     /// Set the filter text of the scenario list and its marked entry; `None` closes the list.
     List(Option<(String, usize)>),
+    /// Open, inspect or leave a pair of runs.
+    Pair(pair::Pairing),
     /// The source has answered.
     Answered(Answer),
     /// Copy a link to this moment.
@@ -317,6 +324,8 @@ impl Model {
             gone: None,
             progress: String::new(),
             list: None,
+            pair: None,
+            pairs: pair::Pairs::default(),
             lesson: None,
             choices: Vec::new(),
             pending: Vec::new(),
@@ -343,9 +352,7 @@ impl Model {
     /// Applies one action and returns its effects.
     pub fn update(&mut self, action: Action) -> Vec<Effect> {
         let before = self.cursor.time;
-        let is_frame = matches!(action, Action::Frame(_));
-        let mut effects = self.reduce(action);
-        effects.extend(self.follow_breaking(before, is_frame));
+        let mut effects = self.reduce_both(action);
         effects.extend(self.reveal());
         if let Some(search) = &mut self.search {
             search.follow(&self.cursor.timeline);
@@ -354,13 +361,15 @@ impl Model {
         self.tell();
         if self.shown_views() == Views::Lanes {
             self.cursor.lay_lanes(lanes::window(self.cursor.time, self.span, self.cursor.began));
+        } else if self.shown_views() == Views::Round {
+            self.cursor.lay_chart();
         }
         effects
     }
 
     /// Says that a step was skipped, when the cursor passes it.
     fn tell_skipped(&mut self, before: Micros) {
-        let passed = |at: Time| at.0 as f64 > before && at.0 as f64 <= self.cursor.time;
+        let passed = |at: Time| self.pair.is_none() && at.0 as f64 > before && at.0 as f64 <= self.cursor.time;
         if let Some((at, reason)) = self.skipped.iter().rev().find(|(at, _)| passed(*at)) {
             self.notice = Some(Notice { text: words::notice::skipped(*at, reason), bad: false, undo: false });
         }
@@ -442,6 +451,7 @@ impl Model {
             Action::Predict(choice) => self.predict(choice),
             Action::List(list) => self.list = list,
             Action::Trace(trace) => self.show_trace(trace),
+            Action::Pair(pairing) => return self.pairing(pairing),
             Action::SaveTrace => return vec![Effect::Save],
             Action::Return { scenario, place } => return self.open(scenario, Some(place)),
             Action::Answered(answer) => return self.answered(answer),

@@ -48,158 +48,11 @@ pub mod stage {
     }
 }
 
-/// The log table.
-pub mod log {
-    use quorumscope_core::types::LogIndex;
-    use quorumscope_lab::trace::members::Part;
-
-    /// The corner.
-    pub const INDEX: &str = "index";
-    /// A crown.
-    pub const LEADS: &str = "leads";
-    /// A node's commit index.
-    pub const COMMIT_INDEX: &str = "its commit index";
-
-    /// Describes the compacted prefix of a log.
-    pub const COMPACTED: &str = "a snapshot has replaced these entries";
-
-    /// A snapshot that comes in parts.
-    pub const ARRIVING: &str = "the leader sends its snapshot, part by part";
-
-    /// The progress of a snapshot transfer.
-    #[must_use]
-    pub fn arriving(offset: u64, total: u64) -> String {
-        format!("snapshot {offset}/{total} B")
-    }
-
-    /// A sign for a part that is not that of a plain voter.
-    #[must_use]
-    pub fn part(part: Part) -> Option<&'static str> {
-        match part {
-            Part::Voter | Part::Spare | Part::StandsBy | Part::Retired => None,
-            Part::Joining => Some("+"),
-            Part::Leaving => Some("−"),
-            Part::Learner => Some("L"),
-            Part::Observer => Some("O"),
-            Part::Edge => Some("E"),
-        }
-    }
-
-    /// The cell of the compacted prefix.
-    #[must_use]
-    pub fn compacted(through: LogIndex) -> String {
-        format!("snapshot … {}", through.0)
-    }
-
-    /// Entries before the first column.
-    #[must_use]
-    pub fn earlier(through: LogIndex) -> String {
-        format!("… {} earlier", through.0)
-    }
-
-    /// Others have committed something else there.
-    pub const DIFFERS: &str = ", and others hold something else there";
-
-    /// A node's commit index.
-    #[must_use]
-    pub fn commit(commit: LogIndex) -> String {
-        format!("✓ {}", commit.0)
-    }
-
-    /// Whether an entry is committed and durable.
-    #[must_use]
-    pub fn state(committed: bool, durable: bool) -> &'static str {
-        match (committed, durable) {
-            (true, true) => "committed, on disk",
-            (true, false) => "committed, not on this disk yet",
-            (false, true) => "on disk, not known to be committed",
-            (false, false) => "not on disk yet",
-        }
-    }
-}
-
-/// The board of votes.
-pub mod board {
-    use quorumscope_core::types::NodeId;
-
-    /// The legend of the grids.
-    pub const GRID_KEY: &str = "Each grid shows the votes that one replica has received, one row for each voter. ■ received · ◩ the previous step counts here too · □ awaited. Below: 2/3 is two votes of the three that make a quorum, ✓4 is a quorum of four. ✓ above: committed there.";
-    /// The legend of the letters above a grid, shown if there are any.
-    pub const BATCH_KEY: &str = "A, B …: replicas hold different batches or histories for this sequence number; a vote counts for its own letter alone.";
-
-    /// A batch's description, with its letter among the conflicting batches.
-    #[must_use]
-    pub fn batch(words: &str, letter: char) -> String {
-        format!("{words}, {letter} of the conflicting batches")
-    }
-
-    /// The legend of the tree.
-    pub const TREE_KEY: &str = "A box is a block, its number the view; filled ✓: committed somewhere; ◆ a quorum has voted for it; H: replicas whose highest certificate is for it; L: replicas locked on it.";
-    /// A node that does not run has heard nothing.
-    pub const DOWN: &str = "does not run";
-    /// Nothing yet.
-    pub const NOTHING: &str = "nothing has been proposed yet";
-    /// A vote that has arrived.
-    pub const HEARD: &str = "heard";
-    /// A vote from the previous step that also counts for this one.
-    pub const COUNTS: &str = "counts from the step before";
-    /// A vote that has not arrived.
-    pub const AWAITED: &str = "awaited";
-    /// A vote that has not arrived and is no longer needed.
-    pub const SPARE: &str = "not heard, and not needed";
-    /// None is expected.
-    pub const NEVER: &str = "none expected";
-    /// The tree.
-    pub const TREE: &str = "Tree of blocks";
-    /// Locked.
-    pub const LOCK: &str = "L";
-    /// Highest certificate.
-    pub const HIGH: &str = "H";
-
-    /// A grid's name.
-    #[must_use]
-    pub fn grid(node: NodeId) -> String {
-        format!("What {node} has heard")
-    }
-
-    /// The votes received out of those needed, or a check mark for a quorum. A quorum is not shown as a fraction.
-    #[must_use]
-    pub fn of(heard: usize, needed: u32, full: bool) -> String {
-        match full {
-            true if heard < needed as usize => "✓".into(),
-            true => format!("✓{heard}"),
-            false => format!("{}/{needed}", heard.min(needed as usize)),
-        }
-    }
-
-    /// The same as a sentence.
-    #[must_use]
-    pub fn spoken(heard: usize, needed: u32, full: bool) -> String {
-        let end = if full { ", enough" } else { "" };
-        format!("{heard} have voted, {needed} are needed{end}")
-    }
-
-    /// How many requests a box has.
-    #[must_use]
-    pub fn held(requests: u64) -> String {
-        format!("{requests} req")
-    }
-
-    /// The nodes that a sign applies to.
-    #[must_use]
-    pub fn by(sign: &str, nodes: &[NodeId], of: usize) -> String {
-        match nodes.len() {
-            all if all == of => format!("{sign} all"),
-            1..=3 => format!("{sign} {}", crate::words::joined(nodes, " ")),
-            some => format!("{sign} {some} of {of}"),
-        }
-    }
-}
-
 /// One-line hints that suggest what to try next.
 pub mod hints {
     use quorumscope_core::membership::Membership;
     use quorumscope_core::types::NodeId;
+    use quorumscope_figure::glossary::literal;
     use quorumscope_lab::trace::face::{Conflict, Side};
 
     /// Whether hints name keyboard shortcuts.
@@ -244,7 +97,9 @@ pub mod hints {
     pub fn joint(members: &Membership) -> String {
         let names = |nodes: &[NodeId]| crate::words::joined(nodes, " ");
         let (new, old) = (names(&members.voters), names(&members.outgoing));
-        format!("Joint: every decision takes a majority of {new}, and also a majority of {old}.")
+        format!(
+            "[[Joint|joint consensus]]: every decision takes a [[majority]] of {new}, and also a majority of {old}."
+        )
     }
 
     /// Nothing is there yet.
@@ -253,14 +108,15 @@ pub mod hints {
     #[must_use]
     pub fn election_paused(device: Device) -> String {
         let step = device.keys(", or step with →");
-        format!("An election is on. Press play{step} and watch the dots fill: each is a vote.")
+        format!("An [[election]] is on. Press play{step} and watch the dots fill: each is a vote.")
     }
     /// An election, during playback.
-    pub const ELECTION: &str = "An election is on. The dots are votes: full is granted, dashed is on its way.";
+    pub const ELECTION: &str = "An [[election]] is on. The dots are votes: full is granted, dashed is on its way.";
     /// No node leads, and an election is about to start.
-    pub const ELECTION_SOON: &str = "Nobody leads. The first timer to run out asks for votes.";
+    pub const ELECTION_SOON: &str = "Nobody leads. The first [[timer|election timeout]] to run out asks for votes.";
     /// After a crash, with no leader.
-    pub const NO_LEADER: &str = "Nobody leads now. The next timer to run out starts an election.";
+    pub const NO_LEADER: &str =
+        "Nobody leads now. The next [[timer|election timeout]] to run out starts an [[election]].";
     /// Why nothing can be decided, and what brings a stopped node back.
     #[must_use]
     pub fn lacks(lacks: String, stopped: Option<Stopped>, device: Device) -> String {
@@ -270,35 +126,31 @@ pub mod hints {
     /// The leader is paused, and the others do not know.
     #[must_use]
     pub fn leader_paused(leader: NodeId) -> String {
-        format!("{leader} is paused. To the others it looks crashed: the next timer to run out starts an election.")
+        format!(
+            "{leader} is paused. To the others it looks crashed: the next [[timer|election timeout]] to run out starts an [[election]]."
+        )
     }
-    /// The live cluster is gone.
-    pub const GONE: &str =
-        "Nothing is connected. What was recorded stays here: go back over it, or open the simulations.";
-    /// The live cluster did not let the page in.
-    pub const REFUSED: &str = "Nothing is connected, so there is nothing to see. Take the address that serve prints, or open the simulations.";
     /// Partitioned.
-    pub const PARTITIONED: &str =
-        "The cluster is split. Send a request to each side and see which can commit; then heal the links.";
+    pub const PARTITIONED: &str = "The cluster is [[split|partition]]. Send a request to each side and see which can [[commit|committed]]; then heal the links.";
 
     /// HotStuff, between two leaders.
     pub const IN_TURN: &str =
-        "Leaders take turns: the next one begins once it holds the votes of a quorum, or the timeouts of a quorum.";
+        "Leaders take turns: the next one begins once it holds the votes of a [[quorum]], or the timeouts of a quorum.";
 
     /// Some are in the new epoch, others on their way.
     #[must_use]
     pub fn epoch_begins(epoch: u64) -> String {
-        format!("Epoch {epoch} begins: each replica enters it once it holds the epoch's certificate.")
+        format!("[[Epoch]] {epoch} begins: each replica enters it once it holds the epoch's [[certificate]].")
     }
 
     /// A view change.
-    pub const VIEW_CHANGE: &str = "Nobody leads now. A replica that waits too long for a request gives the view up; once a quorum does, the next leader begins.";
+    pub const VIEW_CHANGE: &str = "Nobody leads now. A replica that waits too long for a request gives the [[view]] up; once a [[quorum]] does, the next leader begins.";
 
     /// A leader and client operations, in a Byzantine protocol.
     #[must_use]
     pub fn leader_and_liars(node: NodeId, device: Device) -> String {
         let k = device.keys(" (K)");
-        format!("{node} leads. Select it and make it Byzantine, or crash it{k}: which of the two costs more?")
+        format!("{node} leads. Select it and make it [[Byzantine]], or crash it{k}: which of the two costs more?")
     }
 
     /// A leader that lies already.
@@ -323,7 +175,7 @@ pub mod hints {
     #[must_use]
     pub fn first(node: NodeId, device: Device) -> String {
         let space = device.keys(" or Space");
-        format!("{node}'s timer is about to run out. Press ▶{space} and watch it ask for votes.")
+        format!("{node}'s [[timer|election timeout]] is about to run out. Press ▶{space} and watch it ask for votes.")
     }
 
     /// A leader, and no client request yet.
@@ -331,7 +183,9 @@ pub mod hints {
     pub fn leader(node: NodeId, device: Device) -> String {
         let p = device.keys(" (P)");
         let k = device.keys(" (K)");
-        format!("{node} leads. Send a request{p} and follow it into the logs, or select {node} and crash it{k}.")
+        format!(
+            "{node} leads. Send a request{p} and follow it into the [[logs|log]], or select {node} and crash it{k}."
+        )
     }
 
     /// A leader, and operations.
@@ -339,7 +193,7 @@ pub mod hints {
     pub fn leader_and_clients(node: NodeId, device: Device) -> String {
         let k = device.keys(" (K)");
         let x = device.keys(" (X)");
-        format!("{node} leads. Crash it{k}, or draw a partition{x} that leaves it with a minority.")
+        format!("{node} leads. Crash it{k}, or draw a [[partition]]{x} that leaves it with a minority.")
     }
 
     /// A leader of a live cluster.
@@ -349,11 +203,21 @@ pub mod hints {
         format!("{node} leads. Crash it{k} and watch the others elect the next; pause to go back over it slowly.")
     }
 
+    /// A leader in a run that takes no commands.
+    #[must_use]
+    pub fn leader_watched(node: NodeId) -> String {
+        format!("{node} is the [[leader]]. Select a node to see what it knows, and why.")
+    }
+
     /// A leader, and a node that is down.
     #[must_use]
     pub fn leader_and_stopped(leader: NodeId, stopped: Stopped, device: Device) -> String {
         let Stopped { node, .. } = stopped;
-        format!("{leader} leads and {node} {}. {} and watch its log catch up.", stopped.state(), stopped.remedy(device))
+        format!(
+            "{leader} leads and {node} {}. {} and watch its [[log]] catch up.",
+            stopped.state(),
+            stopped.remedy(device)
+        )
     }
 
     /// `n3, n4 and n5`.
@@ -377,7 +241,7 @@ pub mod hints {
             } else {
                 format!("Entry {} differs: {sides}.", conflict.index.0)
             };
-            return format!("{property} is broken. {differ}");
+            return format!("{property} is broken. {}", literal(&differ));
         }
         if now {
             return format!(

@@ -13,27 +13,27 @@ use crate::trace::operator::Answer;
 
 pub(crate) const MANUAL: &str = "docs/byzantine.md";
 pub(crate) const CHECKPOINT: Basis =
-    Basis("A state that a quorum has signed is correct, so replicas can discard the log before it.", "PBFT §4.3");
+    Basis("A state that a [[quorum]] has signed is correct, so replicas can discard the log before it.", "PBFT §4.3");
 pub(crate) const RETRY: Basis = Basis("Messages get lost, so a waiting replica asks for what it lacks.", "");
 pub(crate) const OPERATOR: Basis =
     Basis("Only the operator's key changes the voters: otherwise a liar could replace the honest ones.", MANUAL);
-const ONE_EPOCH: Basis = Basis("A reconfiguration names its epoch, so a late copy has no effect.", MANUAL);
+const ONE_EPOCH: Basis = Basis("A reconfiguration names its [[epoch]], so a late copy has no effect.", MANUAL);
 const END: Basis = Basis(
-    "The first ordered reconfiguration ends the epoch. All honest replicas stop there, in the same state.",
+    "The first ordered reconfiguration ends the [[epoch]]. All honest replicas stop there, in the same state.",
     MANUAL,
 );
 const CERTIFICATE: Basis = Basis(
-    "A quorum of the old voters signs the final state and the new voters. That certificate links the epochs.",
+    "A quorum of the old voters signs the final state and the new voters. That [[certificate]] links the [[epochs|epoch]].",
     MANUAL,
 );
 const ROOT: Basis =
-    Basis("An epoch starts from the certified state. A replica that lacks it fetches it from any peer.", MANUAL);
+    Basis("An [[epoch]] starts from the certified state. A replica that lacks it fetches it from any peer.", MANUAL);
 const BEHIND: Basis = Basis(
     "A lagging replica fetches the epoch certificates and verifies each with the previous epoch's voters.",
     MANUAL,
 );
 const EQUIVOCATION: &str =
-    "Two conflicting statements signed with one key prove a lie. Every receiver verifies them again.";
+    "Two [[conflicting statements|equivocation]] signed with one key prove a lie. Every receiver verifies them again.";
 const CONVICTION: &str =
     "A conviction is ordered like a request, verified by each replica, and kept in the replicated state.";
 
@@ -64,8 +64,8 @@ pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
             .because(OPERATOR)
             .answers(Answer::Refused),
         Event::Ended { epoch, sequence, voters } => with!(out, epoch, sequence, voters)
-            .says("At {node} epoch {epoch} ends with {sequence}: from there on {voters} vote.")
-            .headline("{node}: epoch {epoch} ends with {sequence}")
+            .says("At {node} epoch {epoch} ends with sequence number {sequence}: from there on {voters} vote.")
+            .headline("{node}: epoch {epoch} ends with sequence number {sequence}")
             .because(END)
             .by(&[Rule::EpochEndsAtChange])
             .shows("epoch", epoch)
@@ -73,7 +73,9 @@ pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
             .shows("voters", voters)
             .step(&EPOCH, Term(0), epoch.saturating_add(1), 0),
         Event::ProofSigned { epoch, sequence } => with!(out, epoch, sequence)
-            .says("{node} took a snapshot after {sequence} and signs the certificate for epoch {epoch}.")
+            .says(
+                "{node} took a snapshot after sequence number {sequence} and signs the certificate for epoch {epoch}.",
+            )
             .detail("{node} signs the certificate for epoch {epoch}")
             .because(CERTIFICATE)
             .step(&EPOCH, Term(0), *epoch, 1),
@@ -92,11 +94,11 @@ pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
             match votes {
                 true => out
                     .clause("state", if *with_state { "has the state" } else { "must fetch the state" })
-                    .says("{node} begins epoch {epoch} after {sequence} and {state}: {voters} vote; {may}.")
+                    .says("{node} begins epoch {epoch} after sequence number {sequence} and {state}: {voters} vote; {may}.")
                     .headline("{node} begins epoch {epoch}: {voters} vote; {may}"),
                 false => out
                     .says(
-                        "{node} has no vote in epoch {epoch}, which begins after {sequence}: {voters} vote; {may}. It \
+                        "{node} has no vote in epoch {epoch}, which begins after sequence number {sequence}: {voters} vote; {may}. It \
                          keeps its state for them.",
                     )
                     .headline("{node} has no vote in epoch {epoch}: {voters} vote; {may}"),

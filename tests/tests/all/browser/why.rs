@@ -66,6 +66,7 @@ fn votes_say_what_they_are_for() {
     browse(Look::WIDE, async |page, server| {
         open_at(page, server, "pbft-two-liars", 1.02).await;
         page.click("views-lanes").await;
+        page.click("lanes-axis").await;
         page.wait_for("return document.querySelector('.tag') !== null").await;
         let tags: Vec<String> = page.read(TAGS).await;
         let of = |letter: char| tags.iter().filter(|tag| tag.ends_with(letter)).count();

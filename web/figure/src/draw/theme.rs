@@ -3,7 +3,7 @@
 //! Every shape carries its colours as plain attributes, which any SVG renderer reads. Where a figure follows its
 //! surroundings, shapes also carry classes, and a style sheet overrides the attributes.
 
-pub(super) use crate::shape::ink::*;
+use crate::shape::ink::{Ink, palette};
 
 /// How a figure gets its colours.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

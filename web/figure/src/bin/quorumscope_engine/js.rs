@@ -29,7 +29,7 @@ impl Figure {
         let nodes: Array = scenario.nodes.iter().map(|node| JsValue::from(node.to_string())).collect();
         object(&[
             ("name", scenario.name.as_str().into()),
-            ("about", scenario.about.as_str().into()),
+            ("about", quorumscope_figure::glossary::plain(&scenario.about).into()),
             ("protocol", scenario.protocol.name().into()),
             ("nodes", nodes.into()),
             ("start", millis(script.start).into()),
@@ -41,6 +41,11 @@ impl Figure {
     /// Call it until it returns true.
     pub fn prepare(&mut self, at: f64) -> bool {
         self.0.prepare(time(at))
+    }
+
+    /// The moment of the first picture, once the poster's time is prepared.
+    pub fn opening(&self) -> f64 {
+        millis(self.0.opening())
     }
 
     /// The cursor after so much playback.

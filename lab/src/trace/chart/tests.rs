@@ -1,0 +1,99 @@
+//! Tests that a chart holds the run's own messages, in the phases of its protocol.
+
+use quorumscope_core::types::{NodeId, Time};
+
+use super::{Chart, Charts};
+use crate::scenario::{Run, Scenario};
+use crate::trace::face::Sign;
+use crate::trace::lanes::End;
+use crate::trace::timeline::{MarkKind, Timeline};
+
+const PBFT: &str = include_str!("../../../../tests/scenarios/pbft-silent-primary.toml");
+const DUEL: &str = include_str!("../../../../tests/scenarios/paxos-duelling-proposers.toml");
+const HYBRID: &str = include_str!("../../../../tests/scenarios/hybrid-calm.toml");
+const HOTSTUFF: &str = include_str!("../../../../tests/scenarios/hotstuff-silent-leader.toml");
+const RAFT: &str = include_str!("../../../../tests/scenarios/leader-lost.toml");
+
+fn timeline(toml: &str, until_ms: u64) -> Timeline {
+    let mut run = Run::new(&Scenario::from_toml(toml).expect("it can be read")).expect("it can run");
+    run.run_until(Time(until_ms * 1_000));
+    let mut timeline = Timeline::new();
+    timeline.push(run.take_records());
+    timeline
+}
+
+fn chart(timeline: &Timeline, ms: u64) -> Chart {
+    Charts::default().follow(timeline, Time(ms * 1_000)).expect("the first call returns a chart")
+}
+
+fn counts(chart: &Chart) -> Vec<(&'static str, usize)> {
+    chart.columns.iter().map(|column| (column.phase, column.flights.len())).collect()
+}
+
+/// PBFT §4.2: the primary multicasts a pre-prepare, each backup a prepare, and each replica a commit.
+#[test]
+fn the_normal_case_is_the_figure_of_the_paper_at_each_of_its_moments() {
+    let timeline = timeline(PBFT, 900);
+    let first = chart(&timeline, 500);
+    assert_eq!(counts(&first), [("request", 1), ("pre-prepare", 3), ("prepare", 9), ("commit", 12), ("reply", 4)]);
+    assert_eq!(first.columns[0].title, "View 0, sequence number 2: set x = 1");
+    assert!((490..600).step_by(7).all(|ms| chart(&timeline, ms) == first));
+}
+
+#[test]
+fn a_view_change_shows_the_crashed_primary_and_what_is_lost_on_it() {
+    let timeline = timeline(PBFT, 2_100);
+    let change = chart(&timeline, 1_915);
+    assert_eq!(counts(&change), [("view-change", 9), ("new-view", 3)]);
+    assert!(change.columns.iter().all(|column| column.down == [NodeId(1)]));
+    assert_eq!(change.flights().filter(|flight| matches!(flight.end, End::Lost(..))).count(), 4);
+    assert_eq!(chart(&timeline, 2_050).columns[0].title, "View 1, sequence number 3: set x = 2");
+}
+
+#[test]
+fn in_a_duel_the_accept_follows_the_rival_s_prepare_and_is_refused() {
+    let duel = chart(&timeline(DUEL, 200), 112);
+    let place =
+        |phase, round| duel.columns.iter().position(|of| (of.phase, &*of.round) == (phase, round)).expect(round);
+    assert!(place("prepare", "2.n2") < place("prepare", "3.n3") && place("prepare", "3.n3") < place("accept", "2.n2"));
+    let refused = &duel.columns[place("accepted", "2.n2")];
+    assert!(refused.flights.iter().all(|flight| flight.face.sign == Some(Sign::Minus)));
+    assert_eq!(refused.hue, duel.columns[place("prepare", "4.n2")].hue, "a proposer keeps its colour");
+    assert_ne!(refused.hue, duel.columns[place("prepare", "3.n3")].hue);
+}
+
+#[test]
+fn each_arrow_is_a_message_of_the_lanes_in_real_time() {
+    for (toml, ms, phases) in [
+        (RAFT, 1_020, &["request", "append", "acknowledge", "reply"][..]),
+        (HYBRID, 30, &["request", "append", "ack", "prepared", "name", "committed", "reply"]),
+        (HOTSTUFF, 20, &["request", "proposal", "vote", "QC"]),
+        (PBFT, 20, &["request", "pre-prepare"]),
+    ] {
+        let mut timeline = timeline(toml, ms + 200);
+        let (chart, lanes) = (chart(&timeline, ms), timeline.lanes(Time(0), Time((ms + 200) * 1_000)));
+        let seen: Vec<&str> = chart.columns.iter().map(|column| column.phase).collect();
+        assert!(seen.starts_with(phases), "{seen:?}");
+        for flight in chart.flights() {
+            assert_eq!(lanes.flights.iter().find(|other| other.key == flight.key), Some(flight));
+        }
+    }
+}
+
+#[test]
+fn a_round_without_a_quorum_shows_the_phases_that_it_never_reaches() {
+    let toml = "name = 'few'\nprotocol = 'pbft'\nnodes = 4\nuntil = '1s'\n[[client]]\nid = 'c1'\n\
+                [[step]]\nat = '0s'\ncrash = 'n3'\n[[step]]\nat = '0s'\ncrash = 'n4'";
+    let stuck = chart(&timeline(toml, 90), 80);
+    assert_eq!(counts(&stuck), [("request", 1), ("pre-prepare", 3), ("prepare", 3), ("commit", 0), ("reply", 0)]);
+    assert_eq!(chart(&Timeline::new(), 0), Chart::default());
+}
+
+#[test]
+fn where_leaders_take_turns_only_a_view_that_is_given_up_has_a_mark() {
+    let timeline = timeline(HOTSTUFF, 1_600);
+    let kinds = timeline.marks().iter().map(|mark| mark.kind).filter(|kind| *kind != MarkKind::Commit);
+    assert_eq!(kinds.take(2).collect::<Vec<_>>(), [MarkKind::Crash, MarkKind::Election]);
+    let given_up = timeline.marks().iter().filter(|mark| mark.kind == MarkKind::Election).count();
+    assert!(given_up <= 2 && timeline.terms().len() > 20, "{given_up} marks");
+}
