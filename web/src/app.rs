@@ -62,8 +62,6 @@ pub struct App {
     stage_width: f64,
     watches: Vec<SizeWatch>,
     ring_watch: Option<(Element, SizeWatch)>,
-    /// The dialog that has the focus.
-    dialog: Option<Sheet>,
     address: address::Address,
     /// The selector of the element to focus after the next render.
     wanted: Option<&'static str>,
@@ -149,7 +147,6 @@ impl Component for App {
             stage_width: 860.0,
             watches: Vec::new(),
             ring_watch: None,
-            dialog: None,
             address: address::Address::default(),
             wanted: None,
             answered: false,
@@ -221,7 +218,7 @@ impl Component for App {
         };
         let name = model.name();
         // While something covers the page, nothing behind it takes keys or focus.
-        let inert = dialog(model.sheet).is_some() || model.blank;
+        let inert = model.blank;
         let room = self.room();
         let focus = self.focus.clone();
         html! {
@@ -272,17 +269,6 @@ impl Component for App {
                 .and_then(|body| SizeWatch::new(body, move |size| link.send_message(Message::WindowSize(size))));
             self.watches = [strip, stage, window].into_iter().flatten().collect();
         }
-        // A dialog takes the focus, so that keys and screen readers are in it, and gives it back.
-        let open = dialog(self.model.sheet);
-        if open != self.dialog {
-            js::focus(match (open, self.dialog) {
-                (Some(Sheet::Share), _) => ".share textarea, .share .primary",
-                (Some(_), _) => "#help-close",
-                (None, Some(Sheet::Share)) => "#open-share",
-                (None, _) => "#open-help",
-            });
-            self.dialog = open;
-        }
         if let Some(wanted) = self.wanted.take() {
             js::focus(wanted);
         }
@@ -300,11 +286,6 @@ impl Component for App {
             self.ring_watch = ring.zip(watch(&self.ring, move |size| link.send_message(Message::RingSize(size))));
         }
     }
-}
-
-/// The sheet that is a dialog, if one is open.
-fn dialog(sheet: Option<Sheet>) -> Option<Sheet> {
-    sheet.filter(|sheet| sheet.is_dialog())
 }
 
 fn watch(node: &NodeRef, callback: impl Fn(Size) + 'static) -> Option<SizeWatch> {
@@ -367,7 +348,6 @@ impl App {
         match sheet {
             Sheet::Lesson => self.room().is_snug(),
             Sheet::Inspector => self.room().is_narrow(),
-            Sheet::Help | Sheet::Share => true,
         }
     }
 

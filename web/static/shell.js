@@ -159,8 +159,6 @@ function onKey(event) {
   if (dialog) return key === "?" && dialog.dataset.testid === "help" ? dialog.close() : undefined;
   let command = commandOf(event, said("page"));
   if (said("blank") === "true") command = "escape";
-  // A dialog of the page's own makes the header inert, and keeps all keys but Escape.
-  else if (top().closest("[inert]")) command = key === "Escape" && command;
   else if (key === "Escape" && target.matches(FIELDS)) return target.blur();
   else if (isTaken(event)) return;
   if (!command) return;

@@ -355,7 +355,7 @@ fn links_cut(cut: &[(Endpoint, Endpoint)], nodes: &[NodeId]) -> String {
     if let Some(sides) = sides(cut) {
         let all = sides.iter().map(Vec::len).sum::<usize>() == nodes.len();
         let sides = sides.iter().map(|side| list(side)).collect::<Vec<_>>().join(" / ");
-        return text!(if all { "Network split: {sides}" } else { "Cut both ways: {sides}" }, sides);
+        return text!(if all { "Network partition: {sides}" } else { "Cut both ways: {sides}" }, sides);
     }
     let mut listed: Vec<String> = cut.iter().take(LISTED).map(|(from, to)| format!("{from}→{to}")).collect();
     if cut.len() > LISTED {
@@ -420,7 +420,7 @@ mod tests {
             one.iter().flat_map(|a| other.iter().flat_map(|b| [link(*a, *b), link(*b, *a)])).collect()
         };
         let split = between(&[4, 5], &[1, 2, 3]);
-        assert_eq!(links_cut(&split, &nodes), "Network split: n4, n5 / n1, n2, n3");
+        assert_eq!(links_cut(&split, &nodes), "Network partition: n4, n5 / n1, n2, n3");
         assert_eq!(links_cut(&between(&[1], &[2]), &nodes), "Cut both ways: n1 / n2");
         assert_eq!(links_cut(&[link(1, 2)], &nodes), "Link cut: n1→n2");
         assert_eq!(links_cut(&split[1..], &nodes), "11 links cut: n1→n4, n4→n2, n2→n4, n4→n3, n3→n4, n5→n1, +5");

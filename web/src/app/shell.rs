@@ -4,7 +4,7 @@
 
 use yew::prelude::*;
 
-use super::{App, dialog};
+use super::App;
 use crate::js;
 use crate::keys::{self, Command};
 use crate::model::Action;
@@ -29,7 +29,7 @@ impl App {
             None => ("none", "save-trace"),
         };
         html! {
-            <div class="top" inert={dialog(model.sheet).is_some() || model.blank}>
+            <div class="top" inert={model.blank}>
                 <shell-header {page} {link} {offers} note={model.note.clone()} lecture={model.lecture.to_string()} blank={model.blank.to_string()} />
                 if has_tools { <section class="bar" aria-label={regions::BAR}>{ self.tool_bar() }{ self.tools() }{ bar::panels(&self.on) }</section> }
                 if let Some(place) = &self.help { { create_portal(part((), |()| help::signs()), place.clone()) } }

@@ -405,7 +405,7 @@ mod tests {
         let with = |words: &str| lines.iter().filter(|line| line.text.contains(words)).collect::<Vec<_>>();
         let [asks] = with("asks whether it could win")[..] else { panic!("{lines:?}") };
         assert!(asks.repeats.is_some_and(|(count, first)| count > 0 && first < asks.at), "{asks:?}");
-        assert_eq!((with("stopped leading").len(), with("Network split").len()), (1, 1), "{lines:?}");
+        assert_eq!((with("stopped leading").len(), with("Network partition").len()), (1, 1), "{lines:?}");
     }
 
     #[test]

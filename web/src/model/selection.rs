@@ -113,23 +113,11 @@ impl Views {
     }
 }
 
-/// A dialog, or a panel that opens over the stage if there is no room beside it.
+/// A panel that opens over the stage if there is no room beside it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sheet {
     /// The scenario.
     Lesson,
     /// The inspector.
     Inspector,
-    /// Keys and help.
-    Help,
-    /// The dialog for a share link and its note.
-    Share,
-}
-
-impl Sheet {
-    /// Whether it is a dialog: it covers everything and has the focus.
-    #[must_use]
-    pub fn is_dialog(self) -> bool {
-        matches!(self, Self::Help | Self::Share)
-    }
 }

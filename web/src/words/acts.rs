@@ -97,7 +97,7 @@ pub mod act {
     /// The hint while the user chooses a side.
     pub const PARTITION_HINT: &str = "Choose the nodes of one side: click them, or draw round them.";
     /// Applies the partition.
-    pub const SPLIT: &str = "Split off";
+    pub const SPLIT: &str = "Partition off";
     /// Cancels the partition.
     pub const CANCEL: &str = "Cancel";
     /// Mend everything.

@@ -131,7 +131,7 @@ pub mod hints {
         )
     }
     /// Partitioned.
-    pub const PARTITIONED: &str = "The cluster is [[split|partition]]. Send a request to each side and see which can [[commit|committed]]; then heal the links.";
+    pub const PARTITIONED: &str = "The network is [[partitioned|partition]]. Send a request to each side and see which can [[commit|committed]]; then heal the links.";
 
     /// HotStuff, between two leaders.
     pub const IN_TURN: &str =

@@ -45,7 +45,7 @@ fn the_crash_of_the_old_leader_comes_first_then_the_silence_then_the_votes() {
     assert!(sentence.starts_with(&format!("The link from {first} to n")), "{sentence}");
     let causes: Vec<&str> = cut.causes.iter().map(|link| link.explanation.sentence.as_str()).collect();
     let place = |words: &str| causes.iter().position(|cause| cause.contains(words)).expect(words);
-    assert!(place("for its vote") < place("timer ran out") && place("timer ran out") < place("Network split"));
+    assert!(place("for its vote") < place("timer ran out") && place("timer ran out") < place("Network partition"));
     assert!(cut.causes.is_sorted_by(|later, earlier| later.at >= earlier.at), "{causes:?}");
 }
 
