@@ -212,9 +212,9 @@ fn tell_file(path: &Path, run: &Run) -> Result<ExitCode, Failure> {
         let _ = writeln!(text, "{:<9}  {expectation}", if outcome.is_some() { "met" } else { "NOT MET" });
     }
     for (number, question) in player.scenario().questions.iter().enumerate() {
-        let answer = player.answer(number).and_then(|(choice, _)| question.choices.get(choice));
+        let answer = player.answer(number).and_then(|(choice, _)| question.page.choices.get(choice));
         let _ =
-            writeln!(text, "{:<9}  {} {}", "question", question.ask, answer.map_or("No choice came true", |it| &it.0));
+            writeln!(text, "{:<9}  {} {}", "question", question.page.ask.text, answer.map_or("No choice came true", |it| &it.say));
     }
     let report = player.report();
     print(&(time_line(&report, &totals(&report)) + &text))?;

@@ -9,6 +9,7 @@ mod explore;
 mod failure;
 mod federation;
 mod figure;
+mod lesson;
 mod native;
 mod number;
 mod operator;
@@ -66,6 +67,7 @@ enum Command {
     Watch(story::watch::Arguments),
     Trace(trace::Arguments),
     Figure(figure::Arguments),
+    Lesson(lesson::Arguments),
     Federation(federation::Arguments),
     #[command(flatten)]
     Native(native::Command),
@@ -88,6 +90,7 @@ fn main() -> ExitCode {
         Command::Watch(arguments) => story::watch::run(arguments),
         Command::Trace(arguments) => trace::run(arguments),
         Command::Figure(arguments) => figure::run(arguments),
+        Command::Lesson(arguments) => lesson::run(arguments),
         Command::Federation(arguments) => federation::run(arguments),
         Command::Native(command) => native::run(command),
         Command::Completions(arguments) => completions::run(arguments, &Arguments::command()),

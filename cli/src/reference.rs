@@ -4,17 +4,16 @@
 
 use std::process::ExitCode;
 
-use quorumscope_figure::glossary::WORDS;
-use quorumscope_figure::lessons::Page;
-use quorumscope_figure::read_time;
+use quorumscope_figure::glossary::{WORDS, plain};
+use quorumscope_figure::lessons::{self, Lesson};
 use quorumscope_figure::scenarios::{self, Built};
-use quorumscope_lab::scenario::{ProtocolName, Run, Scenario};
+use quorumscope_lab::scenario::{ProtocolName, Scenario};
 use serde_json::{Value, json};
 
 use crate::failure::Failure;
 use crate::report;
 
-/// Prints the commands, the rules, the glossary, and the built-in scenarios with their lessons.
+/// Prints the commands, the rules, the glossary, and the built-in scenarios and lessons.
 pub fn run(mut program: clap::Command) -> Result<ExitCode, Failure> {
     program.build();
     report::print_json(&json!({
@@ -23,6 +22,7 @@ pub fn run(mut program: clap::Command) -> Result<ExitCode, Failure> {
         "rules": ProtocolName::switchable().map(|rule| rule.name()).collect::<Vec<_>>(),
         "glossary": WORDS.as_slice(),
         "scenarios": scenarios::all().map(scenario).collect::<Result<Vec<_>, _>>()?,
+        "lessons": lessons::all().map(|built| lesson(&built)).collect::<Vec<_>>(),
     }))?;
     Ok(ExitCode::SUCCESS)
 }
@@ -34,47 +34,31 @@ fn commands(command: &mut clap::Command) -> Vec<Value> {
     [own].into_iter().chain(below.flat_map(commands)).collect()
 }
 
-fn read(built: &Built, toml: &str) -> Result<Scenario, Failure> {
-    Scenario::from_toml(toml).map_err(|error| Failure::input(error.in_file(built.id)))
-}
-
 fn scenario(built: &Built) -> Result<Value, Failure> {
-    let scenario = read(built, built.toml)?;
+    let scenario = Scenario::from_toml(built.toml).map_err(|error| Failure::input(error.in_file(built.id)))?;
     Ok(json!({
         "id": built.id,
         "title": built.title,
         "about": scenario.about,
         "protocol": scenario.protocol.name(),
         "toml": built.toml,
-        "lesson": built.lesson.iter().map(|page| answered(built, page)).collect::<Result<Vec<_>, _>>()?,
     }))
 }
 
-/// Runs a page of a lesson. The choice that comes true first is its answer.
-fn answered(built: &Built, page: &Page) -> Result<Value, Failure> {
-    let choices: String = page.choices.iter().map(|(_, comes)| format!("[[expect]]\n{comes}\n")).collect();
-    let mut scenario = read(built, &format!("{}\n{}\n{choices}", built.toml, page.with))?;
-    scenario.expect.drain(..scenario.expect.len() - page.choices.len());
-    let mut run = Run::new(&scenario).map_err(|error| Failure::input(error.in_file(built.id)))?;
-    run.set_recording(false);
-    run.set_forgiving(true);
-    let answer = loop {
-        if let Some(choice) = run.expectations().iter().position(|result| result.held == Some(true)) {
-            break choice;
-        }
-        if run.finished() {
-            return Err(Failure::input(format!("{}: no choice answers \"{}\"", built.id, page.question)));
-        }
-        run.step();
-    };
-    Ok(json!({
-        "text": page.text,
-        "question": page.question,
-        "choices": page.choices.iter().map(|(text, _)| *text).collect::<Vec<_>>(),
-        "answer": answer,
-        "asked_ms": read_time(page.when).map_or(0.0, report::millis),
-        "answered_ms": run.expectations()[answer].settled.map(report::millis),
-        "why": page.why,
-        "source": page.source,
-    }))
+/// A lesson, with the answers that its runs give.
+fn lesson(lesson: &Lesson) -> Value {
+    let pages = lesson.file.pages.iter().zip(&lesson.slides).zip(lesson.check()).map(|((page, slide), checked)| {
+        json!({
+            "text": plain(&page.text.text),
+            "question": plain(&page.ask.text),
+            "choices": page.choices.iter().map(|choice| &choice.say).collect::<Vec<_>>(),
+            "answer": checked.answer,
+            "panels": slide.show.panels(),
+            "start_ms": report::millis(slide.start),
+            "end_ms": report::millis(checked.end),
+            "why": plain(&page.why.text),
+            "source": page.source,
+        })
+    });
+    json!({ "id": lesson.id(), "title": lesson.file.name, "about": lesson.file.about, "pages": pages.collect::<Vec<_>>() })
 }

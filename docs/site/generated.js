@@ -15,35 +15,33 @@ const table = (head, rows) => [head, head.map(() => "---"), ...rows].map((row) =
 const plain = (text) => text.trim().replace(/[\\`*_<[|]/g, "\\$&").replace(/\s+/g, " ");
 const uncomment = (lines) => lines.replace(/^ *\/\/\/ ?/gm, "").trim();
 
-function lessonPart({ id, protocol }, part, number) {
-  const panels = protocol === "pbft" ? "lanes log" : "ring log";
-  // The figure waits just before the question's moment, and stops just after the answer.
-  const span = `start="${Math.max(part.asked_ms - 1, 0)}ms" end="${Math.ceil(part.answered_ms) + 10}ms"`;
+function lessonPart(id, part, number) {
+  // The figure waits just before the question's moment, and stops where the lesson does.
+  const span = `start="${Math.max(part.start_ms - 1, 0)}ms" end="${Math.ceil(part.end_ms)}ms"`;
   return [
     `## Part ${number}`,
     plain(part.text),
     `**${plain(part.question)}**`,
     part.choices.map((choice) => `- ${plain(choice)}`).join("\n"),
-    `<quorum-scope scenario="${id}/${number}" ${span} panels="${panels}"></quorum-scope>`,
+    `<quorum-scope scenario="${id}/${number}" ${span} panels="${part.panels}"></quorum-scope>`,
     "<details><summary>Show the answer</summary>",
     `**${plain(part.choices[part.answer])}.** ${plain(part.why)}`,
-    `The run decides this at ${Math.round(part.answered_ms)} ms. Source: ${plain(part.source)}.`,
+    `Source: ${plain(part.source)}.`,
     "</details>",
   ];
 }
 
 export function lessons() {
-  const taught = reference.scenarios.filter(({ lesson }) => lesson.length > 0);
-  const chapters = taught.map((built, index) => {
-    const parts = built.lesson.map((part, place) => lessonPart(built, part, place + 1));
-    return page(`lessons/${built.id}.html`, undefined, `# ${index + 1}. ${built.title}`, parts);
+  const chapters = reference.lessons.map(({ id, title, pages }, index) => {
+    const parts = pages.map((part, place) => lessonPart(id, part, place + 1));
+    return page(`lessons/${id}.html`, undefined, `# ${index}. ${title}`, parts);
   });
   const contents = page(
     "lessons/index.html",
-    "web/figure/src/lessons.rs",
+    "web/figure/lessons",
     "# Lessons",
     "Each part of a lesson asks one question. Predict the answer, play the figure, and then open the answer.",
-    taught.map(({ id, title, about }) => `1. [${title}](/lessons/${id}.html). ${plain(about)}`),
+    reference.lessons.map(({ id, title, about }, index) => `${index}. [${title}](/lessons/${id}.html). ${plain(about)}`),
   );
   return [contents, ...chapters];
 }

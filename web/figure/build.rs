@@ -1,8 +1,47 @@
-//! Keeps the linker's relocations, which `xtask/split` needs to divide the engine's data.
+//! Lists the run of each page of a lesson for `named`, which keeps the lessons' texts out of the engine. Also keeps the
+//! linker's relocations, which `xtask/split` needs to divide the engine's data.
 
-fn main() {
+use std::error::Error;
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+use std::{env, fs};
+
+use quorumscope_lesson::Lesson;
+
+/// The folders of the built-in scenarios. A scenario's id is the name of its file.
+const SCENARIOS: [&str; 2] = ["scenarios", "../../tests/scenarios"];
+
+fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=build.rs");
-    if std::env::var("CARGO_CFG_TARGET_FAMILY").is_ok_and(|family| family == "wasm") {
+    println!("cargo::rerun-if-changed=lessons");
+    if env::var("CARGO_CFG_TARGET_FAMILY").is_ok_and(|family| family == "wasm") {
         println!("cargo::rustc-link-arg-bin=quorumscope_engine=--emit-relocs");
     }
+    let mut files = fs::read_dir("lessons")?.map(|entry| Ok(entry?.path())).collect::<std::io::Result<Vec<_>>>()?;
+    files.retain(|file| file.extension().is_some_and(|end| end == "toml"));
+    files.sort();
+    let rows = files.iter().map(|file| rows(file).map_err(|error| format!("{}: {error}", file.display())));
+    let rows = rows.collect::<Result<String, _>>()?;
+    Ok(fs::write(PathBuf::from(env::var("OUT_DIR")?).join("pages.rs"), format!("&[{rows}]"))?)
+}
+
+fn scenario(id: &str) -> Result<String, String> {
+    let file = SCENARIOS.iter().map(|folder| format!("{folder}/{id}.toml")).find(|file| Path::new(file).exists());
+    let file = file.ok_or_else(|| format!("there is no scenario {id}"))?;
+    println!("cargo::rerun-if-changed={file}");
+    fs::read_to_string(file).map_err(|error| error.to_string())
+}
+
+fn rows(file: &Path) -> Result<String, Box<dyn Error>> {
+    let (id, lesson) = (file.file_stem().unwrap_or_default().to_string_lossy(), Lesson::read(&fs::read_to_string(file)?)?);
+    let mut rows = String::new();
+    for (number, page) in (1..).zip(&lesson.pages) {
+        let mut toml = lesson.script(page, &scenario)?.text;
+        for event in page.events.iter().filter(|event| !event.say.is_empty()) {
+            writeln!(toml, "#: {} {}", event.at.as_ref().map_or("", |at| &at.text), event.say)?;
+        }
+        let (start, end) = (&page.at.text, page.until.as_ref().map_or("", |until| &until.text));
+        writeln!(rows, "Named {{ id: {id:?}, page: {number}, toml: {toml:?}, at_ms: 0, span: [{start:?}, {end:?}] }},")?;
+    }
+    Ok(rows)
 }

@@ -11,14 +11,15 @@ use std::fs;
 use std::path::Path;
 
 /// Who may use whom. A crate that is not listed may use every other.
-const ARROWS: [(&str, &[&str]); 13] = [
+const ARROWS: [(&str, &[&str]); 14] = [
     ("quorumscope-core", &[]),
     ("quorumscope-lab", &["quorumscope-core"]),
+    ("quorumscope-lesson", &[]),
     ("quorumscope-story", &["quorumscope-core", "quorumscope-lab"]),
     ("quorumscope-federation", &["quorumscope-core"]),
-    ("quorumscope-federation-lab", &["quorumscope-core", "quorumscope-federation"]),
+    ("quorumscope-federation-lab", &["quorumscope-core", "quorumscope-federation", "quorumscope-lesson"]),
     ("quorumscope-wasm", &["quorumscope-core", "quorumscope-lab"]),
-    ("quorumscope-figure", &["quorumscope-core", "quorumscope-lab"]),
+    ("quorumscope-figure", &["quorumscope-core", "quorumscope-lab", "quorumscope-lesson"]),
     ("quorumscope-web", &["quorumscope-core", "quorumscope-lab", "quorumscope-figure"]),
     ("quorumscope-story-page", &["quorumscope-core", "quorumscope-lab", "quorumscope-figure", "quorumscope-story"]),
     ("quorumscope-relay", &["quorumscope-core"]),

@@ -1,12 +1,12 @@
 //! Which runs can a figure ask for by name?
 //!
-//! Each of `scenarios` by its id, and each page of a lesson as `id/page`. The table is made at compile time, which
+//! Each of `scenarios` by its id, and each page of a lesson as `id/page`. `build.rs` lists the pages, which
 //! keeps the text of the lessons out of the engine.
 
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::{ScenarioError, nearest};
 
-use crate::scenarios::{LESSONS, OTHERS};
+use crate::scenarios::{CLASSICS, OTHERS};
 use crate::script::read_time;
 
 /// Better-known names for some ids.
@@ -21,60 +21,62 @@ const ALIASES: [(&str, &str); 4] = [
 pub(crate) struct Named {
     id: &'static str,
     /// The page of the lesson, from 1; 0 for the scenario itself.
-    pub page: usize,
+    page: usize,
     toml: &'static str,
-    with: &'static str,
     at_ms: u32,
-    when: &'static str,
+    /// The times at which a page begins and ends; each may be empty.
+    span: [&'static str; 2],
 }
 
-const COUNT: usize = {
-    let (mut count, mut lesson) = (OTHERS.len(), 0);
-    while lesson < LESSONS.len() {
-        count += 1 + LESSONS[lesson].lesson.len();
-        lesson += 1;
-    }
-    count
-};
+const COUNT: usize = CLASSICS.len() + OTHERS.len();
 
 static RUNS: [Named; COUNT] = {
-    let mut runs = [Named { id: "", page: 0, toml: "", with: "", at_ms: 0, when: "" }; COUNT];
-    let (mut next, mut scenario, mut page) = (0, 0, 0);
+    let mut runs = [Named { id: "", page: 0, toml: "", at_ms: 0, span: [""; 2] }; COUNT];
+    let mut next = 0;
     while next < COUNT {
-        let built = if scenario < LESSONS.len() { &LESSONS[scenario] } else { &OTHERS[scenario - LESSONS.len()] };
-        let (with, when) =
-            if page == 0 { ("", "") } else { (built.lesson[page - 1].with, built.lesson[page - 1].when) };
-        runs[next] = Named { id: built.id, page, toml: built.toml, with, at_ms: built.at, when };
-        (scenario, page) = if page < built.lesson.len() { (scenario, page + 1) } else { (scenario + 1, 0) };
+        let built = if next < CLASSICS.len() { &CLASSICS[next] } else { &OTHERS[next - CLASSICS.len()] };
+        runs[next] = Named { id: built.id, page: 0, toml: built.toml, at_ms: built.at, span: [""; 2] };
         next += 1;
     }
     runs
 };
 
+static PAGES: &[Named] = include!(concat!(env!("OUT_DIR"), "/pages.rs"));
+
 impl Named {
     pub fn text(&self) -> String {
-        [self.toml, self.with].join("\n")
+        self.toml.into()
     }
 
     /// Its key moment, if the catalogue has one.
     pub fn key(&self) -> Option<Time> {
-        read_time(self.when).ok().or((self.at_ms > 0).then_some(Time(u64::from(self.at_ms) * 1_000)))
+        (self.at_ms > 0).then_some(Time(u64::from(self.at_ms) * 1_000))
     }
+
+    /// The times at which its page of a lesson begins and ends.
+    pub fn span(&self) -> [Option<Time>; 2] {
+        self.span.map(|time| read_time(time).ok())
+    }
+}
+
+/// The name of each page of a lesson.
+pub fn pages() -> impl Iterator<Item = String> {
+    PAGES.iter().map(|run| format!("{}/{}", run.id, run.page))
 }
 
 /// The name of each built-in scenario.
 pub fn names() -> impl Iterator<Item = &'static str> {
     let name = |run: &Named| ALIASES.iter().find(|(_, id)| *id == run.id).map_or(run.id, |(alias, _)| alias);
-    RUNS.iter().filter(|run| run.page == 0).map(name)
+    RUNS.iter().map(name)
 }
 
 pub(crate) fn find(name: &str) -> Result<&'static Named, ScenarioError> {
     let (word, page) = name.split_once('/').unwrap_or((name, "0"));
     let id = ALIASES.iter().find(|(alias, _)| *alias == word).map_or(word, |(_, id)| id);
-    let runs = || RUNS.iter().filter(|run| run.id == id);
+    let runs = || RUNS.iter().chain(PAGES).filter(|run| run.id == id);
     runs().find(|run| page.parse() == Ok(run.page)).ok_or_else(|| {
-        let hint = match (runs().count(), nearest(word, names())) {
-            (2.., _) => format!("its lesson has the pages 1 to {}", runs().count() - 1),
+        let hint = match (runs().map(|run| run.page).max(), nearest(word, names())) {
+            (Some(last @ 1..), _) => format!("its lesson has the pages 1 to {last}"),
             (_, Some(near)) => format!("did you mean \"{near}\"?"),
             (_, None) => "quorumscope figure --list prints the names".into(),
         };

@@ -1,11 +1,9 @@
 //! Which runs come with the page?
 //!
-//! They are ordinary scenario files, and each describes itself. Some have a lesson (`lessons`); a first visit opens the
-//! first of these. A lookup matches a scenario's name, its synonyms, and its former names, which older links still use.
+//! They are ordinary scenario files, and each describes itself. The laboratory opens the first one, and lessons build on
+//! some. A lookup matches a scenario's name, its synonyms, and its former names, which older links still use.
 
 use quorumscope_lab::scenario::ProtocolName;
-
-use crate::lessons::{self, Page};
 
 mod others;
 
@@ -24,21 +22,8 @@ pub struct Built {
     pub at: u32,
     /// Suggestions for the user. The first one says what to look at when the scenario opens.
     pub tries: &'static [&'static str],
-    /// The pages of its lesson, if it has one.
-    pub lesson: &'static [Page],
     /// The scenario.
     pub toml: &'static str,
-}
-
-/// A scenario with a lesson.
-const fn taught(
-    id: &'static str,
-    title: &'static str,
-    also: &'static str,
-    lesson: &'static [Page],
-    toml: &'static str,
-) -> Built {
-    Built { id, title, also, at: 0, tries: &[], lesson, toml }
 }
 
 /// A scenario to look at and to try things in.
@@ -50,79 +35,88 @@ const fn shown(
     tries: &'static [&'static str],
     toml: &'static str,
 ) -> Built {
-    Built { id, title, also, at, tries, lesson: &[], toml }
+    Built { id, title, also, at, tries, toml }
 }
 
-/// Those with a lesson, in the order in which they are taught.
-pub static LESSONS: [Built; 9] = [
-    taught(
+/// The best-known runs, in the order of their lessons.
+pub static CLASSICS: [Built; 9] = [
+    shown(
         "first-election",
         "Leader election",
         "The first election|vote|term|timeout|candidate",
-        &lessons::ELECTION,
+        0,
+        &["No node leads yet. Press play: whose timer runs out first?", "Crash the leader. How long do the others take to notice?"],
         include_str!("../scenarios/first-election.toml"),
     ),
-    taught(
+    shown(
         "log-replication",
         "Log replication",
         "|committed|commit index|quorum loss|majority",
-        &lessons::REPLICATION,
+        420,
+        &["A client asks for x = 1 in a moment. On how many disks is it when it is committed?", "At [900 ms] a third follower crashes. What becomes of x = 3?"],
         include_str!("../scenarios/log-replication.toml"),
     ),
-    taught(
+    shown(
         "split-vote",
         "Split vote",
         "A split vote|tie|random timeout|livelock",
-        &lessons::SPLIT_VOTE,
+        0,
+        &["Two nodes ask for votes at once. What ends the tie?", "Try other seeds: who wins the next term?"],
         include_str!("../../../tests/scenarios/split-vote.toml"),
     ),
-    taught(
+    shown(
         "figure-8",
         "Figure 8",
         "Figure 8, held back|old entry on a majority|overwritten",
-        &lessons::FIGURE_8,
+        710,
+        &["n5 lacks x = old and asks for votes in a moment. Who votes for it?", "At [995 ms] a majority holds x = old. Select the entry: why is it not committed?"],
         include_str!("../scenarios/figure-8.toml"),
     ),
-    taught(
+    shown(
         "cut-off-leader",
         "Split brain",
         "A cut-off leader cannot commit|network partition|two leaders|minority",
-        &lessons::SPLIT_BRAIN,
+        600,
+        &["A partition cuts the leader off in a moment. How long does it believe that it leads?", "At [1.7 s] the network heals. What happens to x = 2?"],
         include_str!("../scenarios/cut-off-leader.toml"),
     ),
-    taught(
+    shown(
         "stale-read",
         "Stale read",
         "|linearizable read|read index|old leader",
-        &lessons::READS,
+        1_500,
+        &["The old leader is cut off and does not know it. Select it and read x: which way of reading gives an old value?"],
         include_str!("../scenarios/stale-read.toml"),
     ),
-    taught(
+    shown(
         "snapshot",
         "Snapshot install",
         "A node comes back after the log is gone|log compaction|InstallSnapshot",
-        &lessons::SNAPSHOT,
+        4_000,
+        &["n3 restarts in a moment, and the entries that it needs are in no log. What does the leader send?"],
         include_str!("../../../tests/scenarios/snapshot.toml"),
     ),
-    taught(
+    shown(
         "pbft-two-faced-primary",
         "Equivocating primary",
         "PBFT: the primary has two faces|byzantine|lying leader|equivocation",
-        &lessons::PBFT,
+        500,
+        &["The primary tells n4 another batch than n2 and n3 in a moment. Which batch gets a quorum?", "Select n1 later on: what is proven against it?"],
         include_str!("../../../tests/scenarios/pbft-two-faced-primary.toml"),
     ),
-    taught(
+    shown(
         "paxos-single-decree",
         "Single-decree Paxos",
         "|synod|ballot|promise",
-        &lessons::PAXOS,
+        90,
+        &["A client asks n1 for x = 1 in a moment. What does each acceptor store in each phase?", "Crash n1 before the value is chosen, and time n2 out. What do the promises report?"],
         include_str!("../../../tests/scenarios/paxos-single-decree.toml"),
     ),
 ];
 
 /// All of them, in the order of the list.
 pub fn all() -> impl Iterator<Item = &'static Built> {
-    LESSONS.iter().chain(&OTHERS)
+    CLASSICS.iter().chain(&OTHERS)
 }
 
 /// The scenario of this id.
@@ -138,10 +132,10 @@ pub fn by_name(name: &str) -> Option<&'static Built> {
     all().find(|built| built.title == name).or_else(|| all().find(is_earlier))
 }
 
-/// The next scenario in the list. The scenarios for free experiments follow the last lesson.
+/// The scenario that the laboratory opens with.
 #[must_use]
-pub fn after(built: &Built) -> &'static Built {
-    all().skip_while(|other| other.id != built.id).nth(1).unwrap_or(&LESSONS[0])
+pub fn first() -> &'static Built {
+    &CLASSICS[0]
 }
 
 impl Built {
@@ -172,7 +166,7 @@ mod tests {
             assert_eq!(scenario.name, built.title);
             assert_eq!(scenario.protocol, built.protocol());
             assert!(!scenario.about.is_empty(), "{}", built.title);
-            assert!(built.lesson.is_empty() != built.tries.is_empty(), "{}", built.title);
+            assert!(!built.tries.is_empty(), "{}", built.title);
         }
     }
 

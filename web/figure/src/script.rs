@@ -69,17 +69,20 @@ impl Script {
         let mut script = Self { scenario, captions: Vec::new(), start: Time(0), end: Time(0) };
         // Built-in captions describe one run only.
         let changed = options.protocol.is_some() || options.nodes.is_some() || options.seed.is_some();
-        if named.is_none_or(|named| named.page == 0 && !changed) {
+        if named.is_none() || !changed {
             script.read_captions(&text)?;
         }
 
         let before = |key: Time| Time(key.0.saturating_sub(script.speed().span(900.0) as u64));
         let first_caption = script.captions.first().map(|(at, _)| *at);
         let lead = named.and_then(|named| first_caption.or(named.key().map(before))).unwrap_or_default();
+        let [begins, ends] = named.map(named::Named::span).unwrap_or_default();
+        let lead = begins.unwrap_or(lead);
         script.start = options.start.unwrap_or(if options.end.is_some_and(|end| end <= lead) { Time(0) } else { lead });
         let waits = script.scenario.steps.iter().any(|step| step.wait.is_some());
         let plays_all = (waits || (has_until && !is_name)) && script.start < until && until <= SHORT;
-        script.end = options.end.unwrap_or(if plays_all { until } else { script.settled(script.start) });
+        let end = options.end.or(ends.filter(|end| *end > script.start && !changed));
+        script.end = end.unwrap_or(if plays_all { until } else { script.settled(script.start) });
         if script.end > script.scenario.until || script.start >= script.scenario.until {
             let seconds = script.scenario.until.0 / 1_000_000;
             return Err(Error::Option(format!("the run ends at {seconds}s: choose an earlier time")));

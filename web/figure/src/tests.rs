@@ -64,10 +64,18 @@ fn every_scenario_and_every_page_of_a_lesson_has_a_name() {
     for (name, built) in names().zip(scenarios::all()) {
         let read = |name: &str| Script::read(name, &Options::default());
         assert_eq!(read(name).expect(name).scenario.name, built.title);
-        for page in 1..=built.lesson.len() + 1 {
-            assert_eq!(read(&format!("{name}/{page}")).is_ok(), page <= built.lesson.len(), "{name}/{page}");
-        }
     }
+    for lesson in crate::lessons::all() {
+        let id = lesson.id().expect("it is built in");
+        let read = |page: usize| Script::read(&format!("{id}/{page}"), &Options::default());
+        for (page, slide) in (1..).zip(&lesson.slides) {
+            let script = read(page).expect(id);
+            assert_eq!((&script.scenario, script.start), (&slide.scenario, slide.start), "{id}/{page}");
+            assert_eq!(script.captions, slide.captions, "{id}/{page}");
+        }
+        assert!(read(lesson.slides.len() + 1).is_err(), "{id}");
+    }
+    assert_eq!(crate::pages().count(), crate::lessons::all().map(|lesson| lesson.slides.len()).sum());
 }
 
 #[test]

@@ -40,6 +40,9 @@ pub(crate) struct Question<'a> {
     ask: &'a str,
     choices: Vec<&'a str>,
     why: &'a str,
+    source: &'a str,
+    /// The verdict for each answer and then for none; in each, for every prediction and then for none.
+    verdicts: Vec<Vec<String>>,
 }
 
 /// The places of the nodes, and the peers that each probes. It seldom changes.
@@ -113,6 +116,11 @@ pub(crate) fn start(scenario: &Scenario) -> u32 {
     scenario.questions.first().map_or(settled, |question| millis(question.at).min(settled))
 }
 
+fn verdicts(page: &quorumscope_lesson::Page) -> Vec<Vec<String>> {
+    let choices = || (0..page.choices.len()).map(Some).chain([None]);
+    choices().map(|answer| choices().map(|chosen| page.verdict(chosen, answer)).collect()).collect()
+}
+
 fn numbers(zones: &Zones) -> Vec<u32> {
     zones.iter().map(|zone| zone.0).collect()
 }
@@ -121,11 +129,13 @@ impl<'a> Setup<'a> {
     pub(crate) fn of(scenario: &'a Scenario) -> Self {
         let questions = scenario.questions.iter().map(|it| Question {
             at: millis(it.at),
-            by: it.choices.iter().map(|(_, choice)| millis(choice.by)).max().unwrap_or_default(),
-            text: &it.text,
-            ask: &it.ask,
-            choices: it.choices.iter().map(|(words, _)| words.as_str()).collect(),
-            why: &it.why,
+            by: it.choices.iter().map(|choice| millis(choice.by)).max().unwrap_or_default(),
+            text: &it.page.text.text,
+            ask: &it.page.ask.text,
+            choices: it.page.choices.iter().map(|choice| choice.say.as_str()).collect(),
+            why: &it.page.why.text,
+            source: &it.page.source,
+            verdicts: verdicts(&it.page),
         });
         Self {
             name: &scenario.name,

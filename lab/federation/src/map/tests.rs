@@ -1,6 +1,7 @@
 //! The lessons' answers, and what the page says about moves and recoveries.
 
 use quorumscope_federation::shard;
+use quorumscope_lesson::Word;
 
 use super::*;
 use crate::agents::{Options, named};
@@ -29,35 +30,41 @@ fn procedure(map: &Map, agent: u64, kind: &str) -> (Procedure, String) {
 fn answers(lesson: &str) -> Vec<String> {
     let mut map = map(examples::LESSONS.iter().find(|(name, _)| *name == lesson).unwrap().1);
     let (end, questions) = (map.player.scenario().end, map.player.scenario().questions.clone());
-    map.run_until(questions.iter().flat_map(|it| &it.choices).map(|(_, choice)| millis(choice.by)).max().unwrap());
+    map.run_until(questions.iter().flat_map(|it| &it.choices).map(|choice| millis(choice.by)).max().unwrap());
     assert_eq!(map.player.live.violation(), None);
+    for (event, met) in map.player.expectations() {
+        assert!(met.is_some(), "an event that the lesson names does not occur: {event}");
+    }
     let next = questions.iter().skip(1).map(|question| question.at).chain([end]);
     let answers = questions.iter().zip(next).enumerate().map(|(number, (question, next))| {
-        let (choice, time) = map.player.answer(number).unwrap_or_else(|| panic!("no answer to: {}", question.ask));
+        let (choice, time) = map.player.answer(number).unwrap_or_else(|| panic!("no answer to: {}", question.page.ask.text));
         assert!(time <= next, "the run gives away the next question");
-        question.choices[choice].0.clone()
+        // The numbers in these lessons are the federation's constants, which no fact states.
+        let is_name = |word: &Word| word.text.starts_with(char::is_alphabetic);
+        assert_eq!(question.page.unbacked(choice).into_iter().find(is_name), None, "no event names it");
+        question.page.choices[choice].say.clone()
     });
     answers.collect()
 }
 
 #[test]
 fn only_a_silence_that_outlasts_the_lease_costs_a_node_its_agent() {
-    assert_eq!(answers("declared-dead"), ["No", "a1 stays on n4", "Yes", "No"]);
+    assert_eq!(answers("declared-dead"), ["It stays up", "a1 stays on n4", "It is down", "a1 stays on its new host"]);
 }
 
 #[test]
 fn agents_follow_scores_and_standbys_and_do_not_rush_back() {
-    assert_eq!(answers("agent-moved"), ["n9, in z3", "No", "Still on n9", "To its standby"]);
+    assert_eq!(answers("agent-moved"), ["n9, in z3", "It stays on n9", "Still on n9", "To its standby"]);
 }
 
 #[test]
 fn only_the_region_with_the_majority_decides() {
-    assert_eq!(answers("split-region"), ["No, they wait", "Answers marked as stale", "a1, in r1", "The new one in r1"]);
+    assert_eq!(answers("split-region"), ["They wait", "Answers marked as stale", "a1, in r1", "The new one in r1"]);
 }
 
 #[test]
 fn agents_outlast_their_hub() {
-    assert_eq!(answers("bad-update"), ["Yes", "Only stale reads", "No"]);
+    assert_eq!(answers("bad-update"), ["It answers writes", "Only stale reads", "It leaves the agents where they are"]);
 }
 
 #[test]

@@ -28,7 +28,6 @@ pub(super) struct File {
     pub agent: Vec<Spanned<Agent>>,
     pub step: Vec<Spanned<Step>>,
     pub expect: Vec<Spanned<Expect>>,
-    pub question: Vec<Question>,
 }
 
 #[derive(Default, Deserialize)]
@@ -85,7 +84,6 @@ pub(super) struct Start {
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Expect {
-    pub say: Option<String>,
     pub at: Option<Word>,
     pub by: Option<Word>,
     pub node: Option<Word>,
@@ -96,14 +94,4 @@ pub(super) struct Expect {
     pub writes: Option<Service>,
     pub reads: Option<Service>,
     pub leader: Option<Word>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Question {
-    pub at: Word,
-    pub text: String,
-    pub ask: String,
-    pub choices: Spanned<Vec<Spanned<Expect>>>,
-    pub why: String,
 }

@@ -1,8 +1,10 @@
 //! A simulated run as a TOML file: a cluster, steps, expectations, and the questions of a lesson.
 //!
 //! `docs/map.md` lists the keys. `file` has their forms, `read` checks them, and a [`Player`] runs the result.
+//! `lesson` reads a file with pages.
 
 mod file;
+mod lesson;
 mod read;
 mod shards;
 #[cfg(test)]
@@ -18,6 +20,7 @@ use quorumscope_federation::join::Departure;
 use quorumscope_federation::node::Group;
 use quorumscope_federation::rules::{Rule, Rules};
 use quorumscope_federation::types::{AgentId, Epoch};
+use quorumscope_lesson::Page;
 use serde::{Deserialize, Serialize};
 
 pub use shards::ShardScenario;
@@ -82,14 +85,10 @@ pub struct Expectation {
 pub struct Question {
     /// When it is asked.
     pub at: Time,
-    /// The explanation before the question.
-    pub text: String,
-    /// The question.
-    pub ask: String,
-    /// The words and the meaning of each choice.
-    pub choices: Vec<(String, Expectation)>,
-    /// The reason for the answer.
-    pub why: String,
+    /// The words.
+    pub page: Page,
+    /// The meaning of each choice.
+    pub choices: Vec<Expectation>,
 }
 
 /// A statement about one instant.
@@ -233,7 +232,7 @@ impl Player {
                 *met = met.or_else(|| is_met(expectation).then_some(now));
             }
             for (answer, question) in self.answers.iter_mut().zip(&self.scenario.questions) {
-                *answer = answer.or_else(|| Some((question.choices.iter().position(|it| is_met(&it.1))?, now)));
+                *answer = answer.or_else(|| Some((question.choices.iter().position(is_met)?, now)));
             }
         }
     }

@@ -7,11 +7,13 @@ use quorumscope_federation::cluster::{Mode, Spec};
 use quorumscope_federation::node::Step;
 use quorumscope_federation::topology::Topology;
 use quorumscope_federation::types::{AgentId, Epoch, Kind, Zone};
+use quorumscope_lesson::Lesson;
 use serde::de::DeserializeOwned;
 use toml::Spanned;
 
 use super::file::{self, File, Word};
-use super::{Expectation, Fact, MAX_BYTES, MAX_TIME, Place, Question, Scenario, ScenarioError, TICK};
+use super::lesson;
+use super::{Expectation, Fact, MAX_BYTES, MAX_TIME, Place, Scenario, ScenarioError, TICK};
 use crate::agents::script::{Action, Invitation, When, Zones};
 use crate::agents::{Script, named};
 use crate::sim::FOREVER;
@@ -38,7 +40,7 @@ const INVITATIONS: [(&str, Invitation); 5] = [
 const MODES: [(&str, Mode); 2] = [("live", Mode::Live), ("stop-start", Mode::StopStart)];
 
 /// An error at a byte of the text.
-pub(super) struct Wrong(usize, String);
+pub(super) struct Wrong(pub usize, pub String);
 
 pub(super) type Read<T> = Result<T, Wrong>;
 
@@ -52,7 +54,8 @@ impl Scenario {
     /// # Errors
     /// The first thing that is wrong with it.
     pub fn read(text: &str) -> Result<Self, ScenarioError> {
-        parse(text).and_then(|file| scenario(&file)).map_err(|error| located(text, error))
+        let read = if Lesson::is_meant(text) { lesson::read(text) } else { parse(text).and_then(|file| scenario(&file)) };
+        read.map_err(|error| located(text, error))
     }
 }
 
@@ -72,7 +75,7 @@ pub(super) fn parse<T: DeserializeOwned>(text: &str) -> Read<T> {
     toml::from_str(text).map_err(|error| Wrong(error.span().map_or(0, |span| span.start), error.message().into()))
 }
 
-fn scenario(file: &File) -> Read<Scenario> {
+pub(super) fn scenario(file: &File) -> Read<Scenario> {
     let mut script = match &file.script {
         Some(name) => written(file, name)?,
         None => cluster(file)?,
@@ -112,18 +115,15 @@ fn scenario(file: &File) -> Read<Scenario> {
             return Err(wrong(step, format!("the steps act on more than {MAX_STEPS} nodes in all: remove some")));
         }
     }
-    let expectations: Vec<_> = file.expect.iter().map(|it| names.expectation(it, Time(0))).collect::<Read<_>>()?;
-    let mut questions: Vec<_> = file.question.iter().map(|it| names.question(it)).collect::<Read<_>>()?;
-    questions.sort_by_key(|question| question.at);
+    let expectations: Vec<_> = file.expect.iter().map(|it| names.expectation(it)).collect::<Read<_>>()?;
 
     let last_step = script.steps.iter().map(|(when, _)| when.latest()).max().unwrap_or_default();
     let until = file.until.as_ref().map_or(Ok(last_step + AFTERMATH), time)?;
-    let judged = expectations.iter().chain(questions.iter().flat_map(|it| &it.choices).map(|(_, choice)| choice));
-    let end = judged.map(|it| it.by).fold(until.max(last_step), Time::max).min(MAX_TIME);
+    let end = expectations.iter().map(|it| it.by).fold(until.max(last_step), Time::max).min(MAX_TIME);
     let rule = |name: &Word| name.get_ref().parse().map_err(|error| wrong(name, format!("{error}")));
     let without = file.without.iter().map(rule).collect::<Read<_>>()?;
     let (name, about) = (file.name.clone(), file.about.clone());
-    Ok(Scenario { name, about, script, regions: names.regions, without, expectations, questions, end })
+    Ok(Scenario { name, about, script, regions: names.regions, without, expectations, questions: Vec::new(), end })
 }
 
 fn written(file: &File, name: &Word) -> Read<Script> {
@@ -313,12 +313,11 @@ impl Names {
     }
 
     /// An expectation with `by` counts from `from`.
-    fn expectation(&self, table: &Spanned<file::Expect>, from: Time) -> Read<Expectation> {
+    fn expectation(&self, table: &Spanned<file::Expect>) -> Read<Expectation> {
         let it = table.get_ref();
         let (from, by) = match (optional(&it.at, time)?, optional(&it.by, time)?) {
-            (Some(at), None) if at >= from => (at, at),
-            (None, Some(by)) if by >= from => (from, by),
-            (Some(_), None) | (None, Some(_)) => return Err(wrong(table, "this time must be after the question's")),
+            (Some(at), None) => (at, at),
+            (None, Some(by)) => (Time(0), by),
             (Some(_), Some(_)) | (None, None) => return Err(wrong(table, "an expectation has either `at` or `by`")),
         };
         let mut facts = Vec::new();
@@ -340,19 +339,6 @@ impl Names {
             return Err(wrong(table, "an expectation needs `node`, `agent` or `leader`"));
         }
         Ok(Expectation { from, by, facts })
-    }
-
-    fn question(&self, it: &file::Question) -> Read<Question> {
-        let at = time(&it.at)?;
-        if it.choices.get_ref().len() < 2 {
-            return Err(wrong(&it.choices, "a question needs at least two choices"));
-        }
-        let choice = |table: &Spanned<file::Expect>| {
-            let words = table.get_ref().say.clone().ok_or_else(|| wrong(table, "a choice needs its words in `say`"))?;
-            Ok((words, self.expectation(table, at + TICK)?))
-        };
-        let choices = it.choices.get_ref().iter().map(choice).collect::<Read<_>>()?;
-        Ok(Question { at, text: it.text.clone(), ask: it.ask.clone(), choices, why: it.why.clone() })
     }
 }
 

@@ -1,4 +1,4 @@
-//! Which runs come with the page to be looked at and tried, without a lesson?
+//! Which further runs come with the page?
 
 use super::{Built, shown};
 

@@ -1,0 +1,48 @@
+//! `quorumscope lesson`: runs each page of a lesson file, and holds its words against the run.
+
+use std::fmt::Write as _;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use quorumscope_figure::glossary::plain;
+use quorumscope_figure::lessons::{Error, Lesson, link};
+
+use crate::failure::Failure;
+use crate::report;
+use crate::run::read_text;
+
+/// Check a lesson file, and print the link that opens it
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  quorumscope lesson web/figure/lessons/first-election.toml --events")]
+pub struct Arguments {
+    /// The lesson, a TOML file
+    file: PathBuf,
+    /// Also print the events of each page's run, with their times
+    #[arg(long)]
+    events: bool,
+    /// Base URL of the page for the printed link
+    #[arg(long, value_name = "URL", default_value = report::PAGE, value_parser = report::page)]
+    page: String,
+}
+
+/// Prints each page's answer, and what its run does not show.
+pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
+    let located = |error: &Error| format!("{}:{}: {}", arguments.file.display(), error.line, error.message);
+    let lesson = Lesson::read(&read_text(&arguments.file)?).map_err(|error| Failure::input(located(&error)))?;
+    let (mut text, mut failed) = (format!("{}\n", lesson.file.name), false);
+    // Writing to a string cannot fail.
+    for (number, (page, checked)) in (1..).zip(lesson.file.pages.iter().zip(lesson.check())) {
+        let (ask, verdict) = (plain(&page.ask.text), page.verdict(None, checked.answer));
+        let _ = writeln!(text, "page {number}, up to {} ms: {ask} {verdict}", report::millis(checked.end));
+        for (at, line) in checked.lines.iter().filter(|_| arguments.events) {
+            let _ = writeln!(text, "{:>12.3} ms  {line}", report::millis(*at));
+        }
+        for problem in &checked.problems {
+            let _ = writeln!(text, "  {}", located(problem));
+        }
+        failed |= !checked.problems.is_empty();
+    }
+    let _ = writeln!(text, "to open it, while ./run serves the page:  {}{}", arguments.page.trim_end_matches('#'), link::make(&lesson, 0));
+    report::print(&text)?;
+    Ok(report::exit_code(failed, false))
+}

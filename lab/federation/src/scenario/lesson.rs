@@ -1,0 +1,51 @@
+//! How does a lesson become a scenario?
+//!
+//! The pages of a map's lesson share one run, which waits at each page's time. The choices become questions, and the
+//! events become expectations.
+
+use quorumscope_lesson::{Claim, Lesson, Page};
+use toml::Spanned;
+
+use super::read::{Read, Wrong, parse, scenario, time};
+use super::{Question, Scenario, TICK};
+
+pub(super) fn read(text: &str) -> Read<Scenario> {
+    let wrong = |error: quorumscope_lesson::Error| Wrong(error.place, error.message);
+    let lesson = Lesson::read(text).map_err(wrong)?;
+    if let Some(place) = lesson.pages.iter().find_map(unsupported) {
+        return Err(Wrong(place, "the map's pages share one run: they have no with, until, show or line".into()));
+    }
+    let built_in = |_: &str| Err("the map has no built-in scenarios: write the cluster and its steps here".into());
+    let mut script = lesson.script(&lesson.pages[0], &built_in).map_err(wrong)?;
+    let choices = || lesson.pages.iter().flat_map(|page| &page.choices);
+    lesson.pages.iter().flat_map(|page| &page.events).chain(choices()).for_each(|claim| script.expect(claim));
+    let mut scenario = parse(&script.text).and_then(|file| scenario(&file)).map_err(|Wrong(at, message)| {
+        let line = script.text.bytes().take(at).filter(|byte| *byte == b'\n').count() + 1;
+        Wrong(script.place(line), message)
+    })?;
+    let first = scenario.expectations.len().saturating_sub(choices().count());
+    let mut expectations = scenario.expectations.split_off(first).into_iter();
+    for page in &lesson.pages {
+        let at = time(&Spanned::new(page.at.place..page.at.place, page.at.text.clone()))?;
+        if scenario.questions.last().is_some_and(|before| before.at > at) {
+            return Err(Wrong(page.at.place, "this time must be after that of the page before".into()));
+        }
+        let mut choices = Vec::new();
+        for (choice, mut expectation) in page.choices.iter().zip(&mut expectations) {
+            if expectation.by <= at {
+                return Err(Wrong(choice.place, "this time must be after the question's".into()));
+            }
+            expectation.from = expectation.from.max(at + TICK);
+            choices.push(expectation);
+        }
+        scenario.questions.push(Question { at, page: page.clone(), choices });
+    }
+    Ok(scenario)
+}
+
+/// The place of a key that only the laboratory's lessons have.
+fn unsupported(page: &Page) -> Option<usize> {
+    let word = page.until.as_ref().or(page.show.first()).map(|word| word.place);
+    let line = |event: &Claim| (!event.lines.is_empty()).then_some(event.place);
+    page.change().or(word).or_else(|| page.events.iter().find_map(line))
+}

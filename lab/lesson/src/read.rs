@@ -1,0 +1,168 @@
+//! How does a file become a lesson? Every key of a page is checked, and every error has a line.
+
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+use crate::script::{Entry, Layer};
+use crate::{Claim, Error, Lesson, MAX_BYTES, Page, Word};
+
+const PAGE_KEYS: [&str; 10] = ["at", "until", "show", "with", "text", "ask", "choices", "events", "why", "source"];
+/// More choices do not fit a slide.
+const MAX_CHOICES: usize = 6;
+/// The host reads a scenario for each page.
+const MAX_PAGES: usize = 40;
+
+type Read<T> = Result<T, Error>;
+
+/// A value in the file, with its key.
+#[derive(Clone, Copy)]
+struct Value<'a> {
+    file: &'a str,
+    key: &'a str,
+    tree: &'a Spanned<DeValue<'a>>,
+}
+
+impl<'a> Value<'a> {
+    fn place(self) -> usize {
+        self.tree.span().start
+    }
+
+    fn error(self, message: impl Into<String>) -> Error {
+        Error::at(self.file, self.place(), message)
+    }
+
+    fn table(self, example: &str) -> Read<&'a DeTable<'a>> {
+        self.tree.get_ref().as_table().ok_or_else(|| self.error(format!("{}: expected a table, as {example}", self.key)))
+    }
+
+    fn get(self, key: &'a str) -> Option<Self> {
+        Some(Self { key, tree: self.tree.get_ref().as_table()?.get(key)?, ..self })
+    }
+
+    fn need(self, owner: &str, key: &'a str, meaning: &str) -> Read<Self> {
+        self.get(key).ok_or_else(|| self.error(format!("{owner} needs \"{key}\", {meaning}")))
+    }
+
+    fn word(self) -> Read<Word> {
+        match self.tree.get_ref().as_str().map(str::trim) {
+            Some("") => Err(self.error(format!("\"{}\" is empty", self.key))),
+            Some(text) => Ok(Word { text: text.into(), place: self.place() }),
+            None => Err(self.error(format!("{}: expected a text in quotes", self.key))),
+        }
+    }
+
+    fn optional(self, key: &'a str) -> Read<Option<Word>> {
+        self.get(key).map(Self::word).transpose()
+    }
+
+    /// The elements of a list. Any other value counts as a list of one.
+    fn items(self) -> Vec<Self> {
+        let list = self.tree.get_ref().as_array();
+        list.map_or_else(|| vec![self], |list| list.iter().map(|tree| Self { tree, ..self }).collect())
+    }
+
+    fn words(self) -> Read<Vec<Word>> {
+        self.items().into_iter().map(Self::word).collect()
+    }
+}
+
+pub(crate) fn parse(text: &str) -> Read<DeTable<'_>> {
+    let wrong = |error: toml::de::Error| {
+        Error::at(text, error.span().map_or(0, |span| span.start), error.message().replace('\n', "; "))
+    };
+    DeTable::parse(text).map(Spanned::into_inner).map_err(wrong)
+}
+
+impl Lesson {
+    /// Reads a file. Its host checks the scenario and the expectations.
+    ///
+    /// # Errors
+    /// The first mistake.
+    pub fn read(text: &str) -> Result<Self, Error> {
+        if text.len() > MAX_BYTES {
+            return Err(Error::at(text, 0, format!("a lesson has at most {MAX_BYTES} bytes")));
+        }
+        let tree = Spanned::new(0..0, DeValue::Table(parse(text)?));
+        let file = Value { file: text, key: "a lesson", tree: &tree };
+        let tables = file.get("page").map(Value::items).unwrap_or_default();
+        if tables.is_empty() {
+            return Err(file.error("a lesson needs at least one [[page]]"));
+        }
+        if let Some(surplus) = tables.get(MAX_PAGES) {
+            return Err(surplus.error(format!("a lesson has at most {MAX_PAGES} pages")));
+        }
+        let mut pages: Vec<Page> = Vec::new();
+        for table in tables {
+            pages.push(page(table, pages.last())?);
+        }
+        Ok(Self {
+            name: file.need("a lesson", "name", "its title")?.word()?.text,
+            about: file.optional("about")?.unwrap_or_default().text,
+            scenario: file.optional("scenario")?,
+            pages,
+            text: text.into(),
+            layer: Layer::of(text, file.table("")?, &["page", "scenario"]),
+        })
+    }
+}
+
+fn page(page: Value<'_>, before: Option<&Page>) -> Read<Page> {
+    if let Some(key) = page.table("[[page]]")?.keys().find(|key| !PAGE_KEYS.contains(&&**key.get_ref())) {
+        let known = PAGE_KEYS.join(", ");
+        let message = format!("a page has no key \"{}\"; its keys: {known}", key.get_ref());
+        return Err(Error::at(page.file, key.span().start, message));
+    }
+    let need = |key, meaning| page.need("a page", key, meaning);
+    let (at, text) = (need("at", "the time at which it asks")?.word()?, need("text", "its idea")?.word()?);
+    let (ask, list) = (need("ask", "its question")?.word()?, need("choices", "the possible answers")?);
+    let choices: Vec<Claim> = list.items().into_iter().map(choice).collect::<Read<_>>()?;
+    if !(2..=MAX_CHOICES).contains(&choices.len()) {
+        return Err(list.error(format!("a question has 2 to {MAX_CHOICES} choices")));
+    }
+    let with = page.get("with").map(|with| with.table("with.nodes = 3")).transpose()?;
+    let show = page.get("show").map(Value::words).transpose()?;
+    Ok(Page {
+        at,
+        until: page.optional("until")?,
+        show: show.or_else(|| Some(before?.show.clone())).unwrap_or_default(),
+        text,
+        ask,
+        choices,
+        events: page.get("events").map(Value::items).unwrap_or_default().into_iter().map(event).collect::<Read<_>>()?,
+        why: need("why", "the reason for the answer")?.word()?,
+        source: page.optional("source")?.unwrap_or_default().text,
+        with: with.map(|with| Layer::of(page.file, with, &[])).unwrap_or_default(),
+    })
+}
+
+fn claim(value: Value<'_>) -> Read<Claim> {
+    let table = value.table("{ say = \"n1 leads\", at = \"1s\", leader = \"n1\" }")?;
+    let lines = value.get("line").map(Value::words).transpose()?.unwrap_or_default();
+    Ok(Claim {
+        say: value.optional("say")?.unwrap_or_default().text,
+        at: value.optional("at")?,
+        lines: lines.into_iter().map(|word| word.text).collect(),
+        place: value.place(),
+        expectation: Entry::all(value.file, table, &["say", "line"]),
+    })
+}
+
+fn choice(value: Value<'_>) -> Read<Claim> {
+    let choice = claim(value)?;
+    value.need("a choice", "say", "its words")?;
+    match value.get("line") {
+        Some(line) => Err(line.error("facts decide a choice; \"line\" is for events")),
+        None => Ok(choice),
+    }
+}
+
+fn event(value: Value<'_>) -> Read<Claim> {
+    let event = claim(value)?;
+    if !event.say.is_empty() || !event.lines.is_empty() {
+        value.need("an event with \"say\" or \"line\"", "at", "its time")?;
+    }
+    if !event.has_facts() && event.lines.is_empty() {
+        return Err(value.error("an event needs a fact or a \"line\" that shows it"));
+    }
+    Ok(event)
+}

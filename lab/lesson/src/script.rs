@@ -1,0 +1,171 @@
+//! How does a host get a scenario out of a lesson?
+//!
+//! A page's scenario has three layers: the built-in scenario that the lesson names, the lesson's own keys, and the
+//! page's `with`. A later layer replaces values, merges tables key by key, and adds to lists of tables such as the
+//! steps. The result is TOML again, and each of its lines remembers its place in the lesson.
+
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+use crate::{Claim, Error, Lesson, Page, read};
+
+/// A key with its value as inline TOML.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Entry {
+    pub key: String,
+    /// The key as the file spells it, perhaps in quotes.
+    spelt: String,
+    pub value: String,
+    place: usize,
+}
+
+impl Entry {
+    pub fn all(file: &str, table: &DeTable<'_>, except: &[&str]) -> Vec<Self> {
+        let entries = table.iter().filter(|(key, _)| !except.contains(&&**key.get_ref()));
+        entries
+            .map(|(key, value)| Self {
+                key: key.get_ref().to_string(),
+                spelt: file.get(key.span()).unwrap_or_default().into(),
+                value: inline(file, value),
+                place: value.span().start,
+            })
+            .collect()
+    }
+}
+
+fn inline(file: &str, value: &Spanned<DeValue<'_>>) -> String {
+    if let Some(table) = value.get_ref().as_table() {
+        let pairs = Entry::all(file, table, &[]).into_iter().map(|entry| format!("{} = {}", entry.spelt, entry.value));
+        return format!("{{ {} }}", pairs.collect::<Vec<_>>().join(", "));
+    }
+    match value.get_ref().as_array() {
+        Some(list) => format!("[{}]", list.iter().map(|item| inline(file, item)).collect::<Vec<_>>().join(", ")),
+        None => file.get(value.span()).unwrap_or_default().into(),
+    }
+}
+
+/// A `[table]`, or one `[[element]]` of a list.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Section {
+    header: String,
+    entries: Vec<Entry>,
+    place: usize,
+}
+
+/// Keys of a scenario.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Layer {
+    values: Vec<Entry>,
+    sections: Vec<Section>,
+}
+
+impl Layer {
+    pub fn of(file: &str, table: &DeTable<'_>, except: &[&str]) -> Self {
+        let mut layer = Self::default();
+        for entry in Entry::all(file, table, except) {
+            let Some(value) = table.get(entry.key.as_str()) else { continue };
+            let section = |header: String, value: &Spanned<DeValue<'_>>| {
+                let entries = Entry::all(file, value.get_ref().as_table()?, &[]);
+                Some(Section { header, entries, place: value.span().start })
+            };
+            let sections = match value.get_ref().as_array() {
+                Some(list) => list.iter().map(|item| section(format!("[[{}]]", entry.spelt), item)).collect(),
+                None => section(format!("[{}]", entry.spelt), value).map(|table| vec![table]),
+            };
+            match sections.filter(|sections: &Vec<Section>| !sections.is_empty()) {
+                Some(sections) => layer.sections.extend(sections),
+                None => layer.values.push(entry),
+            }
+        }
+        layer
+    }
+
+    pub fn place(&self) -> Option<usize> {
+        self.values.first().map(|entry| entry.place).or(self.sections.first().map(|section| section.place))
+    }
+
+    fn add(&mut self, later: &Self) {
+        replace(&mut self.values, &later.values);
+        for section in &later.sections {
+            let is_same = |known: &&mut Section| known.header == section.header && !known.header.starts_with("[[");
+            match self.sections.iter_mut().find(is_same) {
+                Some(known) => replace(&mut known.entries, &section.entries),
+                None => self.sections.push(section.clone()),
+            }
+        }
+    }
+
+    /// Gives all keys one place, because they come from another file.
+    fn placed_at(mut self, place: usize) -> Self {
+        self.values.iter_mut().for_each(|entry| entry.place = place);
+        for section in &mut self.sections {
+            section.place = place;
+            section.entries.iter_mut().for_each(|entry| entry.place = place);
+        }
+        self
+    }
+}
+
+fn replace(entries: &mut Vec<Entry>, later: &[Entry]) {
+    entries.retain(|entry| later.iter().all(|other| other.key != entry.key));
+    entries.extend_from_slice(later);
+}
+
+/// TOML for a host to read.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Script {
+    /// The text.
+    pub text: String,
+    /// The place in the lesson of each line.
+    places: Vec<usize>,
+}
+
+impl Script {
+    /// The place in the lesson that a line of the text comes from. Lines count from 1.
+    #[must_use]
+    pub fn place(&self, line: usize) -> usize {
+        self.places.get(line.saturating_sub(1)).or(self.places.last()).copied().unwrap_or_default()
+    }
+
+    /// Appends a claim's expectation as an `[[expect]]`.
+    pub fn expect(&mut self, claim: &Claim) {
+        self.line("[[expect]]", claim.place);
+        self.entries(&claim.expectation);
+    }
+
+    fn entries(&mut self, entries: &[Entry]) {
+        for entry in entries {
+            self.line(&format!("{} = {}", entry.spelt, entry.value), entry.place);
+        }
+    }
+
+    fn line(&mut self, text: &str, place: usize) {
+        self.text.extend([text, "\n"]);
+        self.places.extend(text.split('\n').map(|_| place));
+    }
+}
+
+impl Lesson {
+    /// The scenario of a page. `built_in` gives the text of a named scenario, or says which names exist. The
+    /// expectations of a built-in scenario are left out: they describe another run.
+    ///
+    /// # Errors
+    /// The lesson names a scenario that does not exist.
+    pub fn script(&self, page: &Page, built_in: &dyn Fn(&str) -> Result<String, String>) -> Result<Script, Error> {
+        let mut whole = Layer::default();
+        if let Some(name) = &self.scenario {
+            let text = built_in(&name.text).map_err(|message| self.error(name.place, message))?;
+            let table = read::parse(&text).map_err(|error| self.error(name.place, error.message))?;
+            whole = Layer::of(&text, &table, &["expect", "about"]).placed_at(name.place);
+        }
+        whole.add(&self.layer);
+        whole.add(&page.with);
+        let mut script = Script::default();
+        script.entries(&whole.values);
+        for section in &whole.sections {
+            script.line(&section.header, section.place);
+            script.entries(&section.entries);
+        }
+        Ok(script)
+    }
+}

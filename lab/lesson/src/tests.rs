@@ -1,0 +1,99 @@
+//! Claims about lesson files that hold for every host.
+
+use super::*;
+
+const FILE: &str = r#"name = "Votes"
+scenario = "five"
+seed = 2
+[network]
+drop = 0.1
+[[page]]
+at = "1ms"
+show = ["cluster"]
+with.nodes = 3
+with.rules = { "raft.vote" = false }
+with.step = [{ at = "2ms", crash = ["n1"] }]
+text = "n1 crashes, and n2 waits."
+ask = "Who leads?"
+choices = [{ say = "n3", by = "1s", leader = "n3" }, { say = "No node", at = "1s", leaders = 0 }]
+events = [{ at = "2ms", line = "n1 crashed", say = "n1 is down in term 7." }]
+why = "n3 was first."
+[[page]]
+at = "1ms"
+text = "Again."
+ask = "Now?"
+choices = [{ say = "Yes", by = "1s", leaders = 1 }, { say = "No", at = "1s", leaders = 0 }]
+why = "Because."
+"#;
+
+fn five(name: &str) -> Result<String, String> {
+    let text = "nodes = 5\nseed = 1\n[network]\nlatency = '5ms'\n[[step]]\nheal = true\n[[expect]]\nleaders = 1";
+    if name == "five" { Ok(text.into()) } else { Err("no such scenario".into()) }
+}
+
+fn lesson() -> Lesson {
+    Lesson::read(FILE).expect("it is a lesson")
+}
+
+#[test]
+fn a_page_changes_values_merges_tables_and_adds_steps() {
+    let lesson = lesson();
+    let script = |page: usize| lesson.script(&lesson.pages[page], &five).expect("it exists").text;
+    let first = "name = \"Votes\"\nseed = 2\nnodes = 3\n[network]\nlatency = '5ms'\ndrop = 0.1\n[[step]]\nheal = true\n\
+                 [rules]\n\"raft.vote\" = false\n[[step]]\nat = \"2ms\"\ncrash = [\"n1\"]\n";
+    assert_eq!(script(0), first);
+    assert!(script(1).contains("nodes = 5") && !script(1).contains("crash"), "a change holds for one page");
+    assert_eq!(lesson.pages[1].show, lesson.pages[0].show);
+}
+
+#[test]
+fn each_line_of_a_script_leads_back_to_its_line_in_the_lesson() {
+    let lesson = lesson();
+    let mut script = lesson.script(&lesson.pages[0], &five).expect("it exists");
+    script.expect(&lesson.pages[0].choices[0]);
+    for (words, line) in [("latency", 2), ("drop", 5), ("crash", 11), ("leader", 14)] {
+        let found = script.text.lines().position(|text| text.starts_with(words)).expect(words);
+        assert_eq!(lesson.error(script.place(found + 1), "").line, line, "{words}");
+    }
+}
+
+#[test]
+fn a_mistake_gets_its_line_and_its_correction() {
+    for (right, wrong, error) in [
+        ("ask = \"Now?\"", "aks = \"Now?\"", "line 20: a page has no key \"aks\"; its keys: at, until,"),
+        ("ask = \"Now?\"", "", "line 17: a page needs \"ask\", its question"),
+        ("ask = \"Now?\"", "ask = 3", "line 20: ask: expected a text in quotes"),
+        ("ask = \"Now?\"", "ask = \"Now?", "line 20: "),
+        ("{ say = \"Yes\", by = \"1s\", leaders = 1 }, ", "", "line 21: a question has 2 to 6 choices"),
+        ("say = \"Yes\", ", "", "line 21: a choice needs \"say\""),
+        ("line = \"n1 crashed\", ", "", "line 15: an event needs a fact"),
+        ("name = \"Votes\"", "", "line 1: a lesson needs \"name\""),
+    ] {
+        let found = Lesson::read(&FILE.replace(right, wrong)).expect_err(error).to_string();
+        assert!(found.starts_with(error), "{found}");
+    }
+}
+
+#[test]
+fn a_file_that_is_cut_anywhere_is_read_or_refused() {
+    for lesson in (0..FILE.len()).step_by(3).filter_map(|end| Lesson::read(&FILE[..end]).ok()) {
+        assert!(lesson.script(&lesson.pages[0], &five).is_ok());
+    }
+}
+
+#[test]
+fn a_verdict_names_the_right_answer() {
+    let pages = lesson().pages;
+    assert_eq!(pages[0].verdict(Some(1), Some(0)), "No: n3.");
+    assert_eq!(pages[0].verdict(Some(0), Some(0)), "Right: n3.");
+    assert_eq!(pages[0].verdict(None, Some(0)), "The answer: n3.");
+    assert_eq!(pages[1].verdict(Some(1), Some(0)), "The answer: Yes.");
+    assert_eq!(decide([None, Some(7), Some(3), Some(3)]), Some((2, 3)));
+}
+
+#[test]
+fn a_name_or_a_number_needs_an_event_or_the_answer_behind_it() {
+    let unbacked = |answer| lesson().pages[0].unbacked(answer).into_iter().map(|word| word.text).collect::<Vec<_>>();
+    assert_eq!(unbacked(0), ["n2", "7"]);
+    assert_eq!(unbacked(1), ["n2", "n3", "7"]);
+}

@@ -1,0 +1,99 @@
+//! Is every sentence of a page true of its run?
+//!
+//! A choice must come true, and not before the page begins. Each event must occur before the page stops, so that the
+//! learner can have seen it. Each name and number in the words must occur in an event or in the answer.
+
+use std::collections::BTreeMap;
+
+use quorumscope_core::record::{Body, Record};
+use quorumscope_core::types::Time;
+use quorumscope_lab::scenario::{ExpectationResult, ProtocolName, Run, Scenario};
+use quorumscope_lab::trace::{narrate, why};
+
+use super::{Error, Lesson, Page, Slide, time};
+use crate::MAX_RECORDS;
+
+/// A page after its run.
+#[derive(Debug, Default)]
+pub struct Checked {
+    /// The choice that came true first.
+    pub answer: Option<usize>,
+    /// The time at which the page stops.
+    pub end: Time,
+    /// The run's own list of events up to then.
+    pub lines: Vec<(Time, String)>,
+    /// What the page says and the run does not show.
+    pub problems: Vec<Error>,
+}
+
+fn came(result: &ExpectationResult) -> Option<Time> {
+    result.settled.filter(|_| result.held == Some(true))
+}
+
+impl Lesson {
+    /// Runs each page, and holds its words against the run.
+    pub fn check(&self) -> impl Iterator<Item = Checked> {
+        self.file.pages.iter().zip(&self.slides).map(|(page, slide)| self.check_page(page, slide))
+    }
+
+    fn check_page(&self, page: &Page, slide: &Slide) -> Checked {
+        let failed = |message: String| Checked { problems: vec![self.file.error(page.at.place, message)], ..Checked::default() };
+        let mut run = match Run::new(&Scenario { expect: slide.claims.clone(), ..slide.scenario.clone() }) {
+            Ok(run) => run,
+            Err(error) => return failed(error.message),
+        };
+        let choices = page.choices.len();
+        let outcome = |run: &Run| slide.outcome(run.expectations().iter().take(choices).map(came));
+        let mut records = Vec::new();
+        // An answer can only move the end to an earlier time.
+        while let Some(next) = run.next_at().filter(|next| *next <= outcome(&run).1 && !run.finished()) {
+            run.run_until(next);
+            records.extend(run.take_records());
+            if records.len() as u64 > MAX_RECORDS {
+                return failed(format!("this page has more than {MAX_RECORDS} records: let it end earlier"));
+            }
+        }
+        run.run_until(outcome(&run).1);
+        if let Some(error) = run.error() {
+            return failed(error.to_string());
+        }
+        let (answer, end) = outcome(&run);
+        let mut checked = Checked { answer, end, lines: lines(&records, slide.scenario.protocol), problems: Vec::new() };
+        let mut report = |place: usize, message: String| checked.problems.push(self.file.error(place, message));
+
+        match answer {
+            None => report(page.ask.place, "no choice comes true".into()),
+            Some(answer) if run.expectations().get(answer).and_then(came) < Some(slide.start) => {
+                report(page.choices[answer].place, "this choice has come true before the page begins".into());
+            }
+            Some(answer) => page.unbacked(answer).into_iter().for_each(|word| {
+                report(word.place, format!("no event of this page names \"{}\"; add one that does", word.text));
+            }),
+        }
+        let backed = page.events.iter().filter(|event| event.has_facts());
+        for (event, result) in backed.zip(run.expectations().iter().skip(choices)) {
+            match result.held {
+                Some(true) => {}
+                Some(false) => report(event.place, format!("this event does not occur: {}", result.detail)),
+                None => report(event.place, "this event has not occurred when the page stops".into()),
+            }
+        }
+        let timed = || page.events.iter().filter_map(|event| Some((event, time(&self.file, event.at.as_ref()?).ok()?)));
+        for (event, at) in timed() {
+            let before = timed().map(|(_, other)| other).filter(|other| *other < at).max();
+            let since = || checked.lines.iter().filter(|(time, _)| before < Some(*time) && *time <= at);
+            for words in event.lines.iter().filter(|words| !since().any(|(_, line)| line.contains(*words))) {
+                report(event.place, format!("no line since the previous event says \"{words}\""));
+            }
+        }
+        checked
+    }
+}
+
+/// The sentences that `quorumscope trace show --reasons` prints.
+fn lines(records: &[Record], protocol: ProtocolName) -> Vec<(Time, String)> {
+    let by_id: BTreeMap<_, _> = records.iter().map(|record| (record.id, record)).collect();
+    let lookup = |id| by_id.get(&id).copied();
+    let is_told = |record: &&Record| matches!(record.body, Body::Noted(_)) || narrate::line(record, protocol, lookup).is_some();
+    records.iter().filter(is_told).map(|record| (record.at, why::explain(record, protocol, lookup).sentence)).collect()
+}

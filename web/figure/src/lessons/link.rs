@@ -1,0 +1,56 @@
+//! How does an address name a lesson?
+//!
+//! `#learn=NAME/PAGE` names a built-in lesson. A teacher's own lesson travels in the address: its name is `~` and the
+//! file, compressed with a checksum, in base64url. Pages count from 1, and the first needs no number.
+
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use miniz_oxide::deflate::compress_to_vec_zlib;
+use miniz_oxide::inflate::decompress_to_vec_zlib_with_limit;
+use quorumscope_lab::scenario::unknown;
+
+use super::{BUILT_IN, Lesson, MAX_BYTES, by_id};
+
+/// The beginning of every such fragment.
+pub const PREFIX: &str = "#learn=";
+
+/// The compression level, from 0 to 10.
+const COMPRESSION: u8 = 9;
+
+/// The fragment that opens a page of a lesson. `page` counts from 0.
+#[must_use]
+pub fn make(lesson: &Lesson, page: usize) -> String {
+    let packed = || format!("~{}", URL_SAFE_NO_PAD.encode(compress_to_vec_zlib(lesson.file.text.as_bytes(), COMPRESSION)));
+    let name = lesson.id().map_or_else(packed, Into::into);
+    if page == 0 { format!("{PREFIX}{name}") } else { format!("{PREFIX}{name}/{}", page + 1) }
+}
+
+/// The lesson and the page, from 0, that the text after [`PREFIX`] names.
+///
+/// # Errors
+/// One line with the problem and its fix.
+pub fn open(text: &str) -> Result<(Arc<Lesson>, usize), String> {
+    let (name, page) = text.split_once('/').unwrap_or((text, "1"));
+    let lesson = match name.strip_prefix('~') {
+        Some(packed) => {
+            let file = unpack(packed).ok_or("this link is damaged or incomplete: copy the whole of it")?;
+            Arc::new(Lesson::read(&file).map_err(|error| format!("the lesson in this link cannot run: {error}"))?)
+        }
+        None => by_id(name).ok_or_else(|| {
+            let short: String = name.chars().take(40).collect();
+            unknown("lesson", &short, BUILT_IN.iter().map(|built| built.id).collect::<Vec<_>>())
+        })?,
+    };
+    let pages = lesson.slides.len();
+    match page.parse::<usize>() {
+        Ok(page) if (1..=pages).contains(&page) => Ok((lesson, page - 1)),
+        Ok(_) | Err(_) => Err(format!("this lesson has the pages 1 to {pages}")),
+    }
+}
+
+fn unpack(packed: &str) -> Option<String> {
+    let bytes = decompress_to_vec_zlib_with_limit(&URL_SAFE_NO_PAD.decode(packed).ok()?, MAX_BYTES).ok()?;
+    String::from_utf8(bytes).ok()
+}

@@ -1,0 +1,198 @@
+//! Which lessons come with the page, and what does a page of a lesson run and show?
+//!
+//! `quorumscope_lesson` reads the file. This module reads each page's scenario, times and panels, so that a mistake
+//! shows when the file opens and not in the middle of a lecture. `check` holds a page's words against its run, and
+//! `link` puts a lesson into an address. To add a lesson, write a file in `lessons/` and list it in [`BUILT_IN`].
+
+mod check;
+pub mod link;
+mod show;
+#[cfg(test)]
+mod tests;
+
+use std::sync::{Arc, OnceLock};
+
+use quorumscope_core::types::Time;
+use quorumscope_lab::scenario::{Expect, Scenario, When, read_span, unknown};
+pub use quorumscope_lesson::{Error, Lesson as File, MAX_BYTES, Page, decide};
+use quorumscope_lesson::{Script, Word};
+
+pub use check::Checked;
+pub use show::{Item, Show};
+
+use crate::scenarios;
+
+/// The end of a page's run. It leaves time to go on by hand in the laboratory.
+const LONG: Time = Time(600_000_000);
+
+/// A lesson that comes with the page.
+#[derive(Debug)]
+pub struct BuiltIn {
+    /// Its name in addresses and figures, and that of its file.
+    pub id: &'static str,
+    /// The file.
+    pub text: &'static str,
+    read: OnceLock<Arc<Lesson>>,
+}
+
+macro_rules! built_in {
+    ($($id:literal),* $(,)?) => {
+        [$(BuiltIn { id: $id, text: include_str!(concat!("../../lessons/", $id, ".toml")), read: OnceLock::new() }),*]
+    };
+}
+
+/// The lessons, in the order in which they are taught. They count from 0.
+pub static BUILT_IN: [BuiltIn; 13] = built_in![
+    "why-agree",
+    "first-election",
+    "log-replication",
+    "split-vote",
+    "figure-8",
+    "cut-off-leader",
+    "stale-read",
+    "snapshot",
+    "paxos-single-decree",
+    "pbft-normal-case",
+    "pbft-view-change",
+    "pbft-two-faced-primary",
+    "hotstuff-chain",
+];
+
+/// The built-in lesson of this number.
+///
+/// # Panics
+/// Never: a test reads every built-in file.
+#[must_use]
+pub fn nth(number: usize) -> Option<Arc<Lesson>> {
+    let built = BUILT_IN.get(number)?;
+    let read = || Lesson { number: Some(number), ..Lesson::read(built.text).expect("a test reads every built-in file") };
+    Some(Arc::clone(built.read.get_or_init(|| Arc::new(read()))))
+}
+
+/// The built-in lessons, in their order.
+pub fn all() -> impl Iterator<Item = Arc<Lesson>> {
+    (0..BUILT_IN.len()).filter_map(nth)
+}
+
+/// The built-in lesson of this id.
+#[must_use]
+pub fn by_id(id: &str) -> Option<Arc<Lesson>> {
+    nth(BUILT_IN.iter().position(|built| built.id == id)?)
+}
+
+/// A lesson whose pages can all run.
+#[derive(Debug)]
+pub struct Lesson {
+    /// Its place among the built-in lessons; `None` for a teacher's own.
+    pub number: Option<usize>,
+    /// The words.
+    pub file: File,
+    /// The run of each page.
+    pub slides: Vec<Slide>,
+}
+
+impl PartialEq for Lesson {
+    fn eq(&self, other: &Self) -> bool {
+        core::ptr::eq(self, other) || self.file.text == other.file.text
+    }
+}
+
+/// What a page runs and shows.
+#[derive(Debug)]
+pub struct Slide {
+    /// The scenario, without expectations.
+    pub scenario: Scenario,
+    /// The choices, as `[[expect]]` tables for that scenario.
+    pub choices: String,
+    /// The time at which the run waits for the prediction.
+    pub start: Time,
+    /// The run plays at least up to this time.
+    pub until: Time,
+    /// No choice comes true after this time.
+    pub deadline: Time,
+    /// The captions, in the order of time.
+    pub captions: Vec<(Time, String)>,
+    /// The panels and details.
+    pub show: Show,
+    /// The choices, and then the events that have facts.
+    claims: Vec<Expect>,
+}
+
+impl Lesson {
+    /// Reads a lesson file.
+    ///
+    /// # Errors
+    /// The first mistake, with its line.
+    pub fn read(text: &str) -> Result<Self, Error> {
+        let file = File::read(text)?;
+        let slides = file.pages.iter().map(|page| slide(&file, page)).collect::<Result<_, _>>()?;
+        Ok(Self { number: None, file, slides })
+    }
+
+    /// Its id, if it is built in.
+    #[must_use]
+    pub fn id(&self) -> Option<&'static str> {
+        Some(BUILT_IN.get(self.number?)?.id)
+    }
+}
+
+fn built_in_scenario(id: &str) -> Result<String, String> {
+    let ids = || scenarios::all().map(|built| built.id).collect::<Vec<_>>();
+    scenarios::by_id(id).map(|built| built.toml.into()).ok_or_else(|| unknown("scenario", id, ids()))
+}
+
+fn time(file: &File, word: &Word) -> Result<Time, Error> {
+    let time = read_span(&word.text).map(|span| Time(span.0)).map_err(|message| file.error(word.place, message))?;
+    if time > LONG { Err(file.error(word.place, "a page ends by 600 s")) } else { Ok(time) }
+}
+
+fn slide(file: &File, page: &Page) -> Result<Slide, Error> {
+    let mut script = file.script(page, &built_in_scenario)?;
+    let backed = page.events.iter().filter(|event| event.has_facts());
+    let count = page.choices.len() + backed.clone().count();
+    page.choices.iter().chain(backed).for_each(|claim| script.expect(claim));
+    let mut scenario = Scenario::from_toml(&script.text).map_err(|error| {
+        let place = error.line.map_or(0, |line| script.place(line as usize));
+        file.error(place, error.message)
+    })?;
+    let claims = scenario.expect.split_off(scenario.expect.len().saturating_sub(count));
+    scenario.expect.clear();
+    scenario.until = scenario.until.max(LONG);
+
+    let start = time(file, &page.at)?;
+    let (mut choices, mut deadline) = (Script::default(), start);
+    for (choice, expect) in page.choices.iter().zip(&claims) {
+        match expect.when {
+            When::At(at) | When::By(at) if at >= start => deadline = deadline.max(at),
+            When::At(_) | When::By(_) | When::Always => {
+                return Err(file.error(choice.place, "a choice needs \"at\" or \"by\", no earlier than its page"));
+            }
+        }
+        choices.expect(choice);
+    }
+    let mut captions = Vec::new();
+    for (event, at) in page.events.iter().filter_map(|event| Some((event, event.at.as_ref()?))) {
+        let at = time(file, at)?;
+        if !event.say.is_empty() {
+            captions.insert(captions.partition_point(|(other, _)| *other <= at), (at, event.say.clone()));
+        }
+    }
+    let until = page.until.as_ref().map_or(Ok(start), |until| time(file, until))?;
+    let until = captions.last().map_or(until, |(last, _)| until.max(*last));
+    for word in [&page.text, &page.ask, &page.why] {
+        if let Some(name) = crate::glossary::unknown(&word.text).first() {
+            return Err(file.error(word.place, format!("the glossary has no term \"{name}\"; remove its brackets")));
+        }
+    }
+    let show = Show::read(file, &page.show)?;
+    Ok(Slide { scenario, choices: choices.text, start, until, deadline, captions, show, claims })
+}
+
+impl Slide {
+    /// The answer and the time at which the page stops. `came` has each choice's time, if it has come true.
+    pub fn outcome(&self, came: impl IntoIterator<Item = Option<Time>>) -> (Option<usize>, Time) {
+        let decided = decide(came);
+        let at = decided.map_or(self.deadline, |(_, at)| at);
+        (decided.map(|(choice, _)| choice), at.max(self.start).max(self.until))
+    }
+}
