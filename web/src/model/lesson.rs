@@ -1,236 +1,272 @@
-//! The learner's place in a lesson, and the check of each prediction against the run.
+//! The learner's place in a lesson.
 //!
-//! A lesson is a scenario with pages (`lessons`). The moment at which a page
-//! begins and the choices of its question go to the source as expectations. The
-//! choice that comes true first in this run is the right answer: with another
-//! seed, or after a change by hand, it may be another one. After a prediction the
-//! run plays up to the moment that decides.
+//! Each page has a run of its own, which waits at the page's time. The choices go to the source as expectations. After
+//! a prediction the run plays until it has decided and has shown the page's last event. It plays slowly enough for each
+//! caption to be read.
 
-use super::cursor::{Place, instant};
-use super::playing::{AHEAD, BEFORE_MS, Goal};
-use super::selection::Sheet;
+use std::sync::Arc;
+
+use quorumscope_core::types::Time;
+use quorumscope_lab::scenario::Scenario;
+
+use super::cursor::Place;
+use super::selection::Views;
 use super::{Effect, Model};
-use crate::document::Document;
-use crate::lessons::Page;
-use crate::scenarios::{self, Built};
+use crate::lessons::{self, Item, Lesson, Page, Slide};
 use crate::scene::motion::Micros;
-use crate::source::{Expectation, Request};
+use crate::source::Expectation;
+use crate::words::learn as words;
 
-/// The search for a page's start ends at this time, because a manual change may prevent that moment.
-const LATEST: Micros = 20_000_000.0;
+/// A caption stays for this long, and this long for each of its words, in milliseconds.
+const READING_MS: (f64, f64) = (700.0, 230.0);
 
 /// The learner's place in a lesson.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Lesson {
-    /// The scenario with its pages.
-    pub of: &'static Built,
-    /// The open page.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Learning {
+    /// The lesson.
+    pub lesson: Arc<Lesson>,
+    /// The open page, from 0.
     pub page: usize,
     /// The learner's prediction.
     pub chosen: Option<usize>,
-    /// The run's answer.
-    pub outcome: Outcome,
-    /// Whether the panel was a sheet that gave way to the stage.
-    gave_way: bool,
+    /// How far the page has come.
+    pub phase: Phase,
+    /// Whether the list of lessons covers the page.
+    pub listing: bool,
+    /// When each choice came true, in the run up to `judged`.
+    came: Vec<Option<Time>>,
+    judged: Micros,
 }
 
-/// A run's answer to a question.
+/// How far a page has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
-    /// Not decided yet at the cursor.
-    Open,
-    /// This choice came true first.
-    Came(usize),
-    /// No choice came true. A manual change can cause this.
-    None,
+pub enum Phase {
+    /// The run waits for a prediction.
+    Asked,
+    /// The run plays towards its answer.
+    Running,
+    /// The run has given this answer; `None` if no choice came true.
+    Answered(Option<usize>),
 }
 
-impl Lesson {
-    pub(super) fn new(of: &'static Built, page: usize) -> Self {
-        Self { of, page, chosen: None, outcome: Outcome::Open, gave_way: false }
-    }
+/// An action on the lesson stage.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Learn {
+    /// Open a page of a lesson.
+    Open(Arc<Lesson>, usize),
+    /// Open the page at which the learner left off.
+    Resume,
+    /// Predict this choice.
+    Predict(usize),
+    /// From the question to the run, to the answer, and to the next page.
+    Forward,
+    /// Back to the question, and from there to the page before.
+    Back,
+    /// Show or hide the list of lessons.
+    List(bool),
+    /// Go on in the laboratory, at this moment of the page's run.
+    Leave,
+}
 
-    /// The open page.
+impl Learning {
+    /// The words of the open page.
     #[must_use]
-    pub fn shown(&self) -> &'static Page {
-        &self.of.lesson[self.page]
+    pub fn words(&self) -> &Page {
+        &self.lesson.file.pages[self.page]
     }
 
-    /// The run that the open page belongs to.
-    fn run(&self) -> Document {
-        Document::from(format!("{}\n{}", self.of.toml, self.shown().with).as_str()).bare()
+    /// The run of the open page.
+    #[must_use]
+    pub fn slide(&self) -> &Slide {
+        &self.lesson.slides[self.page]
     }
 
-    /// Whether a scenario describes that run, ignoring its expectations and its duration.
-    pub(super) fn is_of(&self, scenario: &Document) -> bool {
-        is_same(&self.run(), scenario)
+    /// The built-in lesson after this one.
+    #[must_use]
+    pub fn following(&self) -> Option<Arc<Lesson>> {
+        lessons::nth(self.lesson.number? + 1)
     }
 
-    /// The page's start, if it names one, and its choices, as expectations.
-    fn expectations(&self) -> String {
-        let Page { when, choices, .. } = self.shown();
-        let moment = match when.chars().next() {
-            None => None,
-            Some('0'..='9') => Some(format!("at = '{when}'\ninvariant = 'any'")),
-            Some(_) => Some((*when).to_owned()),
-        };
-        let all = moment.into_iter().chain(choices.iter().map(|(_, comes)| (*comes).to_owned()));
-        all.map(|expected| format!("[[expect]]\n{expected}\n")).collect()
+    /// The answer, as far as the run is known, and the time at which the page stops.
+    fn outcome(&self) -> (Option<usize>, Micros) {
+        let (answer, end) = self.slide().outcome(self.came.iter().copied());
+        (answer, end.0 as f64)
+    }
+
+    /// The number of captions up to a time.
+    fn captions_by(&self, time: Micros) -> usize {
+        self.slide().captions.partition_point(|(at, _)| at.0 as f64 <= time)
+    }
+
+    /// The caption at a time. There is none after the page's end, where the lesson does not know the run.
+    #[must_use]
+    pub fn caption(&self, time: Micros) -> Option<&str> {
+        let (_, text) = self.slide().captions.get(self.captions_by(time).checked_sub(1)?)?;
+        (self.phase != Phase::Asked && time <= self.outcome().1).then_some(text)
     }
 }
 
-/// Whether two scenarios describe the same run, ignoring their expectations and durations.
-pub(super) fn is_same(one: &Document, other: &Document) -> bool {
-    one.bare() == other.bare()
-}
-
-/// The lesson in which a scenario is taught.
-pub(super) fn taught_in(scenario: &Document) -> Option<&'static Built> {
-    scenarios::by_name(scenario.name()).filter(|built| !built.lesson.is_empty())
-}
-
-/// How many pages of a lesson were read; `progress` has `ID=PAGES` for each lesson that was begun.
+/// How many pages of a lesson were answered. `progress` has `ID=PAGES` for each lesson that was begun, the latest last.
 #[must_use]
-pub fn read(progress: &str, id: &str) -> usize {
-    let pages = |word: &str| word.strip_prefix(id)?.strip_prefix('=')?.parse().ok();
-    progress.split(' ').find_map(pages).unwrap_or(0)
+pub fn read(progress: &str, lesson: &Lesson) -> usize {
+    let pages = |word: &str| word.strip_prefix(lesson.id()?)?.strip_prefix('=')?.parse().ok();
+    progress.split(' ').find_map(pages).unwrap_or(0).min(lesson.slides.len())
 }
 
-/// The scenario that a visit resumes: the last read lesson or a later one with unread pages, or else the first scenario
-/// after the lessons.
+/// The action that opens a lesson where it was left, or anew if it is finished.
 #[must_use]
-pub fn next(progress: &str) -> &'static Built {
-    // The most recently read lesson is last.
-    let last = progress.rsplit(' ').next().and_then(|word| word.split('=').next()).unwrap_or_default();
-    let from = scenarios::LESSONS.iter().position(|built| built.id == last).unwrap_or(0);
-    let is_open = |built: &&Built| built.lesson.is_empty() || read(progress, built.id) < built.lesson.len();
-    scenarios::all().skip(from).find(is_open).unwrap_or(&scenarios::LESSONS[0])
+pub fn resume(progress: &str, lesson: Arc<Lesson>) -> Learn {
+    let page = read(progress, &lesson) % lesson.slides.len();
+    Learn::Open(lesson, page)
 }
 
 impl Model {
-    /// The lesson of the current run.
-    #[must_use]
-    pub fn lesson(&self) -> Option<Lesson> {
-        self.lesson.filter(|lesson| lesson.of.title == self.name())
+    pub(super) fn learn(&mut self, action: Learn) -> Vec<Effect> {
+        match (action, &mut self.learning) {
+            (Learn::Open(lesson, page), _) => return self.turn(lesson, page),
+            (Learn::Resume, _) => return self.resume(),
+            (_, None) => {}
+            (Learn::List(listing), Some(learning)) => {
+                learning.listing = listing;
+                self.playing &= !listing;
+            }
+            (Learn::Leave, Some(learning)) => {
+                if learning.slide().show.has(Item::Log) || self.views == Views::Ring {
+                    self.views = Views::Both;
+                }
+                return self.open(self.scenario.clone(), Some(self.cursor.place()));
+            }
+            (Learn::Forward | Learn::Back, Some(learning)) if learning.listing => learning.listing = false,
+            (Learn::Predict(choice), Some(learning)) => {
+                if learning.phase == Phase::Asked && !learning.listing && choice < learning.words().choices.len() {
+                    (learning.chosen, learning.phase, self.playing) = (Some(choice), Phase::Running, true);
+                }
+            }
+            (Learn::Forward, Some(_)) => return self.forward(),
+            (Learn::Back, Some(_)) => return self.back(),
+        }
+        Vec::new()
     }
 
-    /// The lesson of a run, at a page that has exactly this run. If the run was changed, for example by another seed,
-    /// the current page stays.
-    pub(super) fn lesson_of(&self, whole: &Document) -> Option<Lesson> {
-        let of = taught_in(whole)?;
-        let pages = core::iter::once(read(&self.progress, of.id)).chain(0..).take(of.lesson.len() + 1);
-        let mut pages = pages.filter(|page| *page < of.lesson.len()).map(|page| Lesson::new(of, page));
-        let same = self.lesson.filter(|lesson| lesson.of.id == of.id).map(|lesson| Lesson::new(of, lesson.page));
-        pages.find(|lesson| lesson.is_of(whole)).or(same)
-    }
-
-    /// The choices of the question that is open, for a run of this scenario.
-    pub(super) fn questions(&self, scenario: &Document) -> String {
-        let lesson = self.lesson.filter(|lesson| lesson.of.title == scenario.name());
-        lesson.map(|lesson| lesson.expectations()).unwrap_or_default()
-    }
-
-    /// Stores the results of the choices. Seeks to the page's start once the run has reached it.
-    pub(super) fn asked_about(&mut self, mut answers: Vec<Expectation>) -> Vec<Effect> {
-        let Some(lesson) = self.lesson else { return Vec::new() };
-        let begins = (answers.len() > lesson.shown().choices.len()).then(|| answers.remove(0));
-        self.choices = answers;
-        if self.goal != Some(Goal::Page) {
-            return Vec::new();
-        }
-        if let Some(at) = begins.and_then(|begins| begins.settled) {
-            let time = (at.0 as f64 - self.speed.span(BEFORE_MS)).max(0.0);
-            self.key = Some(time);
-            self.goal = Some(Goal::Place(Place { time, position: None }));
-            return self.arrive();
-        }
-        if self.cursor.known > LATEST {
-            // The page's start does not occur in this run.
-            self.goal = Some(Goal::FirstDeadline);
-            return self.arrive();
-        }
-        self.asked = self.cursor.known + AHEAD;
-        vec![Effect::Ask(Request::Until(instant(self.asked)))]
-    }
-
-    /// Opens a lesson where it was left.
-    pub(super) fn resume(&mut self, of: &'static Built) -> Vec<Effect> {
-        let read = read(&self.progress, of.id);
-        self.turn(of, if read < of.lesson.len() { read } else { 0 })
-    }
-
-    /// Opens a page with its own run. After the last page, opens the next entry in the list.
-    pub(super) fn turn(&mut self, of: &'static Built, page: usize) -> Vec<Effect> {
-        let mut effects = Vec::new();
-        if page > read(&self.progress, of.id) {
-            let others = self.progress.split(' ').filter(|word| !word.starts_with(&format!("{}=", of.id)));
-            self.progress = others.map(|word| format!("{word} ")).collect::<String>() + &format!("{}={page}", of.id);
-            effects.push(Effect::KeepProgress(self.progress.clone()));
-        }
-        if page >= of.lesson.len() {
-            effects.extend(self.open(Document::from(scenarios::after(of).toml).prolonged(), None));
-            return effects;
-        }
-        // Turning a page leaves nothing to undo, unless the user has changed the run.
-        let untouched = self.lesson().is_some_and(|lesson| lesson.is_of(&self.scenario));
-        if !self.scenario.is_empty() && !untouched {
-            self.remember(self.now());
-        }
-        let lesson = Lesson::new(of, page);
-        let same = self.lesson.replace(lesson).is_some_and(|before| before.of.id == of.id);
-        effects.extend(self.begin(lesson.run(), None));
-        if same {
-            // The stage keeps the old picture during the short computation.
-            self.opening = None;
-        }
+    /// Opens the lesson that was read last, or the first later one with open pages. Without one it shows the list.
+    fn resume(&mut self) -> Vec<Effect> {
+        let last = self.progress.rsplit(' ').next().and_then(|word| word.split('=').next());
+        let from = lessons::BUILT_IN.iter().position(|built| Some(built.id) == last).unwrap_or(0);
+        let mut later = (from..).map_while(lessons::nth);
+        let open = later.find(|lesson| read(&self.progress, lesson) < lesson.slides.len());
+        let listing = open.is_none();
+        let Some(lesson) = open.or_else(|| lessons::nth(0)) else { return Vec::new() };
+        let effects = self.learn(resume(&self.progress, lesson));
+        self.learn(Learn::List(listing));
         effects
     }
 
-    /// Takes a prediction; the run plays until it is decided.
-    pub(super) fn predict(&mut self, choice: usize) {
-        let Some(lesson) = &mut self.lesson else { return };
-        lesson.chosen = Some(choice);
-        lesson.outcome = Outcome::Open;
-        lesson.gave_way = self.sheet == Some(Sheet::Lesson);
-        if lesson.gave_way {
-            self.sheet = None;
-        }
-        self.playing = true;
+    fn turn(&mut self, lesson: Arc<Lesson>, page: usize) -> Vec<Effect> {
+        let Some(slide) = lesson.slides.get(page) else { return Vec::new() };
+        let scenario = Scenario { name: words::run(&lesson.file.name, page + 1), ..slide.scenario.clone() };
+        let start = Place { time: slide.start.0 as f64, position: None };
+        let pictures = [(Item::Lanes, "lanes"), (Item::Round, "round")];
+        self.views = pictures.iter().find(|(item, _)| slide.show.has(*item)).map_or(Views::Ring, |it| Views::named(it.1));
+        self.sheet = None;
+        let (chosen, phase) = (None, Phase::Asked);
+        self.learning = Some(Learning { lesson, page, chosen, phase, listing: false, came: Vec::new(), judged: -1.0 });
+        self.begin(scenario.into(), Some(start))
     }
 
-    /// Whether the learner has predicted something, and the run has not answered.
+    fn forward(&mut self) -> Vec<Effect> {
+        let Some(learning) = &mut self.learning else { return Vec::new() };
+        match learning.phase {
+            Phase::Asked => (learning.phase, self.playing) = (Phase::Running, true),
+            // The cursor is still that of the page before.
+            Phase::Running if self.opening.is_some() => {}
+            Phase::Running => {
+                let (_, end) = learning.outcome();
+                return self.seek(end);
+            }
+            Phase::Answered(_) => {
+                let next = (learning.page + 1 < learning.lesson.slides.len())
+                    .then(|| (Arc::clone(&learning.lesson), learning.page + 1));
+                return match next.or_else(|| Some((learning.following()?, 0))) {
+                    Some((lesson, page)) => self.turn(lesson, page),
+                    None => self.learn(Learn::List(true)),
+                };
+            }
+        }
+        Vec::new()
+    }
+
+    fn back(&mut self) -> Vec<Effect> {
+        let Some(Learning { lesson, page, phase, .. }) = self.learning.clone() else { return Vec::new() };
+        let before = || lessons::nth(lesson.number?.checked_sub(1)?).map(|it| (it.slides.len() - 1, it));
+        let place = match phase {
+            Phase::Running | Phase::Answered(_) => Some((page, Arc::clone(&lesson))),
+            Phase::Asked => page.checked_sub(1).map(|page| (page, Arc::clone(&lesson))).or_else(before),
+        };
+        place.map_or_else(Vec::new, |(page, lesson)| self.turn(lesson, page))
+    }
+
+    /// The choices of the open question, as expectations for the source.
+    pub(super) fn questions(&self) -> String {
+        self.learning.as_ref().map(|learning| learning.slide().choices.clone()).unwrap_or_default()
+    }
+
+    /// Stores which choices have come true in the known run.
+    pub(super) fn judged(&mut self, choices: &[Expectation]) {
+        if let Some(learning) = &mut self.learning {
+            learning.came = choices.iter().map(|it| it.settled.filter(|_| it.held == Some(true))).collect();
+            learning.judged = self.cursor.known;
+        }
+    }
+
+    fn running(&self) -> Option<&Learning> {
+        self.learning.as_ref().filter(|learning| learning.phase == Phase::Running)
+    }
+
+    /// Whether a page's run plays towards its answer.
     pub(super) fn awaits_answer(&self) -> bool {
-        self.lesson.is_some_and(|lesson| lesson.chosen.is_some() && lesson.outcome == Outcome::Open)
+        self.running().is_some()
     }
 
-    /// When the run decides the question that the learner has answered, and how; `None` while that is not known.
-    fn decided(&self) -> Option<(Micros, Outcome)> {
-        if !self.awaits_answer() {
-            return None;
+    /// Limits a frame's step to `time`: the run stops at the page's end, and leaves time to read each caption.
+    pub(super) fn paced(&self, time: Micros, elapsed_ms: f64) -> Micros {
+        let (Some(learning), now) = (self.running(), self.cursor.time) else { return time };
+        if self.opening.is_some() {
+            return now;
         }
-        let settled = |place: usize| self.choices[place].settled.map(|at| at.0 as f64);
-        let came = (0..self.choices.len()).filter(|place| self.choices[*place].held == Some(true));
-        let first = came.filter_map(|place| Some((settled(place)?, Outcome::Came(place))));
-        first.min_by(|one, other| one.0.total_cmp(&other.0)).or_else(|| {
-            let last = (0..self.choices.len()).map(settled).collect::<Option<Vec<_>>>()?;
-            Some((last.into_iter().reduce(f64::max)?, Outcome::None))
-        })
+        let (captions, passed) = (&learning.slide().captions, learning.captions_by(now));
+        let limit = match (passed.checked_sub(1).and_then(|shown| captions.get(shown)), captions.get(passed)) {
+            (Some((from, text)), Some((to, _))) => {
+                let reading_ms = READING_MS.0 + READING_MS.1 * text.split(' ').count() as f64;
+                (now + (to.0 - from.0) as f64 * elapsed_ms / reading_ms).min(to.0 as f64)
+            }
+            (None, Some((to, _))) => to.0 as f64,
+            (_, None) => time,
+        };
+        time.min(limit).min(learning.outcome().1.max(now))
     }
 
-    /// Limits a time to the moment that decides the question.
-    pub(super) fn up_to_decision(&self, time: Micros) -> Micros {
-        self.decided().map_or(time, |(at, _)| time.min(at.max(self.cursor.time)))
-    }
-
-    /// Reveals the answer to a prediction once the cursor reaches the deciding moment.
-    pub(super) fn reveal(&mut self) -> Option<Effect> {
-        let (_, outcome) = self.decided().filter(|(at, _)| self.cursor.time >= *at)?;
-        let lesson = self.lesson.as_mut()?;
-        lesson.outcome = outcome;
-        if lesson.gave_way {
-            self.sheet = Some(Sheet::Lesson);
+    /// Gives the answer once the cursor has reached the page's end.
+    pub(super) fn reveal(&mut self) -> Vec<Effect> {
+        let Some(learning) = self.running().filter(|_| self.opening.is_none()) else { return Vec::new() };
+        let (answer, end) = learning.outcome();
+        let end = if self.finished { end.min(self.cursor.known) } else { end };
+        if self.cursor.time < end || (answer.is_none() && learning.judged < end) {
+            return Vec::new();
         }
-        self.playing = false;
-        Some(Effect::ShowAnswer)
+        let mut effects = vec![Effect::ShowAnswer];
+        if let Some(id) = learning.lesson.id() {
+            let pages = read(&self.progress, &learning.lesson).max(learning.page + 1);
+            let others = self.progress.split_whitespace().filter(|word| word.split('=').next() != Some(id));
+            self.progress = others.flat_map(|word| [word, " "]).collect::<String>() + &format!("{id}={pages}");
+            effects.push(Effect::KeepProgress(self.progress.clone()));
+        }
+        self.halt();
+        if self.cursor.time > end {
+            self.cursor.seek(end, self.linger());
+        }
+        if let Some(learning) = &mut self.learning {
+            learning.phase = Phase::Answered(answer);
+        }
+        effects
     }
 }

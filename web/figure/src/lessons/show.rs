@@ -28,10 +28,10 @@ pub enum Item {
     Disks,
     /// The clients.
     Clients,
-    /// The role of each node.
+    /// The role of each node, and the leader's crown.
     Roles,
-    /// The leader's crown.
-    Leader,
+    /// Heartbeats and their replies.
+    Heartbeats,
     /// The state machine's value at each node.
     Values,
     /// The legend.
@@ -50,13 +50,13 @@ const NAMES: [(&str, Item); 14] = [
     ("disks", Item::Disks),
     ("clients", Item::Clients),
     ("roles", Item::Roles),
-    ("leader", Item::Leader),
+    ("heartbeats", Item::Heartbeats),
     ("values", Item::Values),
     ("legend", Item::Legend),
 ];
 
 /// What a page shows if its lesson does not say.
-const USUAL: [Item; 7] = [Item::Cluster, Item::Terms, Item::Timers, Item::Clients, Item::Roles, Item::Leader, Item::Legend];
+const USUAL: [Item; 7] = [Item::Cluster, Item::Terms, Item::Timers, Item::Clients, Item::Roles, Item::Heartbeats, Item::Legend];
 
 /// Items that take the same place.
 const RIVALS: [&[Item]; 2] = [&[Item::Cluster, Item::Lanes, Item::Round], &[Item::Log, Item::Board]];

@@ -1,0 +1,94 @@
+//! The lesson stage: a page of a lesson beside its picture, and only the panels that the page names.
+
+use std::sync::Arc;
+
+use quorumscope_figure::lessons::{File, Item, Lesson, link};
+use quorumscope_lab::scenario::Scenario;
+use yew::prelude::*;
+
+use super::App;
+use crate::js;
+use crate::link::LESSON_LECTURE;
+use crate::model::lesson::{Learn, Learning, Phase};
+use crate::model::{Action, Notice};
+use crate::parts::glossary::Glossary;
+use crate::parts::learn::{ListProps, PageProps, list, page};
+use crate::parts::part::part;
+use crate::words::{learn as words, notice, regions};
+
+/// The action that opens a TOML file: a lesson on its stage, and a plain scenario in the laboratory.
+pub(super) fn opening(name: &str, text: &str) -> Action {
+    let action = if File::is_meant(text) {
+        let open = |lesson| Action::Learn(Learn::Open(Arc::new(lesson), 0));
+        Lesson::read(text).map(open).map_err(|error| words::refused(name, &error))
+    } else {
+        let open = |scenario: Scenario| Action::Open { scenario: scenario.into(), at: None };
+        Scenario::from_toml(text).map(open).map_err(|error| words::refused(name, &error))
+    };
+    action.unwrap_or_else(|text| Action::Notice(Some(Notice { text, bad: true, undo: false })))
+}
+
+/// Whether an address belongs to the lesson stage.
+pub(super) fn is_addressed(fragment: &str) -> bool {
+    matches!(fragment, "" | "#" | "#learn") || fragment.starts_with(link::PREFIX)
+}
+
+impl App {
+    /// Opens the lesson in an address. One that names no lesson resumes the last, or lists all if a lesson is open.
+    pub(super) fn open_lesson(&mut self, context: &Context<Self>, fragment: &str) {
+        let named = fragment.strip_prefix(link::PREFIX);
+        let opened = named.map(|text| link::open(text.trim_end_matches(LESSON_LECTURE)));
+        if let Some(Ok((lesson, page))) = opened {
+            self.model.lecture = fragment.ends_with(LESSON_LECTURE);
+            return self.act(context, Action::Learn(Learn::Open(lesson, page)));
+        }
+        let was_open = self.model.learning.is_some();
+        if !was_open {
+            self.act(context, Action::Learn(Learn::Resume));
+        }
+        if opened.is_some() || (was_open && fragment == "#learn") {
+            self.act(context, Action::Learn(Learn::List(true)));
+        }
+        if let Some(Err(reason)) = opened {
+            self.say(notice::and(&reason, words::CHOOSE), true);
+        }
+    }
+
+    /// The whole page while a lesson is open.
+    pub(super) fn lesson_stage(&self, learning: &Learning) -> Html {
+        let (model, room, show) = (&self.model, self.room(), &learning.slide().show);
+        let inert = model.blank || learning.listing;
+        // The timeline shows the future, so it waits for the answer. A small room has no place for it.
+        let has_bar = show.has(Item::Timeline) && room.has_two() && !room.is_narrow();
+        let shows_bar = has_bar && matches!(learning.phase, Phase::Answered(_));
+        let class = classes!("app", "learning", room.names(), model.lecture.then_some("lecture"), model.playing.then_some("playing"), has_bar.then_some("timed"));
+        html! {
+            <div key="learning" {class} style={model.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", room.scale))} onclick={Callback::from(|event: MouseEvent| js::release(&event))}>
+                { self.top(false) }
+                <section class="slide" {inert} aria-label={words::PANEL}>
+                    { part(PageProps { learning: learning.clone(), playing: model.playing, on: self.on.clone() }, page) }
+                </section>
+                <main ref={self.stage.clone()} class="stage" {inert} aria-label={regions::STAGE}>
+                    <div class="ring-box">
+                        <div class="picture" inert=true ref={self.ring.clone()}>{ self.picture() }</div>
+                        <div class="caption">
+                            <p class="hint" aria-live="polite" data-testid="hint">{ learning.caption(model.cursor.time).unwrap_or_default() }</p>
+                            if !learning.listing { { self.notice() } }
+                        </div>
+                    </div>
+                    if show.has(Item::Board) && model.board_kind().is_some() { { self.board(false) } }
+                    else if show.has(Item::Log) { { self.logs() } }
+                </main>
+                <footer class={classes!("time", shows_bar.then_some("shown"))} {inert} aria-label={regions::TIMELINE}>{ self.timeline() }</footer>
+                if learning.listing {
+                    <section class="lessons" inert={model.blank} aria-label={words::LESSONS}>
+                        { self.notice() }
+                        { part(ListProps { open: learning.lesson.number, progress: model.progress.clone(), files: self.files.clone(), on: self.on.clone() }, list) }
+                    </section>
+                }
+                if model.blank { { self.blank() } }
+                <Glossary />
+            </div>
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! The words of the lesson stage: one page of a lesson, and the list of lessons.
+
+use std::sync::Arc;
+
+use yew::prelude::*;
+
+use super::emits;
+use super::glossary::explained;
+use crate::js;
+use crate::lessons::{self, Lesson};
+use crate::model::Action;
+use crate::model::lesson::{self, Learn, Learning, Phase};
+use crate::words::learn as words;
+
+/// The props of a page.
+#[derive(PartialEq)]
+pub struct PageProps {
+    /// The learner's place.
+    pub learning: Learning,
+    /// Whether the run plays.
+    pub playing: bool,
+    /// Receives the actions.
+    pub on: Callback<Action>,
+}
+
+/// Keeps a command such as `x = 1` on one line.
+fn unbroken(text: &str) -> String {
+    text.replace(" = ", "\u{a0}=\u{a0}")
+}
+
+/// The open page: its idea, its question, and the run's answer.
+pub fn page(props: &PageProps) -> Html {
+    let PageProps { learning, on, .. } = props;
+    let Learning { lesson, page, chosen, phase, .. } = learning;
+    let shown = learning.words();
+    let send = |action: Learn| emits(on, Action::Learn(action));
+    let choice = |(place, say): (usize, &String)| {
+        let class = match phase {
+            Phase::Answered(answer) if *answer == Some(place) => Some("ok"),
+            Phase::Answered(_) if *chosen == Some(place) => Some("bad"),
+            Phase::Answered(_) | Phase::Running | Phase::Asked => None,
+        };
+        html! {
+            <button {class} aria-pressed={(*chosen == Some(place)).to_string()} aria-disabled={(*phase != Phase::Asked).to_string()}
+                data-testid={format!("choice-{place}")} onclick={send(Learn::Predict(place))}>{ unbroken(say) }</button>
+        }
+    };
+    let ask = quorumscope_figure::glossary::plain(&shown.ask.text);
+    let are_short = shown.choices.iter().all(|choice| choice.say.len() <= 8);
+    let state = match phase {
+        Phase::Asked => "asked",
+        Phase::Running => "running",
+        Phase::Answered(_) => "answered",
+    };
+    html! {
+        <div class="page" data-testid="page" data-lesson={lesson.id()} data-page={page.to_string()} data-phase={state}>
+            <div class="place">
+                <p>{ words::place(lesson.number, page + 1, lesson.slides.len()) }</p>
+                <button class="plain" id="all-lessons" data-testid="all-lessons" onclick={send(Learn::List(true))}>{ words::LESSONS }</button>
+            </div>
+            <h1>{ &lesson.file.name }</h1>
+            <div aria-live="polite">
+                { for shown.text.text.split("\n\n").map(|text| html! { <p class="idea">{ explained(&unbroken(text)) }</p> }) }
+                <p class="ask">{ explained(&unbroken(&shown.ask.text)) }</p>
+            </div>
+            <div class={classes!("choices", are_short.then_some("in-a-row"))} role="group" aria-label={ask}>
+                { for shown.choices.iter().map(|choice| &choice.say).enumerate().map(choice) }
+            </div>
+            <div aria-live="polite" data-testid="outcome">
+                if let Phase::Answered(answer) = *phase {
+                    <p class="verdict"><b>{ unbroken(&shown.verdict(*chosen, answer)) }</b>
+                        if answer.is_some() { { " " }{ explained(&unbroken(&shown.why.text)) } }
+                        if !shown.source.is_empty() { { " " }<cite>{ &shown.source }</cite> }
+                    </p>
+                }
+            </div>
+            // A newcomer's first screen has only the question.
+            if (lesson.number, *page, *phase) != (Some(0), 0, Phase::Asked) { { ways(props) } }
+        </div>
+    }
+}
+
+/// The ways back, forward, and into the laboratory.
+fn ways(PageProps { learning, playing, on }: &PageProps) -> Html {
+    let send = |action: Learn| emits(on, Action::Learn(action));
+    let forward = match learning.phase {
+        Phase::Asked => words::WATCH,
+        Phase::Running => words::SKIP,
+        Phase::Answered(_) if learning.page + 1 < learning.lesson.slides.len() => words::NEXT,
+        Phase::Answered(_) if learning.following().is_some() => words::NEXT_LESSON,
+        Phase::Answered(_) => words::LESSONS,
+    };
+    let (first, action) = match learning.phase {
+        Phase::Asked => (words::BACK, Action::Learn(Learn::Back)),
+        Phase::Running => (if *playing { words::PAUSE } else { words::PLAY }, Action::TogglePlay),
+        Phase::Answered(_) => (words::AGAIN, Action::Learn(Learn::Back)),
+    };
+    let is_first = learning.phase == Phase::Asked && learning.page == 0 && learning.lesson.number.is_none();
+    let is_answered = matches!(learning.phase, Phase::Answered(_));
+    html! {
+        <div class="ways">
+            <button data-testid="back" disabled={is_first} onclick={emits(on, action)}>{ first }</button>
+            <button class="plain" data-testid="to-laboratory" onclick={send(Learn::Leave)}>{ words::LEAVE }</button>
+            <button id="turn" class={is_answered.then_some("primary")} data-testid="turn" onclick={send(Learn::Forward)}>{ forward }</button>
+        </div>
+    }
+}
+
+/// The props of the list.
+#[derive(PartialEq)]
+pub struct ListProps {
+    /// The number of the open lesson.
+    pub open: Option<usize>,
+    /// How far the learner is in each lesson.
+    pub progress: String,
+    /// Receives the files that the user supplies.
+    pub files: Callback<web_sys::File>,
+    /// Receives the actions.
+    pub on: Callback<Action>,
+}
+
+/// All lessons, with the learner's progress.
+pub fn list(props: &ListProps) -> Html {
+    let card = |lesson: Arc<Lesson>| {
+        let (read, pages) = (lesson::read(&props.progress, &lesson), lesson.slides.len());
+        let open = emits(&props.on, Action::Learn(lesson::resume(&props.progress, Arc::clone(&lesson))));
+        html! {
+            <li><button aria-current={(lesson.number == props.open).then_some("true")} data-testid={lesson.id().map(|id| format!("lesson-{id}"))} onclick={open}>
+                <i>{ lesson.number.unwrap_or_default() }</i><b>{ &lesson.file.name }</b><span>{ &lesson.file.about }</span>
+                <small class={(read == pages).then_some("done")}>{ words::progress(read, pages) }</small>
+            </button></li>
+        }
+    };
+    let files = props.files.clone();
+    let chosen =
+        Callback::from(move |event: Event| js::files::chosen(&event).into_iter().for_each(|file| files.emit(file)));
+    html! {
+        <>
+            <div class="place"><h1>{ words::LESSONS }</h1>
+                <button id="close-lessons" onclick={emits(&props.on, Action::Learn(Learn::List(false)))}>{ words::CLOSE }</button>
+            </div>
+            <p>{ words::INVITATION }</p>
+            <ol>
+                { for lessons::all().map(card) }
+                <li><a href="map.html#lesson=declared-dead"><i aria-hidden="true">{ "→" }</i><b>{ words::MAP }</b><span>{ words::MAP_ABOUT }</span></a></li>
+            </ol>
+            <label class="open-file">{ words::OPEN_FILE }<input type="file" accept=".toml" data-testid="open-file" onchange={chosen} /></label>
+            <p><a href="docs/teaching.html#write-a-lesson">{ words::HOW_TO_WRITE }</a></p>
+        </>
+    }
+}
