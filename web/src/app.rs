@@ -8,6 +8,7 @@ use web_sys::Element;
 use yew::prelude::*;
 
 use crate::js::{self, FrameTimes, SizeWatch};
+use crate::model::lesson::Learn;
 use crate::model::selection::{Selection, Sheet, Views};
 use crate::model::{Action, Effect, Model, Notice};
 use crate::parts::emits;
@@ -29,6 +30,7 @@ use crate::words::{inspect, regions};
 mod address;
 mod caption;
 mod files;
+mod learn;
 mod shell;
 
 /// The storage key of the learner's progress in each lesson.
@@ -66,6 +68,8 @@ pub struct App {
     address: address::Address,
     /// The selector of the element to focus after the next render.
     wanted: Option<&'static str>,
+    /// The layout that was last drawn: whether it is a lesson's, and whether its list is open.
+    staged: Option<(bool, bool)>,
     /// Whether to scroll to a question's answer after the next render.
     answered: bool,
     /// The place for the signs in the help sheet.
@@ -152,6 +156,7 @@ impl Component for App {
             dialog: None,
             address: address::Address::default(),
             wanted: None,
+            staged: None,
             answered: false,
             help: None,
             focus: js::focus::Focus::watch(),
@@ -207,6 +212,9 @@ impl Component for App {
 
     fn view(&self, _context: &Context<Self>) -> Html {
         let model = &self.model;
+        if let Some(learning) = &model.learning {
+            return self.lesson_stage(learning);
+        }
         let live = !model.offers.past;
         let sheet = |which: Sheet| (model.sheet == Some(which)).then_some("open");
         let (shown, kind) = (model.shown_views(), model.board_kind());
@@ -227,7 +235,7 @@ impl Component for App {
                 { self.top(true) }
                 <aside class={classes!("panel", "lesson", sheet(Sheet::Lesson))} {inert} aria-label={regions::LESSON}>
                     { self.sheet_close() }
-                    { part(lesson::Props { name, live, lesson: model.lesson(), file: model.file.clone(), files: self.files.clone(), computing: model.computing(), scenario: model.scenario.clone(), reseed: self.reseed.clone(), on: self.on.clone() }, lesson::lesson) }
+                    { part(lesson::Props { name, live, file: model.file.clone(), files: self.files.clone(), computing: model.computing(), scenario: model.scenario.clone(), reseed: self.reseed.clone(), on: self.on.clone() }, lesson::lesson) }
                 </aside>
                 <main ref={self.stage.clone()} class={classes!("stage", views, model.computing().map(|_| "computing"))} {inert} aria-label={regions::STAGE}>
                     if shown.has_picture() {
@@ -261,8 +269,10 @@ impl Component for App {
         }
     }
 
-    fn rendered(&mut self, context: &Context<Self>, first: bool) {
-        if first {
+    fn rendered(&mut self, context: &Context<Self>, _first: bool) {
+        // The laboratory and the lesson stage have different elements.
+        if self.restage() {
+            self.ring_watch = None;
             let (link, of_stage) = (context.link().clone(), context.link().clone());
             let strip = watch(&self.strip, move |size| link.send_message(Message::StripSize(size)));
             let stage = watch(&self.stage, move |size| of_stage.send_message(Message::StageSize(size)));
@@ -286,7 +296,7 @@ impl Component for App {
             js::focus(wanted);
         }
         if core::mem::take(&mut self.answered) {
-            js::bring_into_view(".page nav");
+            js::bring_into_view(".verdict");
         }
         if self.model.list.is_some() {
             js::bring_into_view("[role=option][aria-selected=true]");
@@ -313,7 +323,7 @@ fn watch(node: &NodeRef, callback: impl Fn(Size) + 'static) -> Option<SizeWatch>
 
 impl App {
     fn act(&mut self, context: &Context<Self>, action: Action) {
-        if matches!(action, Action::Open { .. } | Action::Trace(_) | Action::RunAgain) {
+        if matches!(action, Action::Open { .. } | Action::Trace(_) | Action::RunAgain | Action::Learn(Learn::Open(..) | Learn::Leave)) {
             self.leave_in_history();
         }
         // If the inspector is a sheet, a tap on a node or a log entry opens it. Lecture mode keeps the stage in view.

@@ -100,11 +100,6 @@ impl Document {
         self.edited(&|scenario| scenario.until = scenario.until.max(LONG)).unwrap_or_else(|| self.clone())
     }
 
-    /// Prolonged and without its expectations, which would answer the questions of a lesson.
-    pub fn bare(&self) -> Self {
-        self.prolonged().edited(&|scenario| scenario.expect.clear()).unwrap_or_else(|| self.clone())
-    }
-
     /// The same scenario with this seed, or the next.
     pub fn reseeded(&self, seed: Option<u64>) -> Option<Self> {
         self.edited(&|scenario| scenario.seed = seed.unwrap_or(scenario.seed + 1))

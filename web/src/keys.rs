@@ -8,6 +8,7 @@ use quorumscope_core::record::Command as World;
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::view::Liveness;
 
+use crate::model::lesson::{Learn, Learning, Phase};
 use crate::model::selection::{Selection, Sheet, Tool, Views};
 use crate::model::speed::Speed;
 use crate::model::{Action, Model, Notice};
@@ -32,8 +33,6 @@ pub enum Command {
     },
 }
 
-/// Selects the next control in a lesson: a choice, or the button that turns the page.
-pub const QUESTION: &str = ".choices:not(.decided) button, #turn";
 
 /// The meaning of a command and its value; `None` if it has none now.
 #[must_use]
@@ -41,7 +40,20 @@ pub fn command(name: &str, value: &str, model: &Model) -> Option<Command> {
     if model.blank {
         return Some(Command::Do(Action::Blank(false)));
     }
-    meaning(name, value, model)
+    let in_lesson = model.learning.as_ref().and_then(|learning| in_lesson(name, value, learning));
+    in_lesson.map(|learn| Command::Do(Action::Learn(learn))).or_else(|| meaning(name, value, model))
+}
+
+/// The commands that mean something else in a lesson.
+fn in_lesson(name: &str, value: &str, learning: &Learning) -> Option<Learn> {
+    match name {
+        "lead-on" => Some(Learn::Forward),
+        "lead-back" => Some(Learn::Back),
+        "play" if learning.phase == Phase::Asked || learning.listing => Some(Learn::Forward),
+        "number" => Some(Learn::Predict(value.parse::<usize>().ok()?.checked_sub(1)?)),
+        "escape" if learning.listing => Some(Learn::List(false)),
+        _ => None,
+    }
 }
 
 fn meaning(name: &str, value: &str, model: &Model) -> Option<Command> {
@@ -52,8 +64,7 @@ fn meaning(name: &str, value: &str, model: &Model) -> Option<Command> {
         "lecture" => Action::Lecture(!model.lecture),
         "inspector" => sheet(Sheet::Inspector, model),
         "next" | "previous" if model.search.is_some() => Action::Hit { forward: name == "next" },
-        "next" | "previous" if model.sheet == Some(Sheet::Lesson) => Action::Sheet(None),
-        "next" | "previous" => return Some(Command::Focus(QUESTION, Some(Sheet::Lesson))),
+        "next" | "previous" => sheet(Sheet::Lesson, model),
         "play" => Action::TogglePlay,
         "next-mark" => Action::NextMark,
         "step-forward" => Action::StepForward,

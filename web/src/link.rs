@@ -6,14 +6,18 @@
 use quorumscope_lab::scenario::share::{self, Link};
 
 use crate::document::Document;
+use crate::lessons;
 use crate::model::Model;
 use crate::model::cursor::{Place, instant};
 use crate::model::selection::Views;
-use crate::scenarios::Built;
+use crate::scenarios::{self, Built};
 use crate::words::notice;
 
 /// The suffix of the views' name in a link that opens in lecture mode.
 const LECTURE: &str = ", lecture";
+
+/// The end of a link that opens a lesson in lecture mode.
+pub const LESSON_LECTURE: &str = "&lecture";
 
 /// The content of an opened link.
 #[derive(Clone, Debug, PartialEq)]
@@ -50,11 +54,11 @@ impl Opened {
 /// Opens the link in a fragment. `None` if there is none, and a one-sentence error if it is invalid.
 #[must_use]
 pub fn open(fragment: &str) -> Option<Result<Opened, String>> {
-    if fragment.len() < 2 || fragment == "#learn" {
+    if fragment.len() < 2 {
         return None;
     }
     if fragment == "#laboratory" {
-        return Some(Ok(Opened::of(&crate::scenarios::LESSONS[0])));
+        return Some(Ok(Opened::of(scenarios::first())));
     }
     if !fragment.starts_with("#v") {
         return Some(Err(notice::UNKNOWN_ADDRESS.into()));
@@ -73,6 +77,9 @@ pub fn open(fragment: &str) -> Option<Result<Opened, String>> {
 /// The link to this moment, optionally in lecture mode.
 #[must_use]
 pub fn make(model: &Model, lecture: bool) -> Option<String> {
+    if let Some(learning) = &model.learning {
+        return Some(lessons::link::make(&learning.lesson, learning.page) + if lecture { LESSON_LECTURE } else { "" });
+    }
     let scenario = model.scenario.parsed()?.clone();
     let link = Link {
         scenario,

@@ -116,24 +116,34 @@ export function guide(state, rules, greeting) {
     html`<li class="${{ true: "ok", false: "bad" }[frame.met[at]]}"><i>${{ true: "✓", false: "✕" }[frame.met[at]] ?? "…"}</i> ${text}</li>`;
   const expectations = setup.expectations.length > 0 && html`<h2>Expectations</h2><ul id="expectations">${setup.expectations.map(expectation)}</ul>`;
   const welcome = !off && !expectations && !setup.about && greeting;
+  if (setup.questions.length > 0) return html`${failure}${off}${question(state)}`;
   return html`<h2 class="name">${setup.name || "A scenario"}</h2>${failure}${setup.about && html`<p>${setup.about}</p>`}${off}
-    ${setup.questions.length > 0 ? question(state) : welcome}${expectations}`;
+    ${welcome}${expectations}`;
 }
 
-function question({ setup: { questions }, frame, page, picks, altered, following }) {
-  const [it, picked, answer] = [questions[page], picks[page], frame.answers[page]];
-  const settled = answer !== null || frame.time >= it.by;
-  const verdict = (index) => settled && (index === answer ? "ok" : index === picked && "bad");
-  const choice = (words, index) => html`<button data-do="predict" data-with="${index}" class="${verdict(index)}"
-    aria-pressed="${String(index === picked)}" aria-disabled="${String(picked !== undefined)}">${words}</button>`;
-  const heading = answer === null ? "No choice came true" : answer === picked ? "You were right" : `The run says: ${it.choices[answer]}`;
-  const next = page + 1 < questions.length ? ["nextQuestion", "Next question"] : ["nextLesson", following ? "Next lesson" : "Go to free play"];
-  const result = html`<div class="why" id="answer"><h2>${heading}</h2>
-    <p>${altered || answer === null ? "This run differs from the lesson's. The log says what has happened." : it.why}</p></div>
-    <div class="actions"><button class="primary" data-do="${next[0]}">${next[1]}</button></div>`;
-  return html`<p class="quiet">Question ${page + 1} of ${questions.length}</p><p>${it.text}</p><p class="ask">${it.ask}</p>
-    <div class="choices">${it.choices.map(choice)}</div>
-    ${settled ? result : html`<p class="quiet">${picked === undefined ? "Predict, and the run goes on." : "The run will tell."}</p>`}`;
+/** How far the open page of a lesson has come: "asked", "running" or "answered". */
+export function phase({ setup: { questions }, frame, page, picks }) {
+  if (frame.answers[page] !== null || frame.time >= questions[page].by) return "answered";
+  return picks[page] === undefined ? "asked" : "running";
+}
+
+/** A page of a lesson, with the markup and the words of the laboratory's (`parts/learn.rs`). */
+function question(state) {
+  const { setup: { name, questions }, frame, page, picks, altered, following } = state;
+  const [it, picked, answer, now] = [questions[page], picks[page], frame.answers[page], phase(state)];
+  const mark = (index) => now === "answered" && (index === answer ? "ok" : index === picked && "bad");
+  const choice = (words, index) => html`<button data-do="predict" data-with="${index}" class="${mark(index)}"
+    aria-pressed="${String(index === picked)}" aria-disabled="${String(now !== "asked")}">${words}</button>`;
+  const why = altered ? "This run differs from the lesson's. The log says what has happened." : answer !== null && it.why;
+  const verdict = html`<p class="verdict" id="answer"><b>${it.verdicts.at(answer ?? -1).at(picked ?? -1)}</b> ${why}
+    ${it.source && html`<cite>${it.source}</cite>`}</p>`;
+  const next = page + 1 < questions.length ? "Next" : following ? "Next lesson" : "Free play";
+  const forward = { asked: "Just watch", running: "Skip to the answer", answered: next }[now];
+  return html`<div class="page" data-phase="${now}"><div class="place"><p>${page + 1} of ${questions.length}</p></div><h1>${name}</h1>
+    <p class="idea">${it.text}</p><p class="ask">${it.ask}</p>
+    <div class="choices" role="group" aria-label="${it.ask}">${it.choices.map(choice)}</div>${now === "answered" && verdict}
+    <div class="ways">${(page > 0 || now !== "asked") && html`<button data-do="back">${now === "asked" ? "Back" : "Again"}</button>`}
+      <button class="${now === "answered" && "primary"}" data-do="forward">${forward}</button></div></div>`;
 }
 
 // The inspector. Its facts change with each frame, so its controls are a part of their own.

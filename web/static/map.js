@@ -119,6 +119,7 @@ async function load(text, { at = 0, playing = false, keep = false, refusal = "" 
     state.leg = false;
     if (!keep) showNote("");
     $("seed").value = setup.seed;
+    if (!keep) $("settings").open = setup.questions.length === 0;
     const [name, original] = [...scenarios].find(([, it]) => titleOf(it) === setup.name) ?? [setup.shards ? "shards" : "", text];
     $("scenario").value = name;
     const lessons = [...scenarios.keys()].filter((it) => it !== "shards");
@@ -166,6 +167,8 @@ async function seek(at) {
   if (at < state.frame.time) await load(state.text, { at, playing: state.playing, keep: true });
   else Object.assign(state, { goal: at, leg: false });
 }
+
+const isLesson = () => state.setup.questions.length > 0;
 
 const isRunning = () => state.playing || state.goal > state.setup.start;
 
@@ -374,7 +377,7 @@ const COMMANDS = {
   },
   "step-back": () => goBack(timeline.eventBefore(state.frame.time)),
   "previous-mark": () => goBack(timeline.markBefore(state.frame.time)),
-  "lead-back": () => COMMANDS["previous-mark"](),
+  "lead-back": () => COMMANDS[isLesson() ? "back" : "previous-mark"](),
   start: () => goBack(),
   end: () => COMMANDS.finish(),
   "next-mark"() {
@@ -382,6 +385,7 @@ const COMMANDS = {
     Object.assign(state, { playing: false, leg: true, goal: state.frame.time + LEG_MS });
   },
   "lead-on"() {
+    if (isLesson()) return COMMANDS.forward();
     if (state.leg && state.playing) return COMMANDS["next-mark"]();
     pass();
     Object.assign(state, { clock: state.frame.time, playing: true, leg: true });
@@ -413,10 +417,21 @@ const COMMANDS = {
     state.picks.push(Number(choice));
     state.playing = true;
   },
-  nextQuestion() {
-    if (state.picks.length <= state.page) return;
-    Object.assign(state, { page: state.page + 1, playing: true });
+  /** From the question to the run, to the answer, and to the next page. */
+  forward() {
+    const { page, setup: { questions } } = state;
+    const now = panels.phase(state);
+    if (now === "asked") return COMMANDS.predict(-1);
+    if (now === "running") return void Object.assign(state, { playing: false, goal: questions[page].by });
+    if (page + 1 === questions.length) return COMMANDS.nextLesson();
+    Object.assign(state, { page: page + 1, playing: true });
     $("guide").scrollTop = 0;
+  },
+  /** Back to the question, and from there to the page before. */
+  async back() {
+    const page = Math.max(0, state.page - Number(panels.phase(state) === "asked"));
+    await load(state.text, { at: state.setup.questions[page].at, keep: true });
+    state.page = page;
   },
   nextLesson: async () => begin(state.following ?? (await sandbox())),
   witness: async () => begin(await call("witness", [$("rule").value])),

@@ -101,6 +101,7 @@ export const OFFERS = {
 /** What the share dialog says first, for each kind of link. */
 export const LINKS = {
   run: "The link holds the whole run. No server stores it.",
+  lesson: "The link opens this page of the lesson. If the lesson is your own, the link holds all of it.",
   page: "The link opens this page.",
   none: "A link holds a scenario, and this run has none: it comes from a live cluster or from a file. Save the trace and share that file.",
   private:

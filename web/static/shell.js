@@ -115,7 +115,7 @@ function openShare() {
   const note = `<label>${WORDS.note}<textarea data-testid="note" rows="3" maxlength="${MAX_NOTE}" placeholder="${WORDS.noteExample}"></textarea></label>`;
   const tick = `<label class="tick"><input type="checkbox" data-testid="in-lecture"${said("lecture") === "true" ? " checked" : ""}>${WORDS.inLecture}</label>`;
   const copy = `<p class="copy"><button data-testid="copy-link">${icon("link")}${WORDS.copy}</button><span role="status"></span></p>`;
-  const form = { run: note + (said("lecture") ? tick : "") + copy, page: copy }[kind];
+  const form = { run: note + (said("lecture") ? tick : "") + copy, lesson: tick + copy, page: copy }[kind];
   const offer = (name) => `<button data-command="${name}" data-testid="${name}"><b>${OFFERS[name][0]}</b> ${OFFERS[name][1]}</button>`;
   const offers = said("offers")?.split(" ").filter(Boolean).map(offer).join("");
   const dialog = openSheet("share-dialog", WORDS.share, `<p${form ? "" : ' data-testid="no-link"'}>${LINKS[kind]}</p>
@@ -125,7 +125,7 @@ function openShare() {
   find(".copy button")?.addEventListener("click", async () => {
     if (kind === "page") return (find("[role=status]").textContent = (await copyAddress()) ? WORDS.copied : WORDS.notCopied);
     dialog.close();
-    send(find(":checked") ? "copy-lecture-link" : "copy-link", find("textarea").value);
+    send(find(":checked") ? "copy-lecture-link" : "copy-link", find("textarea")?.value ?? "");
   });
   find(".copy button, .offers button").focus();
 }

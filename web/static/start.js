@@ -18,7 +18,7 @@ function startWorker() {
   }
 }
 
-/** Sends dropped or chosen files to story.html, unless they are one trace. A live page keeps its recording. */
+/** Sends dropped or chosen files to story.html, unless they are one trace, lesson or scenario. A live page keeps its recording. */
 function watchFiles() {
   let returned;
   const openTrace = file => {
@@ -29,8 +29,8 @@ function watchFiles() {
   const divert = event => {
     const source = event.dataTransfer ?? event.target;
     const files = [...(source.files ?? [])];
-    const isTrace = files.length === 1 && files[0].name.endsWith(".qs-trace");
-    if (files.length === 0 || isTrace || event === returned || document.querySelector(".bar .live")) return;
+    const isOurs = files.length === 1 && /\.(qs-trace|toml)$/.test(files[0].name);
+    if (files.length === 0 || isOurs || event === returned || document.querySelector(".bar .live")) return;
     event.preventDefault();
     event.stopImmediatePropagation();
     // A drop's folders are gone once its event has ended.

@@ -8,14 +8,14 @@
 
 use yew::prelude::*;
 
-use super::{App, Message};
+use super::{App, Message, learn};
 use crate::document::Document;
 use crate::js;
 use crate::link::{self, Opened};
 use crate::model::cursor::Place;
-use crate::model::lesson;
 use crate::model::selection::Views;
 use crate::model::{Action, Model, Notice};
+use crate::scenarios;
 use crate::source::live;
 use crate::words::notice;
 
@@ -61,19 +61,25 @@ enum Origin {
 impl App {
     /// Opens the run in the address, or else the learner's next lesson.
     pub(super) fn open_what_the_address_says(&mut self, context: &Context<Self>) {
-        match link::open(&js::fragment()) {
+        let fragment = js::fragment();
+        match link::open(&fragment).filter(|_| !learn::is_addressed(&fragment)) {
             Some(Ok(opened)) => self.show(context, opened),
             Some(Err(reason)) => {
-                self.show(context, self.first());
+                self.show(context, Opened::of(scenarios::first()));
                 self.say(notice::and(&reason, notice::FIRST_INSTEAD), true);
             }
-            None => self.show(context, self.first()),
+            None => self.show_lesson(context, &fragment),
         }
     }
 
-    /// The run to show if the address names none.
-    fn first(&self) -> Opened {
-        Opened::of(lesson::next(&self.model.progress))
+    fn show_lesson(&mut self, context: &Context<Self>, fragment: &str) {
+        // The header's link opens the list, and can do so again only once the address has changed.
+        let lists = fragment == "#learn";
+        self.address.opening = Some(Origin::Address);
+        self.open_lesson(context, fragment);
+        if lists {
+            (self.address.opening, self.address.said) = (None, None);
+        }
     }
 
     /// Opens the run in an address that changed while the page was open. Undo restores the previous run.
@@ -86,10 +92,10 @@ impl App {
             return;
         }
         self.model.notice = None;
-        match link::open(&fragment) {
+        match link::open(&fragment).filter(|_| !learn::is_addressed(&fragment)) {
             Some(Ok(opened)) => self.show(context, opened),
             Some(Err(reason)) => self.say(notice::and(&reason, notice::GOES_ON), true),
-            None => self.show(context, self.first()),
+            None => self.show_lesson(context, &fragment),
         }
     }
 

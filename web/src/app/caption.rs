@@ -49,8 +49,6 @@ impl App {
             offers: model.offered(),
             gone: model.gone,
             instead,
-            asks: (self.room().is_snug() && model.lesson().is_some() && model.look().is_some())
-                .then(|| self.on.clone()),
         };
         html! { <div class="caption">{ self.note() }{ part(props, hint_line) }{ self.search() }{ self.notice() }</div> }
     }

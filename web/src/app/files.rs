@@ -1,4 +1,4 @@
-//! Opens and saves trace files.
+//! Opens and saves trace files, and opens lessons and scenarios.
 
 use wasm_bindgen_futures::spawn_local;
 use web_sys::File;
@@ -18,10 +18,19 @@ fn said(text: String, bad: bool) -> Action {
 pub(super) type Turn = (u32, u32);
 
 impl App {
-    /// Reads a trace file that the user has supplied.
+    /// Reads a file that the user has supplied.
     pub(super) fn read_file(&mut self, context: &Context<Self>, file: File) {
         if !self.model.offers.past {
             return self.say(notice::FILE_BESIDE_LIVE.into(), true);
+        }
+        if file.name().ends_with(".toml") {
+            let on = self.on.clone();
+            return spawn_local(async move {
+                on.emit(match js::files::text(&file, MOST_BYTES).await {
+                    Ok(text) => super::learn::opening(&file.name(), &text),
+                    Err(reason) => said(notice::no_file(&file.name(), &reason), true),
+                });
+            });
         }
         self.say(notice::reading(&file.name()), false);
         self.turn = (self.turn.0.wrapping_add(1), self.model.run);

@@ -54,6 +54,18 @@ impl App {
         }
     }
 
+    /// Moves the focus into the list of lessons and back. Returns whether a lesson has just opened or closed.
+    pub(super) fn restage(&mut self) -> bool {
+        let now = self.model.learning.as_ref().map_or((false, false), |learning| (true, learning.listing));
+        let before = self.staged.replace(now);
+        match (before, now) {
+            (Some((true, false)), (true, true)) => self.wanted = Some("#close-lessons"),
+            (Some((true, true)), (true, false)) => self.wanted = Some(".slide"),
+            _ => {}
+        }
+        before.map(|(had_lesson, _)| had_lesson) != Some(now.0)
+    }
+
     /// The whole page while a lesson is open.
     pub(super) fn lesson_stage(&self, learning: &Learning) -> Html {
         let (model, room, show) = (&self.model, self.room(), &learning.slide().show);
@@ -65,7 +77,7 @@ impl App {
         html! {
             <div key="learning" {class} style={model.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", room.scale))} onclick={Callback::from(|event: MouseEvent| js::release(&event))}>
                 { self.top(false) }
-                <section class="slide" {inert} aria-label={words::PANEL}>
+                <section class="slide" tabindex="-1" {inert} aria-label={words::PANEL}>
                     { part(PageProps { learning: learning.clone(), playing: model.playing, on: self.on.clone() }, page) }
                 </section>
                 <main ref={self.stage.clone()} class="stage" {inert} aria-label={regions::STAGE}>

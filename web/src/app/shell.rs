@@ -25,6 +25,7 @@ impl App {
         };
         // A link holds a scenario, so a run without one can only be saved.
         let (link, offers) = match model.scenario.parsed() {
+            Some(_) if model.learning.is_some() => ("lesson", "embed"),
             Some(_) => ("run", "save-trace embed"),
             None => ("none", "save-trace"),
         };
@@ -48,7 +49,6 @@ impl App {
             has_two: model.has_two,
             board: model.board_kind(),
             list: model.list.clone(),
-            progress: model.progress.clone(),
             reseed: self.reseed.clone(),
             on: self.on.clone(),
         };

@@ -49,11 +49,11 @@ impl Model {
                 self.notice = Some(Notice { text: reason, bad: true, undo: false });
             }
             Answer::Expectations(expectations) => self.expectations = Shared::new(expectations),
-            Answer::Choices(choices) => return self.asked_about(choices),
+            Answer::Choices(choices) => self.judged(&choices),
             Answer::Finished { problem } => {
                 self.finished = true;
                 // If the goal lies after the end of the run, show the end.
-                if matches!(self.goal, Some(Goal::Place(_) | Goal::Page)) {
+                if matches!(self.goal, Some(Goal::Place(_))) {
                     self.goal = None;
                     self.opening = None;
                     self.cursor.seek(self.cursor.known, self.linger());
@@ -81,7 +81,6 @@ impl Model {
         self.keep(scenario);
         self.finished = false;
         self.expectations = Shared::default();
-        self.choices.clear();
         self.skipped.clear();
         self.pending.clear();
         self.cursor.clear();

@@ -8,7 +8,6 @@ use quorumscope_core::record::Command;
 use quorumscope_core::types::NodeId;
 
 use super::cursor::{Place, instant};
-use super::lesson;
 use super::playing::{AHEAD, BEFORE_MS, Goal};
 use super::selection::Tool;
 use super::{Effect, Model};
@@ -82,7 +81,6 @@ impl Model {
         } else {
             self.leave(&past.scenario);
         }
-        self.lesson = self.lesson_of(&past.scenario);
         self.load(past.scenario, past.known.max(past.place.time), Goal::Place(past.place))
     }
 
@@ -93,7 +91,7 @@ impl Model {
         }
         let scenario = trace.scenario.as_str().into();
         self.leave(&scenario);
-        (self.goal, self.opening, self.lesson) = (None, None, None);
+        (self.goal, self.opening, self.learning) = (None, None, None);
         let end = trace.end();
         self.void(scenario);
         self.file = Some(trace.file);
@@ -121,16 +119,11 @@ impl Model {
     }
 
     pub(super) fn open(&mut self, scenario: Document, at: Option<Place>) -> Vec<Effect> {
-        if let Some(of) =
-            lesson::taught_in(&scenario).filter(|of| at.is_none() && lesson::is_same(&of.toml.into(), &scenario))
-        {
-            return self.resume(of);
-        }
         // Reopening the same scenario leaves nothing to undo.
         if !self.scenario.is_empty() && scenario != self.scenario {
             self.remember(self.now());
         }
-        self.lesson = self.lesson_of(&scenario);
+        self.learning = None;
         self.begin(scenario, at)
     }
 
@@ -138,15 +131,10 @@ impl Model {
     pub(super) fn begin(&mut self, scenario: Document, at: Option<Place>) -> Vec<Effect> {
         self.leave(&scenario);
         let name = scenario.name().to_owned();
-        let page = self.lesson.filter(|lesson| lesson.of.title == name).map_or("", |lesson| lesson.shown().when);
         let key = scenarios::by_name(&name).map(|built| built.at).filter(|key| *key > 0 && at.is_none());
         self.key = key.map(|key| f64::from(key) * 1_000.0 - self.speed.span(BEFORE_MS));
         let at = at.or(self.key.map(|time| Place { time, position: None }));
-        let goal = match at {
-            Some(place) => Goal::Place(place),
-            None if page.is_empty() => Goal::FirstDeadline,
-            None => Goal::Page,
-        };
+        let goal = at.map_or(Goal::FirstDeadline, Goal::Place);
         let time = at.unwrap_or_default().time;
         self.opening = Some((name, time));
         self.load(scenario, time.max(AHEAD), goal)
@@ -156,7 +144,7 @@ impl Model {
         self.goal = Some(goal);
         self.asked = until;
         self.awaited += 1;
-        let choices = self.questions(&scenario);
+        let choices = self.questions();
         vec![Effect::Ask(Request::Open { scenario: scenario.text().into(), until: instant(until), choices })]
     }
 

@@ -37,7 +37,7 @@ mod tests;
 use cursor::{Cursor, Place};
 use edits::Past;
 use insight::Insight;
-use lesson::Lesson;
+use lesson::{Learn, Learning};
 use playing::Goal;
 use search::Search;
 use selection::{Selection, Sheet, Tool, Views};
@@ -101,10 +101,8 @@ pub struct Model {
     pub progress: String,
     /// The filter text of the scenario list, and the index of the marked match; `None` while the list is closed.
     pub list: Option<(String, usize)>,
-    /// The lesson that is open.
-    lesson: Option<Lesson>,
-    /// The results of its question's choices.
-    choices: Vec<Expectation>,
+    /// The open lesson. Without one the page is the laboratory.
+    pub learning: Option<Learning>,
     /// Operations that were asked for and that no client has sent yet.
     pending: Vec<(Time, String)>,
     /// Steps that were skipped, and why.
@@ -233,10 +231,8 @@ pub enum Action {
         /// The cursor's place.
         place: Place,
     },
-    /// To a page of the open lesson. After the last page, to the next entry in the list.
-    Turn(usize),
-    /// The learner predicts this choice.
-    Predict(usize),
+    /// Open a lesson, or go on in it.
+    Learn(Learn),
     /// Set the filter text of the scenario list and its marked entry; `None` closes the list.
     List(Option<(String, usize)>),
     /// The source has answered.
@@ -310,8 +306,7 @@ impl Model {
             gone: None,
             progress: String::new(),
             list: None,
-            lesson: None,
-            choices: Vec::new(),
+            learning: None,
             pending: Vec::new(),
             skipped: Vec::new(),
             crashed: Vec::new(),
@@ -427,8 +422,7 @@ impl Model {
                 return self.open(scenario, at.map(|time| Place { time, position: None }));
             }
             Action::RunAgain => return self.open(self.scenario.prolonged(), Some(self.cursor.place())),
-            Action::Turn(page) => return self.lesson.map_or_else(Vec::new, |lesson| self.turn(lesson.of, page)),
-            Action::Predict(choice) => self.predict(choice),
+            Action::Learn(learn) => return self.learn(learn),
             Action::List(list) => self.list = list,
             Action::Trace(trace) => self.show_trace(trace),
             Action::SaveTrace => return vec![Effect::Save],

@@ -46,7 +46,7 @@ impl Slow {
 fn a_run_that_was_asked_for_is_computed_until_its_moment_is_there() {
     let built = scenarios::by_id("leader-lost").expect("it is there");
     let mut slow = Slow::open(built.toml, 1_100_000.0);
-    assert_eq!(slow.page.model.name(), scenarios::LESSONS[0].title, "another run is still seen");
+    assert_eq!(slow.page.model.name(), scenarios::first().title, "another run is still seen");
     let mut heard = 0;
     while slow.page.model.cursor.view.name != built.title {
         let computing = slow.page.model.computing().expect("it is not seen yet");
@@ -149,10 +149,10 @@ fn a_message_that_leaves_later_is_not_sent_yet_and_has_no_reasons_yet() {
 #[test]
 fn the_same_run_again_leaves_nothing_to_take_back() {
     let mut page = Page::open();
-    page.run(Action::Open { scenario: scenarios::LESSONS[0].toml.into(), at: None });
+    page.run(Action::Open { scenario: scenarios::first().toml.into(), at: None });
     assert!(!page.model.can_undo());
     page.run(Action::Act(Command::Crash(NodeId(1))));
-    page.run(Action::Open { scenario: scenarios::LESSONS[0].toml.into(), at: None });
+    page.run(Action::Open { scenario: scenarios::first().toml.into(), at: None });
     assert!(page.model.can_undo());
     page.run(Action::Undo);
     assert!(page.model.scenario.text().contains("crash"), "what was done by hand is back");

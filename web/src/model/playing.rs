@@ -27,8 +27,6 @@ const LIVE_DELAY: Micros = 120_000.0;
 pub(super) enum Goal {
     /// Just before the first timer runs out.
     FirstDeadline,
-    /// Just before the moment of the run at which a page of a lesson begins.
-    Page,
     /// This place.
     Place(Place),
     /// One event further.
@@ -52,7 +50,7 @@ impl Model {
             let silence = self.silence();
             self.hurries = silence.is_some();
             let quick = self.speed.hurried(elapsed);
-            self.up_to_decision(silence.map_or(self.cursor.time + step, |end| (self.cursor.time + quick).min(end)))
+            self.paced(silence.map_or(self.cursor.time + step, |end| (self.cursor.time + quick).min(end)), elapsed)
         };
         self.cursor.advance(time, self.linger());
         self.end_leg();
@@ -221,7 +219,7 @@ impl Model {
                     None => self.cursor.seek(self.cursor.known, self.linger()),
                 }
             }
-            Some(Goal::Place(_) | Goal::Page) | None => {}
+            Some(Goal::Place(_)) | None => {}
         }
         Vec::new()
     }

@@ -60,16 +60,13 @@ impl Model {
         }
     }
 
-    /// The first suggestion or the lesson's question, while the run is still paused at its opening moment.
+    /// The first suggestion, while the run is still paused at its opening moment.
     #[must_use]
     pub fn look(&self) -> Option<&'static str> {
         if self.playing || self.key != Some(self.cursor.time) {
             return None;
         }
-        match self.lesson() {
-            Some(lesson) => lesson.chosen.is_none().then_some(lesson.shown().question),
-            None => scenarios::by_name(&self.cursor.view.name)?.tries.first().copied(),
-        }
+        scenarios::by_name(&self.cursor.view.name)?.tries.first().copied()
     }
 
     /// The results of the expectations at the cursor. Those settled later count as open.

@@ -25,7 +25,7 @@ pub(super) struct Page {
 impl Page {
     pub(super) fn open() -> Self {
         let mut page = Self { model: Model::new(Offers::SIMULATION, Pace::Smooth), engine: Engine::default() };
-        page.run(Action::Open { scenario: scenarios::LESSONS[0].toml.into(), at: None });
+        page.run(Action::Open { scenario: scenarios::first().toml.into(), at: None });
         page
     }
 

@@ -31,8 +31,6 @@ pub struct Props {
     pub board: Option<&'static str>,
     /// The filter text of the scenario list, and its marked entry.
     pub list: Option<(String, usize)>,
-    /// How far the learner is in each lesson.
-    pub progress: String,
     /// Asks for another seed: this one, or the next.
     pub reseed: Callback<Option<u64>>,
     /// Receives the actions.
@@ -58,7 +56,7 @@ pub fn bar(props: &Props) -> Html {
                 </span>
                 if props.gone.is_some() { <a class="pick" href="./" data-testid="simulations">{ texts::SIMULATIONS }</a> }
             } else {
-                { part(picker::Props { name: props.name.clone(), list: props.list.clone(), progress: props.progress.clone(), on: props.on.clone() }, picker::picker) }
+                { part(picker::Props { name: props.name.clone(), list: props.list.clone(), on: props.on.clone() }, picker::picker) }
                 { seed_field("seed", &props.scenario, &props.reseed, &props.on) }
                 { rules_off(&props.scenario) }
             }

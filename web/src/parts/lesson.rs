@@ -1,4 +1,4 @@
-//! The lesson panel, which describes the run and suggests what to try.
+//! The panel at the left, which describes the run and suggests what to try.
 
 use yew::prelude::*;
 
@@ -8,10 +8,9 @@ use super::own::OwnRun;
 use super::steps::{steps, with_moments};
 use crate::document::Document;
 use crate::js;
-use crate::model::lesson::{Lesson, Outcome};
 use crate::model::{Action, Computing};
 use crate::parts::emits;
-use crate::scenarios::{self, LESSONS};
+use crate::scenarios;
 use crate::words::{self as all_words, bar, lesson as words};
 
 /// The props of the panel.
@@ -21,8 +20,6 @@ pub struct Props {
     pub name: String,
     /// Whether the cluster is live.
     pub live: bool,
-    /// The learner's place, if the run belongs to a lesson.
-    pub lesson: Option<Lesson>,
     /// The name of the trace file, if the run comes from one.
     pub file: Option<String>,
     /// Receives the files that the user supplies.
@@ -85,15 +82,6 @@ fn about(props: &Props) -> Html {
         Some(file) => recorded(file, props),
         None => bar_part::seed_field("lesson-seed", &props.scenario, &props.reseed, &props.on),
     };
-    if let Some(lesson) = props.lesson {
-        let place = LESSONS.iter().position(|built| built.id == lesson.of.id).unwrap_or_default();
-        return html! {
-            <>
-                <h2>{ words::number(place + 1, LESSONS.len()) }</h2><h3>{ lesson.of.title }</h3>{ seed }{ off }
-                { page(lesson, &props.on) }
-            </>
-        };
-    }
     match scenarios::by_name(&props.name) {
         Some(built) => html! {
             <>
@@ -113,52 +101,6 @@ fn about(props: &Props) -> Html {
                 { tries(&words::OWN_TRIES, &props.on) }{ steps(&props.scenario, &props.on) }
             </>
         },
-    }
-}
-
-/// The open page of a lesson: its text, its question, and the run's answer to the prediction.
-fn page(lesson: Lesson, on: &Callback<Action>) -> Html {
-    let Lesson { of, page, chosen, outcome, .. } = lesson;
-    let shown = lesson.shown();
-    let send = |action: Action| emits(on, action);
-    let choice = |(place, (text, _)): (usize, &(&'static str, &'static str))| {
-        let class = match outcome {
-            Outcome::Came(right) if right == place => Some("ok"),
-            Outcome::Came(_) | Outcome::None if chosen == Some(place) => Some("bad"),
-            Outcome::Came(_) | Outcome::None | Outcome::Open => None,
-        };
-        html! {
-            <button key={*text} {class} aria-pressed={(chosen == Some(place)).to_string()} data-testid={format!("choice-{place}")} onclick={send(Action::Predict(place))}>{ *text }</button>
-        }
-    };
-    let decided = outcome != Outcome::Open;
-    let said = match outcome {
-        Outcome::Open if chosen.is_none() => "",
-        Outcome::Open => words::WATCH,
-        Outcome::Came(right) if chosen == Some(right) => words::RIGHT,
-        Outcome::Came(_) => words::OTHERWISE,
-        Outcome::None => words::NONE_CAME,
-    };
-    let next = match scenarios::after(of) {
-        _ if page + 1 < of.lesson.len() => words::NEXT,
-        after if after.lesson.is_empty() => words::NEXT_SCENARIO,
-        _ => words::NEXT_LESSON,
-    };
-    html! {
-        <div class="page" data-testid="page" data-page={page.to_string()}>
-            <div aria-live="polite"><p>{ explained(shown.text) }</p><h4>{ shown.question }</h4></div>
-            <div class={classes!("choices", decided.then_some("decided"))} role="group" aria-label={shown.question}>{ for shown.choices.iter().enumerate().map(choice) }</div>
-            <div aria-live="polite" data-testid="outcome">
-                if !said.is_empty() { <p><b>{ said }</b></p> }
-                if decided { <p>{ explained(shown.why) }</p><p class="cite">{ shown.source }</p> }
-            </div>
-            <nav>
-                if page > 0 { <button onclick={send(Action::Turn(page - 1))}>{ words::BACK }</button> }
-                <button title={words::AGAIN_TITLE} data-testid="again" onclick={send(Action::Turn(page))}>{ words::AGAIN }</button>
-                <button id="turn" class={decided.then_some("primary")} data-testid="turn" onclick={send(Action::Turn(page + 1))}>{ next }</button>
-            </nav>
-            <p class="quiet">{ words::page(page + 1, of.lesson.len()) }</p>
-        </div>
     }
 }
 

@@ -13,6 +13,7 @@ pub mod help;
 pub mod icons;
 pub mod inspector;
 pub mod lanes;
+pub mod learn;
 pub mod lesson;
 pub mod members;
 pub mod message;

@@ -9,7 +9,7 @@ use yew::prelude::*;
 use super::pages;
 use crate::document::Document;
 use crate::js;
-use crate::model::{Action, lesson};
+use crate::model::Action;
 use crate::scenarios::{self, Built};
 use crate::words::bar as texts;
 
@@ -20,21 +20,19 @@ pub struct Props {
     pub name: String,
     /// The filter text, and the index of the marked match; `None` while the list is closed.
     pub list: Option<(String, usize)>,
-    /// How far the learner is in each lesson.
-    pub progress: String,
     /// Receives the actions.
     pub on: Callback<Action>,
 }
 
 /// The name of a scenario's group.
 fn group(built: &Built) -> &'static str {
-    if built.lesson.is_empty() { built.protocol().presentation().title } else { texts::LESSONS }
+    built.protocol().presentation().title
 }
 
 /// The matching scenarios, in the order of their groups.
 fn fitting(typed: &str) -> Vec<&'static Built> {
-    let of = |protocol| scenarios::OTHERS.iter().filter(move |built| built.protocol() == protocol);
-    let all = scenarios::LESSONS.iter().chain(ProtocolName::ALL.into_iter().flat_map(of));
+    let of = |protocol| scenarios::all().filter(move |built| built.protocol() == protocol);
+    let all = ProtocolName::ALL.into_iter().flat_map(of);
     all.filter(|built| built.fits(typed)).collect()
 }
 
@@ -107,10 +105,9 @@ pub fn picker(props: &Props) -> Html {
             on.emit(open(built));
             js::leave_field(&["INPUT"]);
         });
-        let read = lesson::read(&props.progress, built.id);
         html! {
             <div role="option" id={format!("scenario-{}", built.id)} aria-selected={(place == marked).to_string()} onclick={choose}>
-                { built.title }if read > 0 { <span>{ texts::read(read, built.lesson.len()) }</span> }
+                { built.title }
             </div>
         }
     };
@@ -148,7 +145,7 @@ mod tests {
         assert_eq!(all.len(), scenarios::all().count());
         let mut groups: Vec<&str> = all.iter().map(|built| group(built)).collect();
         groups.dedup();
-        assert_eq!(groups, [texts::LESSONS, "Raft", "PBFT", "HotStuff", "Hybrid", "Multi-Paxos"]);
+        assert_eq!(groups, ["Raft", "PBFT", "HotStuff", "Hybrid", "Multi-Paxos"]);
         let some = fitting("network partition");
         assert!(some.len() > 1 && some.len() < all.len() / 2);
     }

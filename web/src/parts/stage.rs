@@ -372,8 +372,6 @@ pub struct HintProps {
     pub gone: Option<bool>,
     /// A text that replaces the hint.
     pub instead: Option<String>,
-    /// Set if that text is the question of a lesson whose panel is closed. A click then opens the panel.
-    pub asks: Option<Callback<Action>>,
 }
 
 /// One line that says what to try next.
@@ -388,11 +386,5 @@ pub fn hint_line(props: &HintProps) -> Html {
             None => hint::next(&props.view, props.playing, props.offers, device),
         },
     };
-    match props.asks.clone() {
-        Some(on) => {
-            let open = Callback::from(move |_: MouseEvent| on.emit(Action::Sheet(Some(Sheet::Lesson))));
-            html! { <button class="hint" data-testid="hint" onclick={open}>{ text }{ " ›" }</button> }
-        }
-        None => html! { <p class="hint" data-testid="hint">{ explained(&text) }</p> },
-    }
+    html! { <p class="hint" data-testid="hint">{ explained(&text) }</p> }
 }

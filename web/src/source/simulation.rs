@@ -88,7 +88,9 @@ impl Engine {
             }
         }
         let mut own = expectations(run);
-        let choices = own.split_off(own.len() - self.choices);
+        // The expectations of steps follow the scenario's own.
+        let end = run.scenario().expect.len();
+        let choices = own.drain(end - self.choices..end).collect();
         out(Answer::Expectations(own));
         out(Answer::Choices(choices));
         if run.finished() {

@@ -8,8 +8,6 @@ pub mod bar {
     pub const LIVE_TITLE: &str = "Live cluster";
     /// The list of scenarios.
     pub const SCENARIO: &str = "Scenario";
-    /// The heading of the scenarios that have a lesson.
-    pub const LESSONS: &str = "Lessons";
     /// The filter's placeholder.
     pub const SEARCH: &str = "split brain, byzantine …";
     /// No scenario matches the filter.
@@ -25,12 +23,6 @@ pub mod bar {
         ("map.html", "Map: agents, zones and shards", "map agents federation zones regions shards migration"),
         ("docs/", "Docs: guides and reference", "docs documentation manual help reference glossary api"),
     ];
-
-    /// How much of a lesson was read.
-    #[must_use]
-    pub fn read(pages: usize, of: usize) -> String {
-        if pages >= of { "✓".into() } else { format!("{pages} of {of}") }
-    }
 
     /// Beside the seed.
     pub const SEED: &str = "seed";

@@ -1,4 +1,4 @@
-//! Text for the left panel, apart from the lessons' own texts.
+//! Text for the left panel.
 
 /// The panel at the left.
 pub mod lesson {
@@ -12,38 +12,6 @@ pub mod lesson {
         format!("{SCENARIO} · {}", protocol.presentation().title)
     }
 
-    /// Over the title of a lesson.
-    #[must_use]
-    pub fn number(number: usize, of: usize) -> String {
-        format!("Lesson {number} of {of}")
-    }
-
-    /// Below a page.
-    #[must_use]
-    pub fn page(page: usize, of: usize) -> String {
-        format!("Page {page} of {of}. Try whatever you like: Again starts this page's run anew.")
-    }
-
-    /// After a prediction, while the run plays.
-    pub const WATCH: &str = "Watch the run.";
-    /// The prediction was right.
-    pub const RIGHT: &str = "✓ Right.";
-    /// The prediction was wrong.
-    pub const OTHERWISE: &str = "✕ The run shows the answer with the tick.";
-    /// No choice came true, because the run was changed.
-    pub const NONE_CAME: &str = "None of these happens in this run.";
-    /// To the page before.
-    pub const BACK: &str = "Back";
-    /// Restarts the page.
-    pub const AGAIN: &str = "Again";
-    /// The tooltip of that button.
-    pub const AGAIN_TITLE: &str = "Start this page's run again";
-    /// To the next page.
-    pub const NEXT: &str = "Next";
-    /// To the next lesson.
-    pub const NEXT_LESSON: &str = "Next lesson";
-    /// Leads on from the last lesson.
-    pub const NEXT_SCENARIO: &str = "On to the scenarios";
     /// Over the title of a live cluster.
     pub const LIVE: &str = "Live cluster";
     /// Over the list.
@@ -57,7 +25,7 @@ pub mod lesson {
     }
 
     /// Opens a file.
-    pub const OPEN_FILE: &str = "Open or drop a trace, or your cluster's logs";
+    pub const OPEN_FILE: &str = "Open or drop a trace, a lesson, or your cluster's logs";
     /// Runs the scenario of a file.
     pub const RUN_AGAIN: &str = "Run its scenario again";
 

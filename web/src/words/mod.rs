@@ -2,12 +2,13 @@
 //!
 //! This folder has all user-facing text that is not specific to a protocol, so that it can be translated in one place.
 //! Each area of the page has a file. The names of messages, roles and events come from the lab (`trace::face`,
-//! `trace::why`). A lesson's text is beside its scenario (`scenarios`).
+//! `trace::why`). A lesson's text is in its file (`lessons`).
 
 mod acts;
 mod bar_and_help;
 mod inspectors;
 pub mod lanes;
+pub mod learn;
 mod lessons;
 mod stages;
 mod timeline;

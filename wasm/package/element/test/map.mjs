@@ -95,12 +95,13 @@ inTab("on a phone a finger drags an agent, and the run judges a prediction", asy
   await holder(page, "a1", 9).waitFor();
 
   await page.selectOption("#scenario", "split-region");
-  await button(page, "Yes, its host is healthy").click();
-  await page.getByRole("heading", { name: "The run says: No, they wait" }).waitFor();
-  assert.equal(await page.evaluate(() => document.activeElement.textContent), "Next question");
-  await button(page, "Next question").click();
+  assert.ok(await page.locator("#rule").isHidden(), "a lesson folds the settings away");
+  await button(page, "Its host answers them").click();
+  await page.getByText("No: They wait.").waitFor();
+  assert.equal(await page.evaluate(() => document.activeElement.textContent), "Next");
+  await page.keyboard.press("PageDown");
   await button(page, "Answers marked as stale").click();
-  await page.getByRole("heading", { name: "You were right" }).waitFor();
+  await page.getByText("Right: Answers marked as stale.").waitFor();
   assert.deepEqual(await axe(page), []);
 }, PHONE);
 
