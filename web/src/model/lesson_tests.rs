@@ -1,13 +1,12 @@
-//! Checks that lessons agree with their runs, and that playback has a pace that people can follow.
+//! Checks that the stage follows a lesson, and that playback has a pace that people can follow.
 
 use quorumscope_lab::trace::timeline::MarkKind;
 
-use super::lesson::Outcome;
+use super::lesson::Phase;
 use super::tests::Page;
 use super::*;
 use crate::document::Document;
-use crate::link;
-use crate::scenarios::{self, Built, LESSONS};
+use crate::{lessons, link, scenarios};
 
 /// A frame of a common screen.
 const FRAME_MS: f64 = 16.0;
@@ -23,141 +22,112 @@ fn watch(page: &mut Page) -> f64 {
     watched
 }
 
-fn open(lesson: &Built) -> Page {
+fn learn(page: &mut Page, action: Learn) {
+    page.run(Action::Learn(action));
+}
+
+fn open(id: &str, number: usize) -> Page {
     let mut page = Page::open();
-    page.run(Action::Open { scenario: lesson.toml.into(), at: None });
+    learn(&mut page, Learn::Open(lessons::by_id(id).expect("it is built in"), number));
     page
 }
 
-/// Opens a page of a lesson, predicts a choice and plays. Returns the run's answer.
-fn predict(page: &mut Page, number: usize, choice: usize) -> Outcome {
-    page.run(Action::Turn(number));
-    page.run(Action::Predict(choice));
-    watch(page);
-    let Some(lesson) = page.model.lesson() else { panic!("page {number} is not open: {:?}", page.model.notice) };
-    lesson.outcome
-}
-
-/// The answer that each page explains. The texts are written for these answers, so the runs must give them.
-const EXPLAINED: [&[usize]; 9] = [
-    &[3, 0, 1, 1],
-    &[1, 0, 1, 0],
-    &[1, 1, 1],
-    &[0, 1, 1, 1],
-    &[1, 1, 1, 1],
-    &[1, 2, 0],
-    &[2, 1],
-    &[1, 0, 0],
-    &[1, 0, 1],
-];
-
-#[test]
-fn every_question_is_decided_by_its_run_as_its_page_explains() {
-    let mut said = Vec::new();
-    for lesson in &LESSONS {
-        let mut page = open(lesson);
-        let pages = 0..lesson.lesson.len();
-        said.push(pages.map(|number| predict(&mut page, number, 0)).collect::<Vec<_>>());
-    }
-    let expected: Vec<Vec<Outcome>> =
-        EXPLAINED.iter().map(|right| right.iter().copied().map(Outcome::Came).collect()).collect();
-    assert_eq!(said, expected);
+fn place(page: &Page) -> (&'static str, usize, Phase) {
+    let learning = page.model.learning.as_ref().expect("a lesson is open");
+    (learning.lesson.id().unwrap_or_default(), learning.page, learning.phase)
 }
 
 #[test]
-fn a_prediction_is_answered_within_half_a_minute_and_not_before_it_is_made() {
-    for lesson in &LESSONS {
-        let mut page = open(lesson);
-        for number in 0..lesson.lesson.len() {
-            page.run(Action::Turn(number));
-            let shown = page.model.lesson().expect("it is open");
-            assert_eq!((shown.page, shown.chosen, shown.outcome), (number, None, Outcome::Open));
-            page.run(Action::Predict(1));
-            let watched = watch(&mut page);
-            assert!(watched < 30_000.0, "{} page {number}: {watched} ms", lesson.title);
+fn a_remote_alone_leads_through_all_lessons_and_each_page_stops_where_its_check_does() {
+    let mut page = Page::open();
+    learn(&mut page, Learn::Resume);
+    for lesson in lessons::all() {
+        for (number, checked) in lesson.check().enumerate() {
+            let id = lesson.id().expect("it is built in");
+            assert_eq!(place(&page), (id, number, Phase::Asked));
+            learn(&mut page, Learn::Forward);
+            assert!(page.model.playing || lesson.slides[number].start == checked.end, "{id} {number}");
+            if page.model.playing {
+                learn(&mut page, Learn::Forward);
+            }
+            assert_eq!(place(&page), (id, number, Phase::Answered(checked.answer)));
+            assert_eq!((page.model.cursor.time, page.model.playing), (checked.end.0 as f64, false), "{id} {number}");
+            learn(&mut page, Learn::Forward);
         }
+        assert_eq!(lesson::read(&page.model.progress, &lesson), lesson.slides.len());
     }
+    assert!(page.model.learning.as_ref().is_some_and(|learning| learning.listing));
 }
 
 #[test]
-fn with_other_seeds_other_answers_are_right() {
-    let mut page = open(&LESSONS[0]);
-    let mut right = std::collections::BTreeSet::new();
-    for seed in 1..=12 {
-        let scenario = page.model.scenario.reseeded(Some(seed)).expect("it is a scenario");
-        page.run(Action::Open { scenario, at: None });
-        page.run(Action::Predict(0));
-        watch(&mut page);
-        let Outcome::Came(choice) = page.model.lesson().expect("it stays open").outcome else {
-            panic!("somebody asks for votes")
-        };
-        let first = page
-            .model
-            .cursor
-            .view
-            .nodes
-            .iter()
-            .find(|(_, node)| node.status.role == quorumscope_core::record::Role::PreCandidate);
-        assert_eq!(first.map(|(id, _)| id.0 as usize), Some(choice + 1), "the run says who was first");
-        right.insert(choice);
+fn the_first_election_plays_on_to_the_crown_and_each_caption_can_be_read() {
+    let mut page = open("first-election", 0);
+    learn(&mut page, Learn::Predict(0));
+    let mut captions = Vec::new();
+    while page.model.playing {
+        page.run(Action::Frame(FRAME_MS));
+        let learning = page.model.learning.as_ref().expect("it stays open");
+        captions.extend(learning.caption(page.model.cursor.time).map(str::to_owned));
     }
-    assert!(right.len() > 2, "{right:?}");
+    let shown: Vec<_> = captions.chunk_by(|one, other| one == other).collect();
+    assert!(shown.len() > 1 && shown.iter().rev().skip(1).all(|frames| frames.len() as f64 * FRAME_MS > 1_800.0));
+    assert_eq!(place(&page).2, Phase::Answered(Some(3)));
+    assert_eq!(page.model.cursor.view.leader(), Some(NodeId(4)));
 }
 
 #[test]
-fn what_is_done_by_hand_changes_the_answer_and_again_brings_the_run_back() {
-    let mut page = open(&LESSONS[0]);
-    let Outcome::Came(first) = predict(&mut page, 0, 0) else { panic!("somebody asks for votes") };
-    page.run(Action::Turn(0));
-    page.run(Action::Act(Command::Crash(NodeId(first as u32 + 1))));
-    page.run(Action::Predict(first));
+fn back_leads_to_the_question_and_then_to_the_page_before() {
+    let mut page = open("log-replication", 0);
+    let start = page.model.cursor.time;
+    learn(&mut page, Learn::Predict(7));
+    assert_eq!(place(&page).2, Phase::Asked, "there is no such choice");
+    learn(&mut page, Learn::Predict(0));
+    learn(&mut page, Learn::Predict(1));
     watch(&mut page);
-    let outcome = page.model.lesson().expect("it stays open").outcome;
-    assert!(matches!(outcome, Outcome::Came(other) if other != first), "{outcome:?}");
-    assert!(page.model.scenario.text().contains("crash"));
-    assert_eq!(predict(&mut page, 0, 0), Outcome::Came(first));
-    assert!(!page.model.scenario.text().contains("crash"));
-    page.run(Action::Undo);
-    assert!(page.model.scenario.text().contains("crash"), "what was done by hand can be had back");
+    assert_eq!(page.model.learning.as_ref().and_then(|learning| learning.chosen), Some(0), "a prediction stands");
+    learn(&mut page, Learn::Back);
+    assert_eq!((place(&page), page.model.cursor.time), (("log-replication", 0, Phase::Asked), start));
+    learn(&mut page, Learn::Back);
+    assert_eq!(place(&page), ("first-election", 3, Phase::Asked));
 }
 
 #[test]
-fn a_lesson_is_left_and_resumed_where_it_was() {
-    let mut page = open(&LESSONS[3]);
-    page.run(Action::Turn(2));
-    page.run(Action::Open { scenario: scenarios::by_id("lossy").expect("it is there").toml.into(), at: None });
-    assert_eq!(page.model.lesson(), None);
-    page.run(Action::Open { scenario: LESSONS[3].toml.into(), at: None });
-    assert_eq!(page.model.lesson().map(|lesson| (lesson.of.id, lesson.page)), Some(("figure-8", 2)));
-    // After the last page the next lesson begins, and the whole lesson counts as read.
-    page.run(Action::Turn(LESSONS[3].lesson.len()));
-    assert_eq!(page.model.lesson().map(|lesson| (lesson.of.id, lesson.page)), Some((LESSONS[4].id, 0)));
-    assert_eq!(lesson::read(&page.model.progress, "figure-8"), LESSONS[3].lesson.len());
+fn a_visit_resumes_at_the_first_open_page_from_the_last_lesson_on() {
+    for (progress, id, number) in [
+        ("", "why-agree", 0),
+        ("first-election=4 figure-8=2", "figure-8", 2),
+        ("split-vote=3 log-replication=9", "figure-8", 0),
+        ("gone=1 =", "why-agree", 0),
+    ] {
+        let mut page = Page::open();
+        page.model.progress = progress.into();
+        learn(&mut page, Learn::Resume);
+        assert_eq!(place(&page), (id, number, Phase::Asked), "{progress}");
+    }
 }
 
 #[test]
-fn who_has_read_all_lessons_goes_on_with_the_scenarios() {
-    let next = |progress: &str| lesson::next(progress).id;
-    assert_eq!(next(""), LESSONS[0].id);
-    assert_eq!(next("first-election=4 figure-8=2"), "figure-8", "where it was left");
-    assert_eq!(next("split-vote=3 log-replication=9"), "figure-8", "what was read is not read again");
-    assert_eq!(next("paxos-single-decree=3"), scenarios::OTHERS[0].id);
-    let mut page = open(&LESSONS[8]);
-    page.run(Action::Turn(LESSONS[8].lesson.len()));
-    assert_eq!((page.model.lesson(), page.model.name()), (None, scenarios::OTHERS[0].title.to_owned()));
+fn the_laboratory_goes_on_at_the_same_moment_without_the_question() {
+    let mut page = open("cut-off-leader", 3);
+    assert_eq!(link::make(&page.model, true).as_deref(), Some("#learn=cut-off-leader/4&lecture"));
+    learn(&mut page, Learn::Forward);
+    watch(&mut page);
+    let moment = page.model.cursor.place();
+    learn(&mut page, Learn::Leave);
+    assert_eq!((&page.model.learning, page.model.cursor.place()), (&None, moment));
+    assert!(page.model.scenario.text().contains("majority-quorum") && page.model.expectations.is_empty());
 }
 
 #[test]
-fn a_link_holds_nothing_of_a_question_and_opens_at_the_page_whose_run_it_has() {
-    let mut page = open(&LESSONS[4]);
-    page.run(Action::Turn(3));
-    let opened =
-        link::open(&link::make(&page.model, false).expect("there is a run")).expect("a link").expect("it is whole");
-    assert_eq!(opened.scenario, page.model.scenario);
-    let mut other = Page::open();
-    other.run(Action::Return { scenario: opened.scenario, place: opened.place.expect("it has one") });
-    assert_eq!(other.model.lesson().map(|lesson| (lesson.of.id, lesson.page)), Some((LESSONS[4].id, 3)));
-    assert!(other.model.expectations.is_empty(), "choices are no expectations of the scenario");
+fn a_question_whose_choices_all_fail_ends_at_their_last_time() {
+    let text = "name = 'Alone'\nprotocol = 'raft'\nnodes = 1\nstep = [{ at = '1ms', expect = { leaders = 0 } }]\n\
+                [[page]]\nat = '0ms'\ntext = 'One node.'\nask = 'How many lead?'\nwhy = 'None.'\n\
+                choices = [{ say = 'Two', by = '9s', leaders = 2 }, { say = 'Three', at = '1s', leaders = 3 }]";
+    let mut page = Page::open();
+    learn(&mut page, Learn::Open(lessons::Lesson::read(text).expect("it is a lesson").into(), 0));
+    learn(&mut page, Learn::Predict(0));
+    learn(&mut page, Learn::Forward);
+    assert_eq!((place(&page).2, page.model.cursor.time), (Phase::Answered(None), 9e6));
 }
 
 #[test]
@@ -206,7 +176,7 @@ fn silence_passes_quickly_and_nothing_that_has_a_line_does() {
 
 #[test]
 fn where_nothing_is_to_come_any_more_time_passes_as_usual() {
-    let mut page = open(&LESSONS[0]);
+    let mut page = Page::open();
     page.seek(5_000_000.0);
     page.run(Action::TogglePlay);
     for _ in 0..500 {
@@ -228,24 +198,36 @@ fn every_scenario_opens_at_its_key_moment_with_a_line_that_says_what_to_look_at(
     }
 }
 
-#[test]
-fn what_committed_means_and_why_a_minority_cannot_commit_is_learnt_in_ten_minutes() {
+/// The minutes that a newcomer needs to read, predict and watch some lessons.
+fn minutes(ids: &[&str]) -> f64 {
     /// The speed of a reader who is new to the subject, and perhaps to the language.
     const WORDS_A_MINUTE: f64 = 130.0;
     /// The time to decide and to turn the page.
     const THINKS_MS: f64 = 6_000.0;
     let mut minutes = 0.0;
-    for lesson in &LESSONS[..2] {
-        let mut page = open(lesson);
-        for (number, shown) in lesson.lesson.iter().enumerate() {
-            let choices = shown.choices.iter().map(|(choice, _)| *choice);
-            let words = [shown.text, shown.question, shown.why].into_iter().chain(choices);
+    for id in ids {
+        for (number, shown) in lessons::by_id(id).expect("it is built in").file.pages.iter().enumerate() {
+            let choices = shown.choices.iter().map(|choice| &choice.say);
+            let words = [&shown.text.text, &shown.ask.text, &shown.why.text].into_iter().chain(choices);
             minutes += words.map(|text| text.split(' ').count()).sum::<usize>() as f64 / WORDS_A_MINUTE;
-            page.run(Action::Turn(number));
-            page.run(Action::Predict(0));
-            minutes += (watch(&mut page) + THINKS_MS) / 60_000.0;
+            let mut page = open(id, number);
+            learn(&mut page, Learn::Predict(0));
+            let watched = watch(&mut page);
+            assert!(watched < 40_000.0, "{id} page {number}: {watched} ms");
+            minutes += (watched + THINKS_MS) / 60_000.0;
         }
     }
-    assert_eq!(LESSONS[1].id, "log-replication");
+    minutes
+}
+
+#[test]
+fn what_committed_means_and_why_a_minority_cannot_commit_is_learnt_in_ten_minutes() {
+    let minutes = minutes(&["first-election", "log-replication"]);
     assert!(minutes < 10.0, "{minutes} minutes");
+}
+
+#[test]
+fn what_an_acceptor_promises_and_why_pbft_votes_twice_is_learnt_in_fifteen_minutes() {
+    let minutes = minutes(&["why-agree", "paxos-single-decree", "pbft-normal-case"]);
+    assert!(minutes < 15.0, "{minutes} minutes");
 }

@@ -1,0 +1,90 @@
+//! Claims about the built-in lessons, and about a teacher's own.
+
+use super::*;
+
+/// The example of the documentation.
+fn example() -> &'static str {
+    let page = include_str!("../../../../docs/teaching.md");
+    page.split("```toml\n").nth(1).and_then(|rest| rest.split("```").next()).expect("it has an example")
+}
+
+fn problems(text: &str) -> Vec<String> {
+    let lesson = Lesson::read(text).expect("it is a lesson");
+    lesson.check().flat_map(|checked| checked.problems).map(|problem| problem.message).collect()
+}
+
+/// The answer that each page's reason is written for.
+const EXPLAINED: [&[usize]; 13] = [
+    &[1, 1, 1],
+    &[3, 0, 1, 1],
+    &[1, 0, 1, 1],
+    &[1, 1, 1],
+    &[0, 1, 1, 1],
+    &[1, 1, 1, 1],
+    &[1, 2, 0],
+    &[2, 1],
+    &[1, 1, 0, 1],
+    &[0, 2, 1, 0],
+    &[0, 1, 1],
+    &[1, 0, 0],
+    &[2, 1, 1],
+];
+
+#[test]
+fn each_event_that_a_lesson_names_occurs_in_its_run_before_its_page_stops() {
+    for (lesson, explained) in all().zip(EXPLAINED) {
+        let (id, pages) = (lesson.id(), lesson.check().collect::<Vec<_>>());
+        let problems: Vec<_> = pages.iter().flat_map(|page| &page.problems).map(Error::to_string).collect();
+        assert_eq!(problems, [""; 0], "{id:?}");
+        assert_eq!(pages.iter().filter_map(|page| page.answer).collect::<Vec<_>>(), explained, "{id:?}");
+        assert!(lesson.file.pages.iter().all(|page| !page.events.is_empty()), "{id:?}");
+    }
+}
+
+#[test]
+fn the_check_finds_what_a_page_says_and_its_run_does_not_show() {
+    assert_eq!(problems(example()), [""; 0]);
+    for (right, wrong, problem) in [
+        ("node = \"n2\", is = \"candidate\"", "node = \"n2\", is = \"leader\"", "this event does not occur: n2 is"),
+        ("line = \"n1 crashed\"", "line = \"n1 refused\"", "no line since the previous event says"),
+        ("n2 asks for votes.", "n2 asks n7 for votes.", "no event of this page names \"n7\""),
+        ("by = \"300ms\", leader = \"n2\"", "by = \"300ms\", leader = \"n1\"", "this choice has come true before"),
+        ("by = \"300ms\", leader = \"n2\"", "by = \"300ms\", leader = \"n3\"", "no choice comes true"),
+    ] {
+        assert!(example().contains(right), "{right}");
+        let found = problems(&example().replace(right, wrong));
+        assert!(found.iter().any(|found| found.starts_with(problem)), "{problem}: {found:?}");
+    }
+}
+
+#[test]
+fn a_mistake_gets_its_line_in_the_lesson() {
+    for (right, wrong, message) in [
+        ("crash = \"n1\"", "crash = \"n9\"", "there is no node n9"),
+        ("leader = \"n2\"", "leeder = \"n2\"", "did you mean \"leader\"?"),
+        ("\"timers\"", "\"timer\"", "did you mean \"timers\"?"),
+        ("\"timers\"", "\"lanes\"", "one of cluster, lanes and round"),
+        ("at = \"99ms\"", "at = \"soon\"", "soon"),
+        ("[[leader]]", "[[boss]]", "no term \"boss\""),
+        ("at = \"300ms\", leaders", "at = \"1ms\", leaders", "no earlier than its page"),
+        ("nodes = 3", "scenario = \"split-vot\"", "did you mean \"split-vote\"?"),
+    ] {
+        let line = example().lines().position(|line| line.contains(right)).expect(right) + 1;
+        let error = Lesson::read(&example().replacen(right, wrong, 1)).expect_err(wrong);
+        assert!(error.line == line && error.message.contains(message), "{wrong} in line {line}: {error}");
+    }
+}
+
+#[test]
+fn a_link_names_a_built_in_lesson_and_holds_a_teachers_own() {
+    let open = |link: &str| link::open(link.strip_prefix(link::PREFIX).expect("it has the prefix"));
+    let figure = by_id("figure-8").expect("it is built in");
+    assert_eq!(link::make(&figure, 2), "#learn=figure-8/3");
+    assert_eq!(open("#learn=figure-8/3"), Ok((figure, 2)));
+    assert_eq!(open("#learn=figure-8/0"), Err("this lesson has the pages 1 to 4".into()));
+    assert!(open("#learn=figur-8").is_err_and(|error| error.ends_with("did you mean \"figure-8\"?")));
+    let own = Arc::new(Lesson::read(example()).expect("it is a lesson"));
+    let link = link::make(&own, 0);
+    assert_eq!(open(&link), Ok((own, 0)));
+    assert!((link::PREFIX.len()..link.len()).step_by(7).all(|end| open(&link[..end]).is_err()));
+}
