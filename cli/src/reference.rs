@@ -20,7 +20,7 @@ pub fn run(mut program: clap::Command) -> Result<ExitCode, Failure> {
         "repository": env!("CARGO_PKG_REPOSITORY"),
         "commands": commands(&mut program),
         "rules": ProtocolName::switchable().map(|rule| rule.name()).collect::<Vec<_>>(),
-        "glossary": WORDS.as_slice(),
+        "glossary": WORDS,
         "scenarios": scenarios::all().map(scenario).collect::<Result<Vec<_>, _>>()?,
         "lessons": lessons::all().map(|built| lesson(&built)).collect::<Vec<_>>(),
     }))?;

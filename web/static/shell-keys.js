@@ -29,6 +29,7 @@ export const KEYS = [
   [{ X: "partition", Enter: "confirm" }, LABORATORY, "choose the nodes of one side, then partition the network"],
   [{ H: "heal" }, LABORATORY, "heal all links"],
   [{ P: "propose" }, LABORATORY, "ask as a client"],
+  [{ F: "rules" }, ["laboratory"], "switch rules off, and find a run that breaks"],
   [{ V: "views" }, LABORATORY, "both views, ring, lanes, log, votes or blocks"],
   [{ "↑": null, "↓": null }, LABORATORY, "the message in the lanes, the entry in the logs, or the underlined word before, after"],
   [{ Tab: null, Enter: null }, ["map"], "go to a zone, a node or an agent, and select it. On a node, the arrows go to its neighbours"],

@@ -38,6 +38,10 @@ pub struct Presentation {
     pub(crate) role_words: fn(Role) -> &'static str,
     /// The name of a leader whose view is over.
     pub(crate) old_leader: &'static str,
+    /// The name of a node that has won, but leads nobody; `None` for a real leader.
+    pub(crate) uncrowned: fn(&NodeView) -> Option<&'static str>,
+    /// The state that stands beside a node, in a fixed number of lines.
+    pub(crate) notes: fn(&NodeView) -> Vec<String>,
     /// A candidate's action: completes "n1 …".
     pub(crate) campaigned: &'static str,
     /// Its own kinds of messages, for the help sheet.
@@ -51,6 +55,8 @@ pub struct Presentation {
     pub(crate) sections: Sections,
     /// The principle behind a commit.
     pub(crate) commit: Basis,
+    /// The switchable rules behind it.
+    pub(crate) commit_rules: &'static [Rule],
     /// Why an entry loses to another one at its index.
     pub(crate) conflict: Basis,
     /// The sentence for the instant of a commit, with `{index}` or `{entry}`.
@@ -100,6 +106,8 @@ impl Presentation {
         inner_era: |_| None,
         role_words: Role::name,
         old_leader: "old leader",
+        uncrowned: |_| None,
+        notes: |_| Vec::new(),
         campaigned: "asked for votes",
         kinds: &[],
         hard_state: "what it has promised",
@@ -107,6 +115,7 @@ impl Presentation {
         new_disk: &[],
         sections: Sections { network: "", clients: "", retries: "", snapshots: "" },
         commit: Basis("", ""),
+        commit_rules: &[],
         conflict: Basis("", ""),
         decided: "Entry {index} is committed.",
         decided_line: "entry {index} is committed",
@@ -129,6 +138,12 @@ impl View {
     #[must_use]
     pub fn presentation(&self) -> &'static Presentation {
         self.runs().presentation()
+    }
+
+    /// The state that stands beside a node in a picture.
+    #[must_use]
+    pub fn notes(&self, node: &NodeView) -> Vec<String> {
+        (self.presentation().notes)(node)
     }
 }
 

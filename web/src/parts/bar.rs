@@ -58,7 +58,6 @@ pub fn bar(props: &Props) -> Html {
             } else {
                 { part(picker::Props { name: props.name.clone(), list: props.list.clone(), on: props.on.clone() }, picker::picker) }
                 { seed_field("seed", &props.scenario, &props.reseed, &props.on) }
-                { rules_off(&props.scenario) }
             }
             <div class="segments" role="group" aria-label={texts::VIEWS}>
                 if props.has_two { { view(Views::Both, texts::BOTH) } }{ view(Views::Ring, texts::RING) }{ view(Views::Lanes, texts::LANES) }{ view(Views::Log, texts::LOG) }
@@ -112,13 +111,4 @@ pub(super) fn seed_field(
             <button class="square small" title={texts::NEXT_SEED} aria-label={texts::NEXT_SEED} data-testid={name} onclick={next}>{ glyph(Icon::Dice) }</button>
         </span>
     }
-}
-
-/// A run with a rule switched off says so.
-fn rules_off(scenario: &Document) -> Html {
-    let off = scenario.rules_off();
-    if off.is_empty() {
-        return Html::default();
-    }
-    html! { <span class="off" data-testid="rule-off">{ texts::RULE_OFF }<b>{ off }</b></span> }
 }
