@@ -42,7 +42,12 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         }
         failed |= !checked.problems.is_empty();
     }
-    let _ = writeln!(text, "to open it, while ./run serves the page:  {}{}", arguments.page.trim_end_matches('#'), link::make(&lesson, 0));
+    let _ = writeln!(
+        text,
+        "to open it, while ./run serves the page:  {}{}",
+        arguments.page.trim_end_matches('#'),
+        link::make(&lesson, 0)
+    );
     report::print(&text)?;
     Ok(report::exit_code(failed, false))
 }

@@ -39,7 +39,7 @@ fn scenario(built: &Built) -> Result<Value, Failure> {
     Ok(json!({
         "id": built.id,
         "title": built.title,
-        "about": scenario.about,
+        "about": plain(&scenario.about),
         "protocol": scenario.protocol.name(),
         "toml": built.toml,
     }))

@@ -33,7 +33,8 @@ fn scenario(id: &str) -> Result<String, String> {
 }
 
 fn rows(file: &Path) -> Result<String, Box<dyn Error>> {
-    let (id, lesson) = (file.file_stem().unwrap_or_default().to_string_lossy(), Lesson::read(&fs::read_to_string(file)?)?);
+    let (id, lesson) =
+        (file.file_stem().unwrap_or_default().to_string_lossy(), Lesson::read(&fs::read_to_string(file)?)?);
     let mut rows = String::new();
     for (number, page) in (1..).zip(&lesson.pages) {
         let mut toml = lesson.script(page, &scenario)?.text;
@@ -41,7 +42,10 @@ fn rows(file: &Path) -> Result<String, Box<dyn Error>> {
             writeln!(toml, "#: {} {}", event.at.as_ref().map_or("", |at| &at.text), event.say)?;
         }
         let (start, end) = (&page.at.text, page.until.as_ref().map_or("", |until| &until.text));
-        writeln!(rows, "Named {{ id: {id:?}, page: {number}, toml: {toml:?}, at_ms: 0, span: [{start:?}, {end:?}] }},")?;
+        writeln!(
+            rows,
+            "Named {{ id: {id:?}, page: {number}, toml: {toml:?}, at_ms: 0, span: [{start:?}, {end:?}] }},"
+        )?;
     }
     Ok(rows)
 }

@@ -206,6 +206,9 @@ impl Component for App {
     }
 
     fn view(&self, _context: &Context<Self>) -> Html {
+        if self.model.is_outside() {
+            return self.door();
+        }
         let model = &self.model;
         if let Some(learning) = &model.learning {
             return self.lesson_stage(learning);
@@ -235,14 +238,14 @@ impl Component for App {
                 <main ref={self.stage.clone()} class={classes!("stage", views, model.computing().map(|_| "computing"))} {inert} aria-label={regions::STAGE}>
                     if shown.has_picture() {
                         <div class="ring-box">
-                            <div class="picture" ref={self.ring.clone()}>{ if shown == Views::Lanes { self.lanes() } else { self.stage() } }</div>
+                            <div class="picture" ref={self.ring.clone()}>{ self.picture() }</div>
                             { self.caption() }
                         </div>
                     }
                     if shown == Views::Board || (has_two && kind.is_some()) {
-                        { part(board::Props { view: model.cursor.view.clone(), width: self.table_width(), alone: shown == Views::Board, selection: model.selection, on: self.on.clone() }, board::board) }
+                        { self.board(shown == Views::Board) }
                     } else if shown == Views::Log || has_two {
-                        { part(table::Props { view: model.cursor.view.clone(), width: self.table_width(), selection: model.selection, on: self.on.clone() }, table::log_table) }
+                        { self.logs() }
                     }
                     if !shown.has_picture() { { self.search() }{ self.notice() } }
                     { self.rules_strip() }
@@ -253,10 +256,7 @@ impl Component for App {
                     <div class="lower" key={model.run}>{ self.clients() }{ self.checks() }</div>
                 </aside>
                 <footer class="time" {inert} aria-label={regions::TIMELINE}>
-                    <TimelineBar marks={model.cursor.marks.clone()} hits={model.search.as_ref().map(|search| search.hits.clone())}
-                        protocol={model.cursor.view.runs()} time={model.cursor.time} position={model.cursor.position} shown={model.shown()}
-                        width={self.strip_width} playing={model.playing} following={(live && model.gone.is_none()).then_some(model.following)} speed={model.speed}
-                        strip={self.strip.clone()} on={self.on.clone()} />
+                    { self.timeline() }
                 </footer>
                 <p class="aloud" aria-live="polite" data-testid="narration">{ &model.narration }</p>
                 if model.blank { { self.blank() } }
@@ -319,7 +319,10 @@ fn watch(node: &NodeRef, callback: impl Fn(Size) + 'static) -> Option<SizeWatch>
 
 impl App {
     fn act(&mut self, context: &Context<Self>, action: Action) {
-        if matches!(action, Action::Open { .. } | Action::Trace(_) | Action::RunAgain | Action::Learn(Learn::Open(..) | Learn::Leave)) {
+        if matches!(
+            action,
+            Action::Open { .. } | Action::Trace(_) | Action::RunAgain | Action::Learn(Learn::Open(..) | Learn::Leave)
+        ) {
             self.leave_in_history();
         }
         // If the inspector is a sheet, a tap on a node or a log entry opens it. Lecture mode keeps the stage in view.
@@ -388,6 +391,48 @@ impl App {
     /// Covers the page until a key press or a click.
     fn blank(&self) -> Html {
         html! { <button class="blank" aria-label={regions::BLANK} data-testid="blank" onclick={emits(&self.on, Action::Blank(false))}></button> }
+    }
+
+    /// The cluster, or lanes in its place.
+    fn picture(&self) -> Html {
+        if self.model.shown_views() == Views::Lanes { self.lanes() } else { self.stage() }
+    }
+
+    fn board(&self, alone: bool) -> Html {
+        let model = &self.model;
+        part(
+            board::Props {
+                view: model.cursor.view.clone(),
+                width: self.table_width(),
+                alone,
+                selection: model.selection,
+                on: self.on.clone(),
+            },
+            board::board,
+        )
+    }
+
+    fn logs(&self) -> Html {
+        let model = &self.model;
+        part(
+            table::Props {
+                view: model.cursor.view.clone(),
+                width: self.table_width(),
+                selection: model.selection,
+                on: self.on.clone(),
+            },
+            table::log_table,
+        )
+    }
+
+    fn timeline(&self) -> Html {
+        let (model, live) = (&self.model, !self.model.offers.past);
+        html! {
+            <TimelineBar marks={model.cursor.marks.clone()} hits={model.search.as_ref().map(|search| search.hits.clone())}
+                protocol={model.cursor.view.runs()} time={model.cursor.time} position={model.cursor.position} shown={model.shown()}
+                width={self.strip_width} playing={model.playing} following={(live && model.gone.is_none()).then_some(model.following)} speed={model.speed}
+                strip={self.strip.clone()} on={self.on.clone()} />
+        }
     }
 
     fn lanes(&self) -> Html {

@@ -35,7 +35,6 @@ pub enum Command {
     },
 }
 
-
 /// The meaning of a command and its value; `None` if it has none now.
 #[must_use]
 pub fn command(name: &str, value: &str, model: &Model) -> Option<Command> {

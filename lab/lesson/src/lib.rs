@@ -15,8 +15,8 @@ mod tests;
 
 use core::fmt;
 
-use script::{Entry, Layer};
 pub use script::Script;
+use script::{Entry, Layer};
 
 /// The longest file. A lesson of ten pages has about a tenth of this.
 pub const MAX_BYTES: usize = 64 << 10;

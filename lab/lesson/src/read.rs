@@ -32,7 +32,10 @@ impl<'a> Value<'a> {
     }
 
     fn table(self, example: &str) -> Read<&'a DeTable<'a>> {
-        self.tree.get_ref().as_table().ok_or_else(|| self.error(format!("{}: expected a table, as {example}", self.key)))
+        self.tree
+            .get_ref()
+            .as_table()
+            .ok_or_else(|| self.error(format!("{}: expected a table, as {example}", self.key)))
     }
 
     fn get(self, key: &'a str) -> Option<Self> {

@@ -45,7 +45,10 @@ pub static CLASSICS: [Built; 9] = [
         "Leader election",
         "The first election|vote|term|timeout|candidate",
         0,
-        &["No node leads yet. Press play: whose timer runs out first?", "Crash the leader. How long do the others take to notice?"],
+        &[
+            "No node leads yet. Press play: whose timer runs out first?",
+            "Crash the leader. How long do the others take to notice?",
+        ],
         include_str!("../scenarios/first-election.toml"),
     ),
     shown(
@@ -53,7 +56,10 @@ pub static CLASSICS: [Built; 9] = [
         "Log replication",
         "|committed|commit index|quorum loss|majority",
         420,
-        &["A client asks for x = 1 in a moment. On how many disks is it when it is committed?", "At [900 ms] a third follower crashes. What becomes of x = 3?"],
+        &[
+            "A client asks for x = 1 in a moment. On how many disks is it when it is committed?",
+            "At [900 ms] a third follower crashes. What becomes of x = 3?",
+        ],
         include_str!("../scenarios/log-replication.toml"),
     ),
     shown(
@@ -69,7 +75,10 @@ pub static CLASSICS: [Built; 9] = [
         "Figure 8",
         "Figure 8, held back|old entry on a majority|overwritten",
         710,
-        &["n5 lacks x = old and asks for votes in a moment. Who votes for it?", "At [995 ms] a majority holds x = old. Select the entry: why is it not committed?"],
+        &[
+            "n5 lacks x = old and asks for votes in a moment. Who votes for it?",
+            "At [995 ms] a majority holds x = old. Select the entry: why is it not committed?",
+        ],
         include_str!("../scenarios/figure-8.toml"),
     ),
     shown(
@@ -77,7 +86,10 @@ pub static CLASSICS: [Built; 9] = [
         "Split brain",
         "A cut-off leader cannot commit|network partition|two leaders|minority",
         600,
-        &["A partition cuts the leader off in a moment. How long does it believe that it leads?", "At [1.7 s] the network heals. What happens to x = 2?"],
+        &[
+            "A partition cuts the leader off in a moment. How long does it believe that it leads?",
+            "At [1.7 s] the network heals. What happens to x = 2?",
+        ],
         include_str!("../scenarios/cut-off-leader.toml"),
     ),
     shown(
@@ -85,7 +97,9 @@ pub static CLASSICS: [Built; 9] = [
         "Stale read",
         "|linearizable read|read index|old leader",
         1_500,
-        &["The old leader is cut off and does not know it. Select it and read x: which way of reading gives an old value?"],
+        &[
+            "The old leader is cut off and does not know it. Select it and read x: which way of reading gives an old value?",
+        ],
         include_str!("../scenarios/stale-read.toml"),
     ),
     shown(
@@ -101,7 +115,10 @@ pub static CLASSICS: [Built; 9] = [
         "Equivocating primary",
         "PBFT: the primary has two faces|byzantine|lying leader|equivocation",
         500,
-        &["The primary tells n4 another batch than n2 and n3 in a moment. Which batch gets a quorum?", "Select n1 later on: what is proven against it?"],
+        &[
+            "The primary tells n4 another batch than n2 and n3 in a moment. Which batch gets a quorum?",
+            "Select n1 later on: what is proven against it?",
+        ],
         include_str!("../../../tests/scenarios/pbft-two-faced-primary.toml"),
     ),
     shown(
@@ -109,7 +126,10 @@ pub static CLASSICS: [Built; 9] = [
         "Single-decree Paxos",
         "|synod|ballot|promise",
         90,
-        &["A client asks n1 for x = 1 in a moment. What does each acceptor store in each phase?", "Crash n1 before the value is chosen, and time n2 out. What do the promises report?"],
+        &[
+            "A client asks n1 for x = 1 in a moment. What does each acceptor store in each phase?",
+            "Crash n1 before the value is chosen, and time n2 out. What do the promises report?",
+        ],
         include_str!("../../../tests/scenarios/paxos-single-decree.toml"),
     ),
 ];

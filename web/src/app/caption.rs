@@ -4,6 +4,7 @@
 //! notice replaces the caption, never the picture or the board. It disappears by itself unless it has the pointer or
 //! the focus.
 
+use quorumscope_figure::glossary::literal;
 use yew::prelude::*;
 
 use super::App;
@@ -11,6 +12,7 @@ use super::Message;
 use crate::js;
 use crate::model::Action;
 use crate::model::selection::{Tool, Views};
+use crate::parts::door::Door;
 use crate::parts::emits;
 use crate::parts::icons::{Icon, glyph};
 use crate::parts::part::part;
@@ -35,11 +37,12 @@ impl App {
         let choosing = matches!(model.tool, Tool::Partition(_)) && model.shown_views() != Views::Lanes;
         let instead = match model.computing() {
             Some(computing) => Some(words::computing(&computing)),
+            None if !choosing && let Some(age) = model.age() => Some(age),
             None if model.shown_views() == Views::Lanes && left_out > 0 => Some(lanes::left_out(left_out)),
             None if choosing => None,
             None => {
                 let silence = || model.hurries().then(|| hints::SILENCE.into());
-                model.look().map(Into::into).or_else(|| model.sentence()).or_else(silence)
+                model.look().map(Into::into).or_else(|| model.sentence().map(|told| literal(&told))).or_else(silence)
             }
         };
         let props = HintProps {
@@ -47,10 +50,15 @@ impl App {
             playing: model.playing,
             choosing,
             offers: model.offered(),
-            gone: model.gone,
             instead,
         };
         html! { <div class="caption">{ self.note() }{ part(props, hint_line) }{ self.search() }{ self.notice() }</div> }
+    }
+
+    /// The page that asks for the link of a live cluster.
+    pub(super) fn door(&self) -> Html {
+        let problem = self.model.notice.as_ref().map(|notice| notice.text.clone()).unwrap_or_default();
+        html! { <div class={classes!("app", self.room().names())}>{ self.top(false) }<Door {problem} /></div> }
     }
 
     /// The note attached to a share link, until the user closes it.
@@ -99,7 +107,8 @@ impl App {
 
     /// Removes the notice with this number after its timeout, if it is still shown and has neither pointer nor focus.
     pub(super) fn forget(&mut self, context: &Context<Self>, number: u32) {
-        if self.noticed.1 != number {
+        // Outside a live cluster, the notice says why.
+        if self.noticed.1 != number || self.model.is_outside() {
             return;
         }
         if js::is_there(IN_USE) {

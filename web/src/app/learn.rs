@@ -10,6 +10,7 @@ use super::App;
 use crate::js;
 use crate::link::LESSON_LECTURE;
 use crate::model::lesson::{Learn, Learning, Phase};
+use crate::model::selection::Views;
 use crate::model::{Action, Notice};
 use crate::parts::glossary::Glossary;
 use crate::parts::learn::{ListProps, PageProps, list, page};
@@ -73,7 +74,14 @@ impl App {
         // The timeline shows the future, so it waits for the answer. A small room has no place for it.
         let has_bar = show.has(Item::Timeline) && room.has_two() && !room.is_narrow();
         let shows_bar = has_bar && matches!(learning.phase, Phase::Answered(_));
-        let class = classes!("app", "learning", room.names(), model.lecture.then_some("lecture"), model.playing.then_some("playing"), has_bar.then_some("timed"));
+        let class = classes!(
+            "app",
+            "learning",
+            room.names(),
+            model.lecture.then_some("lecture"),
+            model.playing.then_some("playing"),
+            has_bar.then_some("timed")
+        );
         html! {
             <div key="learning" {class} style={model.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", room.scale))} onclick={Callback::from(|event: MouseEvent| js::release(&event))}>
                 { self.top(false) }
@@ -82,7 +90,7 @@ impl App {
                 </section>
                 <main ref={self.stage.clone()} class="stage" {inert} aria-label={regions::STAGE}>
                     <div class="ring-box">
-                        <div class="picture" inert=true ref={self.ring.clone()}>{ self.picture() }</div>
+                        <div class="picture" inert={model.views != Views::Ring} ref={self.ring.clone()}>{ self.picture() }</div>
                         <div class="caption">
                             <p class="hint" aria-live="polite" data-testid="hint">{ learning.caption(model.cursor.time).unwrap_or_default() }</p>
                             if !learning.listing { { self.notice() } }

@@ -5,6 +5,7 @@ use yew::prelude::*;
 
 use super::App;
 use crate::document::Document;
+use crate::lessons::Item;
 use crate::model::Action;
 use crate::model::cursor::Cursor;
 use crate::model::selection::Selection;
@@ -15,7 +16,22 @@ use crate::scene::sides::is_weakened;
 impl App {
     /// What the picture of the cluster shows.
     fn details(&self) -> Details {
-        Details::default()
+        let Some(show) = self.model.learning.as_ref().map(|learning| &learning.slide().show) else {
+            return Details::default();
+        };
+        Details {
+            terms: show.has(Item::Terms),
+            roles: show.has(Item::Roles),
+            timers: show.has(Item::Timers),
+            disks: show.has(Item::Disks),
+            clients: show.has(Item::Clients),
+            heartbeats: show.has(Item::Heartbeats),
+            values: show.has(Item::Values),
+            legend: show.has(Item::Legend),
+            actions: false,
+            controls: false,
+            ..Details::default()
+        }
     }
 
     /// The cluster of the open run.

@@ -166,7 +166,8 @@ impl Model {
         let scenario = Scenario { name: words::run(&lesson.file.name, page + 1), ..slide.scenario.clone() };
         let start = Place { time: slide.start.0 as f64, position: None };
         let pictures = [(Item::Lanes, "lanes"), (Item::Round, "round")];
-        self.views = pictures.iter().find(|(item, _)| slide.show.has(*item)).map_or(Views::Ring, |it| Views::named(it.1));
+        self.views =
+            pictures.iter().find(|(item, _)| slide.show.has(*item)).map_or(Views::Ring, |it| Views::named(it.1));
         self.sheet = None;
         let (chosen, phase) = (None, Phase::Asked);
         self.learning = Some(Learning { lesson, page, chosen, phase, listing: false, came: Vec::new(), judged: -1.0 });
@@ -250,7 +251,7 @@ impl Model {
         let Some(learning) = self.running().filter(|_| self.opening.is_none()) else { return Vec::new() };
         let (answer, end) = learning.outcome();
         let end = if self.finished { end.min(self.cursor.known) } else { end };
-        if self.cursor.time < end || (answer.is_none() && learning.judged < end) {
+        if self.cursor.time < end || (answer.is_none() && learning.judged <= end && !self.finished) {
             return Vec::new();
         }
         let mut effects = vec![Effect::ShowAnswer];

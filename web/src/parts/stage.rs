@@ -196,7 +196,7 @@ fn ground(props: &RestProps) -> Html {
     canvas(&props.cluster.ground(&props.view, props.selection), &selects(&props.on))
 }
 
-fn nodes(RestProps { cluster, selection, tool, on, .. }: &RestProps) -> Html {
+fn nodes(RestProps { cluster, view, selection, tool, on, .. }: &RestProps) -> Html {
     let (choosing, chosen) = match tool {
         Tool::Partition(chosen) => (true, chosen.iter().copied().collect()),
         Tool::Select => (false, Vec::new()),
@@ -205,7 +205,7 @@ fn nodes(RestProps { cluster, selection, tool, on, .. }: &RestProps) -> Html {
         Selection::Node(node) if choosing => Action::Choose(node),
         other => Action::Select(Some(other)),
     });
-    canvas(&cluster.nodes(&Pointed { selection: *selection, chosen, term: Some(glossary::number()) }), &on)
+    canvas(&cluster.nodes(&Pointed { selection: *selection, chosen, term: Some(glossary::number(view.era())) }), &on)
 }
 
 /// What changes with every frame, below the nodes. Each kind has its own group, so that messages keep their elements.
@@ -321,8 +321,6 @@ pub struct HintProps {
     pub choosing: bool,
     /// The source's capabilities.
     pub offers: Offers,
-    /// `Some` if the live cluster has disconnected; true if it refused the page from the start.
-    pub gone: Option<bool>,
     /// A text that replaces the hint.
     pub instead: Option<String>,
 }
@@ -330,14 +328,10 @@ pub struct HintProps {
 /// One line that says what to try next.
 pub fn hint_line(props: &HintProps) -> Html {
     let device = if js::media("(hover: none)") { hints::Device::Touch } else { hints::Device::Keyboard };
-    let text = match props.gone {
-        Some(true) => hints::REFUSED.to_owned(),
-        Some(false) => hints::GONE.to_owned(),
-        None => match &props.instead {
-            Some(instead) => instead.clone(),
-            None if props.choosing => act::PARTITION_HINT.to_owned(),
-            None => hint::next(&props.view, props.playing, props.offers, device),
-        },
+    let text = match &props.instead {
+        Some(instead) => instead.clone(),
+        None if props.choosing => act::PARTITION_HINT.to_owned(),
+        None => hint::next(&props.view, props.playing, props.offers, device),
     };
     html! { <p class="hint" data-testid="hint">{ explained(&text) }</p> }
 }

@@ -37,7 +37,8 @@ fn answers(lesson: &str) -> Vec<String> {
     }
     let next = questions.iter().skip(1).map(|question| question.at).chain([end]);
     let answers = questions.iter().zip(next).enumerate().map(|(number, (question, next))| {
-        let (choice, time) = map.player.answer(number).unwrap_or_else(|| panic!("no answer to: {}", question.page.ask.text));
+        let (choice, time) =
+            map.player.answer(number).unwrap_or_else(|| panic!("no answer to: {}", question.page.ask.text));
         assert!(time <= next, "the run gives away the next question");
         // The numbers in these lessons are the federation's constants, which no fact states.
         let is_name = |word: &Word| word.text.starts_with(char::is_alphabetic);

@@ -54,7 +54,8 @@ impl Scenario {
     /// # Errors
     /// The first thing that is wrong with it.
     pub fn read(text: &str) -> Result<Self, ScenarioError> {
-        let read = if Lesson::is_meant(text) { lesson::read(text) } else { parse(text).and_then(|file| scenario(&file)) };
+        let read =
+            if Lesson::is_meant(text) { lesson::read(text) } else { parse(text).and_then(|file| scenario(&file)) };
         read.map_err(|error| located(text, error))
     }
 }

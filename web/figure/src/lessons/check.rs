@@ -37,7 +37,8 @@ impl Lesson {
     }
 
     fn check_page(&self, page: &Page, slide: &Slide) -> Checked {
-        let failed = |message: String| Checked { problems: vec![self.file.error(page.at.place, message)], ..Checked::default() };
+        let failed =
+            |message: String| Checked { problems: vec![self.file.error(page.at.place, message)], ..Checked::default() };
         let mut run = match Run::new(&Scenario { expect: slide.claims.clone(), ..slide.scenario.clone() }) {
             Ok(run) => run,
             Err(error) => return failed(error.message),
@@ -53,12 +54,14 @@ impl Lesson {
                 return failed(format!("this page has more than {MAX_RECORDS} records: let it end earlier"));
             }
         }
-        run.run_until(outcome(&run).1);
+        // A run judges an instant when it leaves it.
+        run.run_until(Time(outcome(&run).1.0 + 1));
         if let Some(error) = run.error() {
             return failed(error.to_string());
         }
         let (answer, end) = outcome(&run);
-        let mut checked = Checked { answer, end, lines: lines(&records, slide.scenario.protocol), problems: Vec::new() };
+        let mut checked =
+            Checked { answer, end, lines: lines(&records, slide.scenario.protocol), problems: Vec::new() };
         let mut report = |place: usize, message: String| checked.problems.push(self.file.error(place, message));
 
         match answer {
@@ -94,6 +97,7 @@ impl Lesson {
 fn lines(records: &[Record], protocol: ProtocolName) -> Vec<(Time, String)> {
     let by_id: BTreeMap<_, _> = records.iter().map(|record| (record.id, record)).collect();
     let lookup = |id| by_id.get(&id).copied();
-    let is_told = |record: &&Record| matches!(record.body, Body::Noted(_)) || narrate::line(record, protocol, lookup).is_some();
+    let is_told =
+        |record: &&Record| matches!(record.body, Body::Noted(_)) || narrate::line(record, protocol, lookup).is_some();
     records.iter().filter(is_told).map(|record| (record.at, why::explain(record, protocol, lookup).sentence)).collect()
 }

@@ -22,7 +22,8 @@ const COMPRESSION: u8 = 9;
 /// The fragment that opens a page of a lesson. `page` counts from 0.
 #[must_use]
 pub fn make(lesson: &Lesson, page: usize) -> String {
-    let packed = || format!("~{}", URL_SAFE_NO_PAD.encode(compress_to_vec_zlib(lesson.file.text.as_bytes(), COMPRESSION)));
+    let packed =
+        || format!("~{}", URL_SAFE_NO_PAD.encode(compress_to_vec_zlib(lesson.file.text.as_bytes(), COMPRESSION)));
     let name = lesson.id().map_or_else(packed, Into::into);
     if page == 0 { format!("{PREFIX}{name}") } else { format!("{PREFIX}{name}/{}", page + 1) }
 }

@@ -65,7 +65,8 @@ pub static BUILT_IN: [BuiltIn; 13] = built_in![
 #[must_use]
 pub fn nth(number: usize) -> Option<Arc<Lesson>> {
     let built = BUILT_IN.get(number)?;
-    let read = || Lesson { number: Some(number), ..Lesson::read(built.text).expect("a test reads every built-in file") };
+    let read =
+        || Lesson { number: Some(number), ..Lesson::read(built.text).expect("a test reads every built-in file") };
     Some(Arc::clone(built.read.get_or_init(|| Arc::new(read()))))
 }
 

@@ -56,7 +56,8 @@ const NAMES: [(&str, Item); 14] = [
 ];
 
 /// What a page shows if its lesson does not say.
-const USUAL: [Item; 7] = [Item::Cluster, Item::Terms, Item::Timers, Item::Clients, Item::Roles, Item::Heartbeats, Item::Legend];
+const USUAL: [Item; 7] =
+    [Item::Cluster, Item::Terms, Item::Timers, Item::Clients, Item::Roles, Item::Heartbeats, Item::Legend];
 
 /// Items that take the same place.
 const RIVALS: [&[Item]; 2] = [&[Item::Cluster, Item::Lanes, Item::Round], &[Item::Log, Item::Board]];
@@ -74,7 +75,9 @@ impl Show {
             };
             let is_taken = |rivals: &&[Item]| rivals.contains(&item) && rivals.iter().any(|it| items.contains(it));
             if RIVALS.iter().any(is_taken) {
-                return Err(file.error(*place, "a page shows one of cluster, lanes and round, and one of log and board"));
+                return Err(
+                    file.error(*place, "a page shows one of cluster, lanes and round, and one of log and board")
+                );
             }
             items.push(item);
         }
