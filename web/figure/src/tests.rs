@@ -75,7 +75,7 @@ fn every_scenario_and_every_page_of_a_lesson_has_a_name() {
         }
         assert!(read(lesson.slides.len() + 1).is_err(), "{id}");
     }
-    assert_eq!(crate::pages().count(), crate::lessons::all().map(|lesson| lesson.slides.len()).sum());
+    assert_eq!(crate::pages().count(), crate::lessons::all().map(|lesson| lesson.slides.len()).sum::<usize>());
 }
 
 #[test]

@@ -12,6 +12,7 @@ use quorumscope_lab::trace::{narrate, why};
 
 use super::{Error, Lesson, Page, Slide, time};
 use crate::MAX_RECORDS;
+use crate::glossary::plain;
 
 /// A page after its run.
 #[derive(Debug, Default)]
@@ -99,5 +100,5 @@ fn lines(records: &[Record], protocol: ProtocolName) -> Vec<(Time, String)> {
     let lookup = |id| by_id.get(&id).copied();
     let is_told =
         |record: &&Record| matches!(record.body, Body::Noted(_)) || narrate::line(record, protocol, lookup).is_some();
-    records.iter().filter(is_told).map(|record| (record.at, why::explain(record, protocol, lookup).sentence)).collect()
+    records.iter().filter(is_told).map(|record| (record.at, plain(&why::explain(record, protocol, lookup).sentence))).collect()
 }
