@@ -26,7 +26,7 @@ pub struct Arguments {
     /// Prints the names of the built-in scenarios
     #[arg(long, exclusive = true)]
     list: bool,
-    /// The moment to draw, such as 2s [default: the middle caption, or else the end]
+    /// The moment to draw, such as 2s [default: the middle caption, or else shortly before the last commit]
     #[arg(long, value_name = "TIME", value_parser = read_time, conflicts_with_all = ["from", "to"])]
     at: Option<Time>,
     /// The start of an animation, or with --lanes of the diagram
@@ -41,7 +41,7 @@ pub struct Arguments {
     /// Adds the logs
     #[arg(long)]
     logs: bool,
-    /// Any of cluster, logs and lanes, separated by commas
+    /// Any of cluster, round, board, logs and lanes, separated by commas
     #[arg(long, value_parser = Panel::named, value_delimiter = ',', default_value = "cluster")]
     panels: Vec<Panel>,
     /// auto follows the reader's browser; light and dark need no CSS
@@ -50,7 +50,7 @@ pub struct Arguments {
     /// In pixels
     #[arg(long, default_value_t = 640, value_parser = value_parser!(u32).range(280..=4_000))]
     width: u32,
-    /// In pixels, at least half the default [default: cluster 340 + logs 150 + lanes 220]
+    /// In pixels, at least half the default [default: cluster 340 + round 340 + board 180 + logs 150 + lanes 220]
     #[arg(long, value_parser = value_parser!(u32).range(75..=4_000))]
     height: Option<u32>,
     /// Overrides the scenario's protocol
@@ -104,6 +104,7 @@ fn draw(source: &str, arguments: &Arguments) -> Result<String, Error> {
         eprintln!("quorumscope: skipped {skipped}");
     }
 
+    let at = to.or(arguments.at).unwrap_or_else(|| figure.opening());
     let panels = arguments.panels.iter().copied().chain(logs.then_some(Panel::Logs)).collect();
     let (width, height) = (arguments.width.into(), arguments.height.map(f64::from));
     let look = Look { width, height, panels, theme, ..Look::default() };

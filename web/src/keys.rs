@@ -83,6 +83,7 @@ fn meaning(name: &str, value: &str, model: &Model) -> Option<Command> {
         "search" => Action::Search(Some(String::new())),
         "propose" => return Some(Command::Focus("#propose-key", Some(Sheet::Inspector))),
         "views" => Action::Views(model.shown_views().next(model.board_kind().is_some(), model.has_two)),
+        "phases" => Action::Views(model.shown_views().other_axis()),
         "more-time" => Action::Span(2.0),
         "less-time" => Action::Span(0.5),
         "undo" if model.can_undo() => Action::Undo,
@@ -122,7 +123,7 @@ fn sheet(sheet: Sheet, model: &Model) -> Action {
 fn view(digit: &str, model: &Model) -> Option<Views> {
     match digit {
         "1" => Some(Views::Ring),
-        "2" => Some(Views::Lanes),
+        "2" => Some(Views::lanes(model.board_kind().is_some())),
         "3" => Some(Views::Log),
         "4" if model.board_kind().is_some() => Some(Views::Board),
         _ => None,

@@ -31,6 +31,7 @@ export const KEYS = [
   [{ P: "propose" }, LABORATORY, "ask as a client"],
   [{ F: "rules" }, ["laboratory"], "switch rules off, and find a run that breaks"],
   [{ V: "views" }, LABORATORY, "both views, ring, lanes, log, votes or blocks"],
+  [{ R: "phases" }, LABORATORY, "lanes by phase or in real time"],
   [{ "↑": null, "↓": null }, LABORATORY, "the message in the lanes, the entry in the logs, or the underlined word before, after"],
   [{ Tab: null, Enter: null }, ["map"], "go to a zone, a node or an agent, and select it. On a node, the arrows go to its neighbours"],
   [{ "/": "search" }, [...LABORATORY, "docs"], "search"],

@@ -11,14 +11,15 @@ use super::App;
 use super::Message;
 use crate::js;
 use crate::model::Action;
-use crate::model::selection::{Tool, Views};
+use crate::model::pair::{Pairing, With};
+use crate::model::selection::Tool;
 use crate::parts::door::Door;
 use crate::parts::emits;
 use crate::parts::icons::{Icon, glyph};
 use crate::parts::part::part;
 use crate::parts::search::SearchField;
 use crate::parts::stage::{HintProps, hint_line};
-use crate::words::{self, act, hints, inspect, lanes, share};
+use crate::words::{self, act, hints, inspect, share};
 
 /// How long a notice stays, in milliseconds: long enough to read it twice.
 const NOTICE_MS: i32 = 7_000;
@@ -33,12 +34,10 @@ impl App {
     /// The caption below the picture, with the note, the search field and the notice.
     pub(super) fn caption(&self) -> Html {
         let model = &self.model;
-        let left_out = model.cursor.lanes.left_out;
-        let choosing = matches!(model.tool, Tool::Partition(_)) && model.shown_views() != Views::Lanes;
+        let choosing = matches!(model.tool, Tool::Partition(_)) && !model.shown_views().has_lanes();
         let instead = match model.computing() {
             Some(computing) => Some(words::computing(&computing)),
             None if !choosing && let Some(age) = model.age() => Some(age),
-            None if model.shown_views() == Views::Lanes && left_out > 0 => Some(lanes::left_out(left_out)),
             None if choosing => None,
             None => {
                 let silence = || model.hurries().then(|| hints::SILENCE.into());
@@ -62,7 +61,7 @@ impl App {
     }
 
     /// The note attached to a share link, until the user closes it.
-    fn note(&self) -> Html {
+    pub(super) fn note(&self) -> Html {
         if self.model.note.is_empty() {
             return Html::default();
         }
@@ -90,6 +89,9 @@ impl App {
             <div class={classes!("notice", notice.bad.then_some("bad"))} role="status" data-testid="notice">
                 <span>{ &notice.text }</span>
                 if notice.undo && self.model.can_undo() { <button onclick={send(Action::Undo)}>{ act::UNDO }</button> }
+                if notice.undo && self.model.before().is_some() {
+                    <button data-testid="compare-futures" onclick={send(Action::Pair(Pairing::Open(With::Before)))}>{ words::pair::BOTH_FUTURES }</button>
+                }
                 <button class="square small" data-testid="notice-close" aria-label={inspect::CLOSE} onclick={send(Action::Notice(None))}>{ glyph(Icon::Close) }</button>
             </div>
         }

@@ -90,14 +90,13 @@ impl App {
                 </section>
                 <main ref={self.stage.clone()} class="stage" {inert} aria-label={regions::STAGE}>
                     <div class="ring-box">
-                        <div class="picture" inert={model.views != Views::Ring} ref={self.ring.clone()}>{ self.picture() }</div>
+                        <div class="picture" inert={model.views != Views::Ring} ref={self.ring.clone()}>{ self.picture_of(model, &self.on) }</div>
                         <div class="caption">
                             <p class="hint" aria-live="polite" data-testid="hint">{ learning.caption(model.cursor.time).unwrap_or_default() }</p>
                             if !learning.listing { { self.notice() } }
                         </div>
                     </div>
-                    if show.has(Item::Board) && model.board_kind().is_some() { { self.board(false) } }
-                    else if show.has(Item::Log) { { self.logs() } }
+                    if show.has(Item::Board) || show.has(Item::Log) { { self.table_of(model, &self.on) } }
                 </main>
                 <footer class={classes!("time", shows_bar.then_some("shown"))} {inert} aria-label={regions::TIMELINE}>{ self.timeline() }</footer>
                 if learning.listing {

@@ -236,9 +236,9 @@ fn silent_since(timeline: &Timeline, position: u64, node: NodeId) -> Option<Time
 
 /// The records up to the moment at which a node last became leader before a position, newest first.
 fn since_it_leads(timeline: &Timeline, position: u64, leader: NodeId) -> impl Iterator<Item = &Record> {
-    let mut marks = timeline.marks().iter().rev().skip_while(|mark| mark.position > position);
-    let began = marks.find(|mark| mark.kind == MarkKind::Leader && mark.node == Some(leader));
-    let position = began.map_or(0, |mark| mark.position);
+    let now = position.checked_sub(1).and_then(|last| timeline.record(last)).map_or(Time(0), |record| record.at);
+    let band = timeline.terms().iter().rfind(|band| band.leader == leader && band.from <= now);
+    let position = band.map_or(0, |band| timeline.position_at(band.from).min(position));
     (position.saturating_sub(SEARCHED)..position).rev().filter_map(|at| timeline.record(at))
 }
 

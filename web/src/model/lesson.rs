@@ -130,8 +130,8 @@ impl Model {
                 learning.listing = listing;
                 self.playing &= !listing;
             }
-            (Learn::Leave, Some(learning)) => {
-                if learning.slide().show.has(Item::Log) || self.views == Views::Ring {
+            (Learn::Leave, Some(_)) => {
+                if self.views == Views::Ring {
                     self.views = Views::Both;
                 }
                 return self.open(self.scenario.clone(), Some(self.cursor.place()));
@@ -165,9 +165,8 @@ impl Model {
         let Some(slide) = lesson.slides.get(page) else { return Vec::new() };
         let scenario = Scenario { name: words::run(&lesson.file.name, page + 1), ..slide.scenario.clone() };
         let start = Place { time: slide.start.0 as f64, position: None };
-        let pictures = [(Item::Lanes, "lanes"), (Item::Round, "round")];
-        self.views =
-            pictures.iter().find(|(item, _)| slide.show.has(*item)).map_or(Views::Ring, |it| Views::named(it.1));
+        let pictures = [(Item::Lanes, Views::Lanes), (Item::Round, Views::Round)];
+        self.views = pictures.into_iter().find(|(item, _)| slide.show.has(*item)).map_or(Views::Ring, |(_, it)| it);
         self.sheet = None;
         let (chosen, phase) = (None, Phase::Asked);
         self.learning = Some(Learning { lesson, page, chosen, phase, listing: false, came: Vec::new(), judged: -1.0 });

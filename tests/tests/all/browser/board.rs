@@ -12,10 +12,10 @@ use super::{Look, browse};
 const GRIDS: &str = r#"
     return [...document.querySelectorAll('[data-testid^="grid-"]')].map(grid => ({
         node: grid.dataset.testid.slice(5),
-        says: grid.querySelector('.of span').textContent,
-        groups: [...grid.querySelectorAll('[scope=colgroup]')].map(head => head.getAttribute('aria-label')),
-        heard: grid.querySelectorAll('[aria-label=heard]').length,
-        counts: [...grid.querySelectorAll('tfoot td')].map(cell => cell.textContent).filter(text => text !== ''),
+        says: grid.querySelector('.says').textContent,
+        groups: [...grid.querySelectorAll('.subject')].map(head => head.getAttribute('aria-label')),
+        heard: grid.querySelectorAll('.heard').length,
+        counts: [...grid.querySelectorAll('.count')].map(cell => cell.textContent).filter(text => text !== ''),
     }))
 "#;
 
@@ -83,7 +83,7 @@ async fn tell(page: &Page, server: &Server) {
     page.wait_for("return document.querySelector('.board.alone') !== null && document.querySelector('.ring') === null")
         .await;
     picture("votes-alone").await;
-    page.click_on("[data-testid=grid-n3] button").await;
+    page.click_on("[data-testid=grid-n3] [role=button]").await;
     page.wait_for("return document.querySelector('[data-testid=grid-n3] [aria-pressed=true]') !== null").await;
     if page.look.is_phone() {
         page.read::<Option<bool>>("document.querySelector('.panel.open .sheet-close')?.click(); return null").await;

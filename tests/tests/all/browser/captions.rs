@@ -14,7 +14,7 @@ const COVERED: &str = r#"
     const apart = (a, b) => a.right <= b.left + 1 || b.right <= a.left + 1 || a.bottom <= b.top + 1 || b.bottom <= a.top + 1;
     const shown = (element) => { const box = element.getBoundingClientRect(); return box.width > 0 && box.height > 0; };
     const lines = [...document.querySelectorAll('.hint, .notice')].filter(shown).map(line => line.getBoundingClientRect());
-    const seen = '.node .body, .node .disk, .node .meter, .node .name, .node .role, .client, .grid, .board, .log table, .tree, .lane-name, .strip';
+    const seen = '.node .body, .node .disk, .node .meter, .node .name, .node .role, .client, .grid, .board, .log .row, .tree, .lane-name, .strip';
     return [lines.length, [...document.querySelectorAll(seen)].filter(shown)
         .filter(element => lines.some(line => !apart(line, element.getBoundingClientRect())))
         .map(element => element.className.baseVal ?? element.className)];
@@ -156,7 +156,8 @@ fn a_message_that_leaves_later_says_that_it_is_not_sent_yet() {
     browse(Look::WIDE, async |page, server| {
         open_at(page, server, "pbft-silent-primary", 0.02).await;
         page.click("views-lanes").await;
-        page.wait_for("return document.querySelector('[data-testid=lanes]') !== null").await;
+        page.click("lanes-axis").await;
+        page.wait_for("return document.querySelector('.lanes .cursor') !== null").await;
         super::keyboard::tab_to(page, "lanes").await;
         page.press(Key::Down.into()).await;
         page.wait_for("return document.querySelector('[data-testid=not-on-its-way]') !== null").await;
@@ -256,12 +257,12 @@ async fn in_full(page: &Page, server: &Server) {
     page.until("a pause", |seen| !seen.playing).await;
     page.click("views-log").await;
     page.wait_for("return document.querySelector('.log-only') !== null").await;
-    let entry = format!(".log .entry[title*='{VALUE}']");
-    assert!(
-        !text(page, &format!("{} .what", entry.replace('\'', "\\'"))).await.contains(VALUE),
-        "the cell has no room for it"
+    let find = format!(
+        "const entry = [...document.querySelectorAll('.log .entry')].find(entry => entry.firstChild.textContent.includes('{VALUE}'));
+         entry.id = 'long'; return entry.querySelector('.what').textContent"
     );
-    page.click_on(&entry).await;
+    assert!(!page.read::<String>(&find).await.contains(VALUE), "the cell has no room for it");
+    page.click_on("#long").await;
     page.wait_for(&format!(
         "return document.querySelector('.inspect .title')?.textContent.includes('{VALUE}') === true"
     ))

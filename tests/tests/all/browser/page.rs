@@ -35,7 +35,7 @@ const SEE: &str = r#"
     const slider = document.querySelector('[data-testid="timeline"]');
     return {
         nodes: all('[data-node]').map(({ dataset: node }) => ({ id: node.node, role: node.role, term: +node.term, status: node.status })),
-        log: all('[data-testid="log"] tbody tr').map(row => [...row.querySelectorAll('button.entry')].map(entry => entry.title)),
+        log: all('[data-testid="log"] .row').map(row => [...row.querySelectorAll('.entry > title')].map(title => title.textContent)),
         operations: all('[data-testid="operation"]').map(line => `${line.className}: ${line.textContent}`),
         messages: all('[data-testid="message"]').length,
         time: text('time'),

@@ -1,37 +1,48 @@
 //! How does one moment of a run become an SVG document?
 //!
-//! Panels are stacked vertically: `cluster`, `logs`, `lanes`. They draw what `scene` lays out, with a `pen`, and know
+//! Panels are stacked vertically: `cluster`, `round`, `board`, `logs`, `lanes`. They draw what `scene` lays out, and know
 //! no protocol. `film` merges many moments into an animation. A document has no ids, scripts or references, so any
 //! number of them can share a page.
 
+pub mod board;
+mod chain;
 pub mod cluster;
 mod film;
 mod labels;
-mod lanes;
-mod logs;
+pub mod lanes;
+pub mod logs;
 pub mod message;
+pub mod names;
 pub mod node;
-mod pen;
+mod note;
 mod ring;
+pub mod round;
+#[cfg(test)]
+mod round_tests;
 mod svg;
+mod tally;
 mod theme;
 pub mod traffic;
+pub mod wording;
 
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::scenario::unknown;
+use quorumscope_lab::trace::chart::Chart;
 use quorumscope_lab::trace::lanes::Lanes;
 use quorumscope_lab::view::View;
 
 pub(crate) use film::{FRAME_MS, Film};
-use pen::{Layer, Pen, stroke};
 pub(crate) use ring::Outlook;
 use svg::{LAYERS, Sprite, escape};
 pub use theme::{Theme, stylesheet};
 
 use crate::Error;
 use crate::scene::geometry::{Fixed, Point};
+use crate::scene::lanes::Frame;
 use crate::scene::layout::{Layout, Size};
 use crate::scene::motion::{Loss, Micros, Pace};
+use crate::shape::ink::{BACKGROUND, LINE};
+use crate::shape::{Layer, Shape, fill, stroke};
 
 /// A part of a figure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,10 +53,20 @@ pub enum Panel {
     Logs,
     /// A space-time diagram.
     Lanes,
+    /// The messages of one round, with a column for each phase.
+    Round,
+    /// The votes or blocks that the nodes hold. A protocol without a board shows its logs.
+    Board,
 }
 
 /// The panels from top to bottom, with their default heights in pixels.
-const PANELS: [(Panel, f64); 3] = [(Panel::Cluster, 340.0), (Panel::Logs, 150.0), (Panel::Lanes, 220.0)];
+const PANELS: [(Panel, f64); 5] = [
+    (Panel::Cluster, 340.0),
+    (Panel::Round, 340.0),
+    (Panel::Board, 180.0),
+    (Panel::Logs, 150.0),
+    (Panel::Lanes, 220.0),
+];
 
 /// The longest side of a figure, in pixels.
 const MAX_SIDE: f64 = 4_000.0;
@@ -87,7 +108,7 @@ impl Default for Look {
 }
 
 impl Panel {
-    /// Reads a name. The page's names for its views, `ring` and `log`, work too.
+    /// Reads a name. The page's names for its views, `ring`, `log`, `votes` and `blocks`, work too.
     ///
     /// # Errors
     /// An unknown name.
@@ -96,7 +117,9 @@ impl Panel {
             "cluster" | "ring" => Ok(Self::Cluster),
             "logs" | "log" => Ok(Self::Logs),
             "lanes" => Ok(Self::Lanes),
-            _ => Err(Error::Option(unknown("panel", name, ["cluster", "logs", "lanes"]))),
+            "round" => Ok(Self::Round),
+            "board" | "votes" | "blocks" => Ok(Self::Board),
+            _ => Err(Error::Option(unknown("panel", name, ["cluster", "logs", "lanes", "round", "board"]))),
         }
     }
 }
@@ -158,6 +181,8 @@ pub(crate) struct Moment<'a> {
     /// The events in `window`.
     pub lanes: &'a Lanes,
     pub window: (Micros, Micros),
+    /// The round at that time.
+    pub chart: &'a Chart,
 }
 
 impl Moment<'_> {
@@ -181,22 +206,33 @@ impl Moment<'_> {
     }
 
     fn sprites(&self, look: &Look) -> Vec<Sprite> {
-        let (mut pen, whole) = (Pen::new(look.theme), look.size());
-        pen.rect(Point::default(), (whole.width, whole.height), 0.0, pen::fill(theme::BACKGROUND));
-        pen.rest(Layer::Ground);
+        let (whole, mut corner) = (look.size(), Point::default());
+        let ground = Shape::rect(corner, (whole.width, whole.height), 0.0, fill(BACKGROUND)).on(Layer::Ground);
+        let mut sprites: Vec<Sprite> = svg::sprites(vec![ground], corner, look.theme).collect();
         for (panel, size) in look.sized() {
-            if pen.top > 0.0 {
-                pen.line(Point::new(0.0, 0.5), Point::new(size.width, 0.5), stroke(theme::LINE, 0.6));
-                pen.rest(Layer::Ground);
+            let mut shapes = self.panel(panel, size, look);
+            if corner.y > 0.0 {
+                let rule = Shape::line(Point::new(0.0, 0.5), Point::new(size.width, 0.5), stroke(LINE, 0.6));
+                shapes.push(rule.on(Layer::Ground));
             }
-            match panel {
-                Panel::Cluster => pen.shapes(ring::shapes(self, size, look)),
-                Panel::Logs => logs::draw(&mut pen, self.view, size),
-                Panel::Lanes => lanes::draw(&mut pen, self, size, look.window.is_none()),
-            }
-            pen.top += size.height;
+            sprites.extend(svg::sprites(shapes, corner, look.theme));
+            corner.y += size.height;
         }
-        pen.sprites
+        sprites
+    }
+
+    fn panel(&self, panel: Panel, size: Size, look: &Look) -> Vec<Shape> {
+        let Self { view, time, .. } = *self;
+        match panel {
+            Panel::Cluster => ring::shapes(self, size, look),
+            Panel::Logs => [logs::draw(view, size, None), logs::chunks(view, size, time, look.pace)].concat(),
+            Panel::Lanes => {
+                let frame = Frame::compact(size, view, self.window);
+                lanes::draw(view, self.lanes, &frame, look.window.is_none().then_some(time))
+            }
+            Panel::Round => round::draw(view, self.chart, size, 0.0, time, look.pace),
+            Panel::Board => board::within(view, size),
+        }
     }
 }
 

@@ -100,5 +100,9 @@ fn lines(records: &[Record], protocol: ProtocolName) -> Vec<(Time, String)> {
     let lookup = |id| by_id.get(&id).copied();
     let is_told =
         |record: &&Record| matches!(record.body, Body::Noted(_)) || narrate::line(record, protocol, lookup).is_some();
-    records.iter().filter(is_told).map(|record| (record.at, plain(&why::explain(record, protocol, lookup).sentence))).collect()
+    records
+        .iter()
+        .filter(is_told)
+        .map(|record| (record.at, plain(&why::explain(record, protocol, lookup).sentence)))
+        .collect()
 }
