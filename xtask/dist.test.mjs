@@ -31,7 +31,7 @@ function served(name, words, check) {
 }
 
 served("the laboratory comes compressed and under its policy, and elects a leader", SERVE, async (tab) => {
-  const headers = await (await tab.goto("/")).allHeaders();
+  const headers = await (await tab.goto("/#laboratory")).allHeaders();
   assert.equal(headers["content-encoding"], "br");
   assert.match(headers["content-security-policy"], /script-src [^;]*'sha256-/);
   await tab.getByTestId("node-n1").waitFor();

@@ -26,7 +26,7 @@ use super::part::part;
 use crate::js;
 use crate::model::cursor::Recent;
 use crate::model::insight::Insight;
-use crate::model::selection::{Selection, Sheet, Tool};
+use crate::model::selection::{Selection, Tool};
 use crate::model::{Action, hint};
 use crate::parts::emits;
 use crate::scene::geometry::{Point, inside};

@@ -177,7 +177,7 @@ inTab("a saved story opens from the server, and a live one keeps the view while 
 
 inTab("the laboratory hands over a folder of logs, keeps a trace, and continues a story", async (page) => {
   LOGS.forEach((log, member) => cpSync(log, join(scratch, "cluster", `${member}`, "raft.log")));
-  await page.goto(`${site.url}/index.html`);
+  await page.goto(`${site.url}/index.html#laboratory`);
   await page.getByTestId("scenario").waitFor();
   await page.getByTestId("open-file").setInputFiles(file("run.jsonl", '{"quorumscope_trace":2}\n'));
   await page.locator(".notice.bad", { hasText: "run.jsonl, line 1" }).waitFor();
