@@ -8,6 +8,7 @@ use web_sys::Element;
 use yew::prelude::*;
 
 use crate::js::{self, FrameTimes, SizeWatch};
+use crate::model::lesson::Learn;
 use crate::model::selection::{Selection, Sheet, Views};
 use crate::model::{Action, Effect, Model, Notice};
 use crate::parts::emits;
@@ -28,6 +29,7 @@ mod address;
 mod breaking;
 mod caption;
 mod files;
+mod learn;
 mod pair;
 mod picture;
 mod shell;
@@ -65,6 +67,8 @@ pub struct App {
     address: address::Address,
     /// The selector of the element to focus after the next render.
     wanted: Option<&'static str>,
+    /// The layout that was last drawn: whether it is a lesson's, and whether its list is open.
+    staged: Option<(bool, bool)>,
     /// Whether to scroll to a question's answer after the next render.
     answered: bool,
     /// The place for the signs in the help sheet.
@@ -149,6 +153,7 @@ impl Component for App {
             ring_watch: None,
             address: address::Address::default(),
             wanted: None,
+            staged: None,
             answered: false,
             help: None,
             focus: js::focus::Focus::watch(),
@@ -206,6 +211,9 @@ impl Component for App {
             return self.door();
         }
         let model = &self.model;
+        if let Some(learning) = &model.learning {
+            return self.lesson_stage(learning);
+        }
         let live = !model.offers.past;
         let sheet = |which: Sheet| (model.sheet == Some(which)).then_some("open");
         let shown = model.shown_views();
@@ -226,7 +234,7 @@ impl Component for App {
                 { self.top(true) }
                 <aside class={classes!("panel", "lesson", sheet(Sheet::Lesson))} {inert} aria-label={regions::LESSON}>
                     { self.sheet_close() }
-                    { part(lesson::Props { name, live, lesson: model.lesson(), file: model.file.clone(), files: self.files.clone(), computing: model.computing(), scenario: model.scenario.clone(), reseed: self.reseed.clone(), on: self.on.clone() }, lesson::lesson) }
+                    { part(lesson::Props { name, live, file: model.file.clone(), files: self.files.clone(), computing: model.computing(), scenario: model.scenario.clone(), reseed: self.reseed.clone(), on: self.on.clone() }, lesson::lesson) }
                 </aside>
                 <main ref={self.stage.clone()} class={classes!("stage", views, model.computing().map(|_| "computing"))} {inert} aria-label={regions::STAGE}>
                     if let Some(pair) = &model.pair { { self.pair_stage(pair) } } else {
@@ -247,10 +255,7 @@ impl Component for App {
                     <div class="lower" key={model.run}>{ self.clients() }{ self.checks() }</div>
                 </aside>
                 <footer class="time" {inert} aria-label={regions::TIMELINE}>
-                    <TimelineBar second={self.second_lane()} marks={model.cursor.marks.clone()} hits={model.search.as_ref().map(|search| search.hits.clone())}
-                        protocol={model.cursor.view.runs()} time={model.cursor.time} position={model.cursor.position} shown={model.shown()}
-                        width={self.strip_width} playing={model.playing} following={(live && model.gone.is_none()).then_some(model.following)} speed={model.speed}
-                        strip={self.strip.clone()} on={self.on.clone()} />
+                    { self.timeline() }
                 </footer>
                 <p class="aloud" aria-live="polite" data-testid="narration">{ &model.narration }</p>
                 if model.blank { { self.blank() } }
@@ -259,8 +264,10 @@ impl Component for App {
         }
     }
 
-    fn rendered(&mut self, context: &Context<Self>, first: bool) {
-        if first {
+    fn rendered(&mut self, context: &Context<Self>, _first: bool) {
+        // The laboratory and the lesson stage have different elements.
+        if self.restage() {
+            self.ring_watch = None;
             let (link, of_stage) = (context.link().clone(), context.link().clone());
             let strip = watch(&self.strip, move |size| link.send_message(Message::StripSize(size)));
             let stage = watch(&self.stage, move |size| of_stage.send_message(Message::StageSize(size)));
@@ -273,7 +280,7 @@ impl Component for App {
             js::focus(wanted);
         }
         if core::mem::take(&mut self.answered) {
-            js::bring_into_view(".page nav");
+            js::bring_into_view(".verdict");
         }
         if self.model.list.is_some() {
             js::bring_into_view("[role=option][aria-selected=true]");
@@ -294,7 +301,11 @@ fn watch(node: &NodeRef, callback: impl Fn(Size) + 'static) -> Option<SizeWatch>
 
 impl App {
     fn act(&mut self, context: &Context<Self>, action: Action) {
-        if matches!(action, Action::Open { .. } | Action::Trace(_) | Action::RunAgain) || pair::is_new_page(&action) {
+        if matches!(
+            action,
+            Action::Open { .. } | Action::Trace(_) | Action::RunAgain | Action::Learn(Learn::Open(..) | Learn::Leave)
+        ) || pair::is_new_page(&action)
+        {
             self.leave_in_history();
         }
         // If the inspector is a sheet, a tap on a node or a log entry opens it. Lecture mode keeps the stage in view.
@@ -354,6 +365,16 @@ impl App {
     /// Covers the page until a key press or a click.
     fn blank(&self) -> Html {
         html! { <button class="blank" aria-label={regions::BLANK} data-testid="blank" onclick={emits(&self.on, Action::Blank(false))}></button> }
+    }
+
+    fn timeline(&self) -> Html {
+        let (model, live) = (&self.model, !self.model.offers.past);
+        html! {
+            <TimelineBar second={self.second_lane()} marks={model.cursor.marks.clone()} hits={model.search.as_ref().map(|search| search.hits.clone())}
+                protocol={model.cursor.view.runs()} time={model.cursor.time} position={model.cursor.position} shown={model.shown()}
+                width={self.strip_width} playing={model.playing} following={(live && model.gone.is_none()).then_some(model.following)} speed={model.speed}
+                strip={self.strip.clone()} on={self.on.clone()} />
+        }
     }
 
     fn inspector(&self) -> Html {

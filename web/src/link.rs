@@ -8,15 +8,19 @@ use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::scenario::share::{self, Link};
 
 use crate::document::Document;
+use crate::lessons;
 use crate::model::Model;
 use crate::model::cursor::{Place, instant};
 use crate::model::pair::Side;
 use crate::model::selection::Views;
-use crate::scenarios::Built;
+use crate::scenarios::{self, Built};
 use crate::words::{self, notice};
 
 /// The suffix of the views' name in a link that opens in lecture mode.
 const LECTURE: &str = ", lecture";
+
+/// The end of a link that opens a lesson in lecture mode.
+pub const LESSON_LECTURE: &str = "&lecture";
 
 /// The content of an opened link.
 #[derive(Clone, Debug, PartialEq)]
@@ -56,11 +60,11 @@ impl Opened {
 /// Opens the link in a fragment. `None` if there is none, and a one-sentence error if it is invalid.
 #[must_use]
 pub fn open(fragment: &str) -> Option<Result<Opened, String>> {
-    if fragment.len() < 2 || fragment == "#learn" {
+    if fragment.len() < 2 {
         return None;
     }
     if fragment == "#laboratory" {
-        return Some(Ok(Opened::of(&crate::scenarios::LESSONS[0])));
+        return Some(Ok(Opened::of(scenarios::first())));
     }
     if let Some(name) = fragment.strip_prefix("#without=") {
         return Some(without(name).ok_or_else(|| words::rules::unknown(name)));
@@ -95,6 +99,9 @@ fn without(name: &str) -> Option<Opened> {
 /// The link to this moment, optionally in lecture mode.
 #[must_use]
 pub fn make(model: &Model, lecture: bool) -> Option<String> {
+    if let Some(learning) = &model.learning {
+        return Some(lessons::link::make(&learning.lesson, learning.page) + if lecture { LESSON_LECTURE } else { "" });
+    }
     let scenario = model.scenario.parsed()?.clone();
     let other = model.pair.as_ref().map(|pair| format!("\n{}", pair.other.scenario.text())).unwrap_or_default();
     let link = Link {

@@ -5,6 +5,7 @@ use quorumscope_lab::trace::face;
 use yew::prelude::*;
 
 use super::App;
+use crate::lessons::Item;
 use crate::model::selection::Views;
 use crate::model::{Action, Model};
 use crate::parts::part::part;
@@ -15,7 +16,22 @@ use crate::scene::sides::is_weakened;
 impl App {
     /// What the picture of the cluster shows.
     fn details(&self) -> Details {
-        Details::default()
+        let Some(show) = self.model.learning.as_ref().map(|learning| &learning.slide().show) else {
+            return Details::default();
+        };
+        Details {
+            terms: show.has(Item::Terms),
+            roles: show.has(Item::Roles),
+            timers: show.has(Item::Timers),
+            disks: show.has(Item::Disks),
+            clients: show.has(Item::Clients),
+            heartbeats: show.has(Item::Heartbeats),
+            values: show.has(Item::Values),
+            legend: show.has(Item::Legend),
+            actions: false,
+            controls: false,
+            ..Details::default()
+        }
     }
 
     /// The cluster or the lanes of a run.
@@ -55,7 +71,8 @@ impl App {
     pub(super) fn table_of(&self, run: &Model, on: &Callback<Action>) -> Html {
         let (view, shown, width) = (run.cursor.view.clone(), self.model.shown_views(), self.table_width());
         let (selection, on) = (run.selection, on.clone());
-        if shown != Views::Log && face::board_kind(&view).is_some() {
+        let wants_log = self.model.learning.as_ref().is_some_and(|learning| learning.slide().show.has(Item::Log));
+        if shown != Views::Log && !wants_log && face::board_kind(&view).is_some() {
             part(board::Props { view, width, alone: shown == Views::Board, selection, on }, board::board)
         } else {
             part(table::Props { view, time: run.cursor.time, pace: run.pace, width, selection, on }, table::log_table)
@@ -66,6 +83,7 @@ impl App {
     fn table_width(&self) -> f64 {
         const ENLARGED: f64 = 1.45;
         let is_large = self.model.lecture || !self.model.shown_views().has_picture() && self.model.pair.is_none();
+        let is_large = is_large && self.model.learning.is_none();
         let across = if self.model.pair.is_some() && !self.room().is_phone() { 2.0 } else { 1.0 };
         self.stage_width / across / if is_large && !self.room().is_phone() { ENLARGED } else { 1.0 }
     }
