@@ -4,7 +4,7 @@
 
 use yew::prelude::*;
 
-use super::{App, dialog};
+use super::App;
 use crate::js;
 use crate::keys::{self, Command};
 use crate::model::Action;
@@ -25,11 +25,12 @@ impl App {
         };
         // A link holds a scenario, so a run without one can only be saved.
         let (link, offers) = match model.scenario.parsed() {
+            Some(_) if model.learning.is_some() => ("lesson", "embed"),
             Some(_) => ("run", "save-trace embed"),
             None => ("none", "save-trace"),
         };
         html! {
-            <div class="top" inert={dialog(model.sheet).is_some() || model.blank}>
+            <div class="top" inert={model.blank}>
                 <shell-header {page} {link} {offers} note={model.note.clone()} lecture={model.lecture.to_string()} blank={model.blank.to_string()} />
                 if has_tools { <section class="bar" aria-label={regions::BAR}>{ self.tool_bar() }{ self.tools() }{ bar::panels(&self.on) }</section> }
                 if let Some(place) = &self.help { { create_portal(part((), |()| help::signs()), place.clone()) } }
@@ -48,7 +49,6 @@ impl App {
             has_two: model.has_two,
             board: model.board_kind(),
             list: model.list.clone(),
-            progress: model.progress.clone(),
             reseed: self.reseed.clone(),
             on: self.on.clone(),
         };
