@@ -2,7 +2,8 @@
 export type Time = number | string;
 /** A node: 2, "n2", or a selector such as "leader", "any-follower" or "rest". */
 export type NodeName = number | string;
-export type Panel = "ring" | "log" | "lanes";
+/** "lanes" shows real time, and "round" one round by phase. "votes" and "blocks" are other names for "board". */
+export type Panel = "ring" | "log" | "lanes" | "round" | "board" | "votes" | "blocks";
 export type Stop = "caption" | "election" | "commit" | "fault" | "violation" | "none";
 export type Theme = "auto" | "light" | "dark";
 

@@ -8,14 +8,15 @@
 
 use yew::prelude::*;
 
-use super::{App, Message};
+use super::{App, Message, learn};
 use crate::document::Document;
 use crate::js;
 use crate::link::{self, Opened};
 use crate::model::cursor::Place;
-use crate::model::lesson;
+use crate::model::pair::{Pairing, Side};
 use crate::model::selection::Views;
 use crate::model::{Action, Model, Notice};
+use crate::scenarios;
 use crate::source::live;
 use crate::words::notice;
 
@@ -39,13 +40,16 @@ struct Said {
     views: Views,
     lecture: bool,
     note: String,
+    /// The other run of a pair, and the inspected side.
+    pair: Option<(Document, Side)>,
 }
 
 impl Said {
     fn of(model: &Model) -> Self {
         let Model { scenario, views, lecture, note, .. } = model;
         let (scenario, note) = (scenario.clone(), note.clone());
-        Self { scenario, place: model.cursor.place(), views: *views, lecture: *lecture, note }
+        let pair = model.pair.as_ref().map(|pair| (pair.other.scenario.clone(), pair.inspected));
+        Self { scenario, place: model.cursor.place(), views: *views, lecture: *lecture, note, pair }
     }
 }
 
@@ -61,19 +65,25 @@ enum Origin {
 impl App {
     /// Opens the run in the address, or else the learner's next lesson.
     pub(super) fn open_what_the_address_says(&mut self, context: &Context<Self>) {
-        match link::open(&js::fragment()) {
+        let fragment = js::fragment();
+        match link::open(&fragment).filter(|_| !learn::is_addressed(&fragment)) {
             Some(Ok(opened)) => self.show(context, opened),
             Some(Err(reason)) => {
-                self.show(context, self.first());
+                self.show(context, Opened::of(scenarios::first()));
                 self.say(notice::and(&reason, notice::FIRST_INSTEAD), true);
             }
-            None => self.show(context, self.first()),
+            None => self.show_lesson(context, &fragment),
         }
     }
 
-    /// The run to show if the address names none.
-    fn first(&self) -> Opened {
-        Opened::of(lesson::next(&self.model.progress))
+    fn show_lesson(&mut self, context: &Context<Self>, fragment: &str) {
+        // The header's link opens the list, and can do so again only once the address has changed.
+        let lists = fragment == "#learn";
+        self.address.opening = Some(Origin::Address);
+        self.open_lesson(context, fragment);
+        if lists {
+            (self.address.opening, self.address.said) = (None, None);
+        }
     }
 
     /// Opens the run in an address that changed while the page was open. Undo restores the previous run.
@@ -86,10 +96,10 @@ impl App {
             return;
         }
         self.model.notice = None;
-        match link::open(&fragment) {
+        match link::open(&fragment).filter(|_| !learn::is_addressed(&fragment)) {
             Some(Ok(opened)) => self.show(context, opened),
             Some(Err(reason)) => self.say(notice::and(&reason, notice::GOES_ON), true),
-            None => self.show(context, self.first()),
+            None => self.show_lesson(context, &fragment),
         }
     }
 
@@ -142,7 +152,8 @@ impl App {
 
     /// Whether there is a run that an address can name.
     fn is_addressed(&self) -> bool {
-        self.model.offers.past && self.model.computing().is_none() && !self.model.cursor.view.nodes.is_empty()
+        let is_open = self.model.computing().is_none() && self.model.pair.as_ref().is_none_or(|pair| pair.is_open());
+        self.model.offers.past && is_open && !self.model.cursor.view.nodes.is_empty()
     }
 
     fn write_address(&mut self, as_another: bool) {
@@ -157,13 +168,16 @@ impl App {
     }
 
     fn show(&mut self, context: &Context<Self>, opened: Opened) {
-        let Opened { scenario, place, views, lecture, note, other_engine } = opened;
+        let Opened { scenario, place, views, lecture, note, pair, other_engine } = opened;
         self.address.opening = Some(Origin::Address);
         let action = match place {
             Some(place) => Action::Return { scenario, place },
             None => Action::Open { scenario, at: None },
         };
         self.act(context, action);
+        if let Some((other, side)) = pair {
+            self.act(context, Action::Pair(Pairing::Beside(other, side)));
+        }
         (self.model.views, self.model.lecture, self.model.note) = (views, lecture, note);
         if other_engine {
             self.say(notice::OTHER_ENGINE.into(), true);

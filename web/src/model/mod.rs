@@ -28,6 +28,7 @@ mod lesson_tests;
 mod live;
 #[cfg(test)]
 mod moment_tests;
+pub mod pair;
 mod playing;
 mod reading;
 pub mod search;
@@ -39,7 +40,7 @@ mod tests;
 use cursor::{Cursor, Place};
 use edits::Past;
 use insight::Insight;
-use lesson::Lesson;
+use lesson::{Learn, Learning};
 use playing::Goal;
 use search::Search;
 use selection::{Selection, Sheet, Tool, Views};
@@ -103,10 +104,11 @@ pub struct Model {
     pub progress: String,
     /// The filter text of the scenario list, and the index of the marked match; `None` while the list is closed.
     pub list: Option<(String, usize)>,
-    /// The lesson that is open.
-    lesson: Option<Lesson>,
-    /// The results of its question's choices.
-    choices: Vec<Expectation>,
+    /// The open lesson. Without one the page is the laboratory.
+    pub learning: Option<Learning>,
+    /// The second run, while two runs share the cursor.
+    pub pair: Option<Box<pair::Pair>>,
+    pairs: pair::Pairs,
     /// Operations that were asked for and that no client has sent yet.
     pending: Vec<(Time, String)>,
     /// Steps that were skipped, and why.
@@ -239,12 +241,12 @@ pub enum Action {
         /// The cursor's place.
         place: Place,
     },
-    /// To a page of the open lesson. After the last page, to the next entry in the list.
-    Turn(usize),
-    /// The learner predicts this choice.
-    Predict(usize),
+    /// Open a lesson, or go on in it.
+    Learn(Learn),
     /// Set the filter text of the scenario list and its marked entry; `None` closes the list.
     List(Option<(String, usize)>),
+    /// Open, inspect or leave a pair of runs.
+    Pair(pair::Pairing),
     /// The source has answered.
     Answered(Answer),
     /// Copy a link to this moment.
@@ -318,8 +320,9 @@ impl Model {
             gone: None,
             progress: String::new(),
             list: None,
-            lesson: None,
-            choices: Vec::new(),
+            learning: None,
+            pair: None,
+            pairs: pair::Pairs::default(),
             pending: Vec::new(),
             skipped: Vec::new(),
             crashed: Vec::new(),
@@ -344,9 +347,7 @@ impl Model {
     /// Applies one action and returns its effects.
     pub fn update(&mut self, action: Action) -> Vec<Effect> {
         let before = self.cursor.time;
-        let is_frame = matches!(action, Action::Frame(_));
-        let mut effects = self.reduce(action);
-        effects.extend(self.follow_breaking(before, is_frame));
+        let mut effects = self.reduce_both(action);
         effects.extend(self.reveal());
         if let Some(search) = &mut self.search {
             search.follow(&self.cursor.timeline);
@@ -355,13 +356,15 @@ impl Model {
         self.tell();
         if self.shown_views() == Views::Lanes {
             self.cursor.lay_lanes(lanes::window(self.cursor.time, self.span, self.cursor.began));
+        } else if self.shown_views() == Views::Round {
+            self.cursor.lay_chart();
         }
         effects
     }
 
     /// Says that a step was skipped, when the cursor passes it.
     fn tell_skipped(&mut self, before: Micros) {
-        let passed = |at: Time| at.0 as f64 > before && at.0 as f64 <= self.cursor.time;
+        let passed = |at: Time| self.pair.is_none() && at.0 as f64 > before && at.0 as f64 <= self.cursor.time;
         if let Some((at, reason)) = self.skipped.iter().rev().find(|(at, _)| passed(*at)) {
             self.notice = Some(Notice { text: words::notice::skipped(*at, reason), bad: false, undo: false });
         }
@@ -439,10 +442,10 @@ impl Model {
                 return self.open(scenario, at.map(|time| Place { time, position: None }));
             }
             Action::RunAgain => return self.open(self.scenario.prolonged(), Some(self.cursor.place())),
-            Action::Turn(page) => return self.lesson.map_or_else(Vec::new, |lesson| self.turn(lesson.of, page)),
-            Action::Predict(choice) => self.predict(choice),
+            Action::Learn(learn) => return self.learn(learn),
             Action::List(list) => self.list = list,
             Action::Trace(trace) => self.show_trace(trace),
+            Action::Pair(pairing) => return self.pairing(pairing),
             Action::SaveTrace => return vec![Effect::Save],
             Action::Return { scenario, place } => return self.open(scenario, Some(place)),
             Action::Answered(answer) => return self.answered(answer),

@@ -18,7 +18,7 @@ impl Model {
     /// The name of the run's board, if it has one.
     #[must_use]
     pub fn board_kind(&self) -> Option<&'static str> {
-        face::board_kind(&self.cursor.view)
+        face::board_kind(&self.cursor.view).or_else(|| self.pair.as_ref()?.other.board_kind())
     }
 
     /// The views that the stage shows for this run.
@@ -60,16 +60,13 @@ impl Model {
         }
     }
 
-    /// The first suggestion or the lesson's question, while the run is still paused at its opening moment.
+    /// The first suggestion, while the run is still paused at its opening moment.
     #[must_use]
     pub fn look(&self) -> Option<&'static str> {
         if self.playing || self.key != Some(self.cursor.time) {
             return None;
         }
-        match self.lesson() {
-            Some(lesson) => lesson.chosen.is_none().then_some(lesson.shown().question),
-            None => scenarios::by_name(&self.cursor.view.name)?.tries.first().copied(),
-        }
+        scenarios::by_name(&self.cursor.view.name)?.tries.first().copied()
     }
 
     /// The results of the expectations at the cursor. Those settled later count as open.
@@ -82,13 +79,13 @@ impl Model {
     /// Whether there is an edit to undo.
     #[must_use]
     pub fn can_undo(&self) -> bool {
-        !self.undo.is_empty()
+        self.pair.as_ref().map_or(!self.undo.is_empty(), |pair| !pair.undo.is_empty())
     }
 
     /// Whether there is an edit to redo.
     #[must_use]
     pub fn can_redo(&self) -> bool {
-        !self.redo.is_empty()
+        self.pair.as_ref().map_or(!self.redo.is_empty(), |pair| !pair.redo.is_empty())
     }
 
     /// How long a past event stays visible, in microseconds of the run.

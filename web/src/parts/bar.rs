@@ -31,8 +31,6 @@ pub struct Props {
     pub board: Option<&'static str>,
     /// The filter text of the scenario list, and its marked entry.
     pub list: Option<(String, usize)>,
-    /// How far the learner is in each lesson.
-    pub progress: String,
     /// Asks for another seed: this one, or the next.
     pub reseed: Callback<Option<u64>>,
     /// Receives the actions.
@@ -43,9 +41,11 @@ pub struct Props {
 pub fn bar(props: &Props) -> Html {
     let send = |action: Action| emits(&props.on, action);
     let view = |views: Views, text: &'static str| {
+        let pressed = props.views == views || props.views.has_lanes() && views.has_lanes();
+        let wanted = if views.has_lanes() { Views::lanes(props.board.is_some()) } else { views };
         html! {
-            <button aria-pressed={(props.views == views).to_string()} data-testid={format!("views-{}", views.name())}
-                onclick={send(Action::Views(views))}>{ text }</button>
+            <button aria-pressed={pressed.to_string()} data-testid={format!("views-{}", views.name())}
+                onclick={send(Action::Views(wanted))}>{ text }</button>
         }
     };
     html! {
@@ -58,7 +58,7 @@ pub fn bar(props: &Props) -> Html {
                 </span>
                 if props.gone.is_some() { <a class="pick" href="./" data-testid="simulations">{ texts::SIMULATIONS }</a> }
             } else {
-                { part(picker::Props { name: props.name.clone(), list: props.list.clone(), progress: props.progress.clone(), on: props.on.clone() }, picker::picker) }
+                { part(picker::Props { name: props.name.clone(), list: props.list.clone(), on: props.on.clone() }, picker::picker) }
                 { seed_field("seed", &props.scenario, &props.reseed, &props.on) }
             }
             <div class="segments" role="group" aria-label={texts::VIEWS}>

@@ -2,14 +2,16 @@
 //!
 //! This folder has all user-facing text that is not specific to a protocol, so that it can be translated in one place.
 //! Each area of the page has a file. The names of messages, roles and events come from the lab (`trace::face`,
-//! `trace::why`). A lesson's text is beside its scenario (`scenarios`).
+//! `trace::why`). A lesson's text is in its file (`lessons`).
 
 mod acts;
 mod bar_and_help;
 mod inspectors;
 pub mod lanes;
+pub mod learn;
 mod lessons;
 pub mod live;
+pub mod pair;
 pub mod rules;
 mod stages;
 mod timeline;
@@ -18,7 +20,7 @@ pub use acts::act;
 pub use bar_and_help::{bar, help, notice, share};
 pub use inspectors::{checks, insight, inspect, inspector};
 pub use lessons::{lesson, own};
-pub use stages::{board, hints, log, stage};
+pub use stages::{hints, stage};
 pub use timeline::{marks, search, time};
 
 /// The text that replaces a run while it is being computed.

@@ -6,10 +6,10 @@ use super::process::Server;
 use super::shape::fits_sideways;
 use super::{Look, browse};
 
-const STATE: &str = "[data-testid=positions] thead th:last-child small";
+const STATE: &str = ".board .state";
 
 async fn last_cell(page: &Page, node: &str) -> String {
-    text(page, &format!("[data-testid=board-{node}] td:last-child")).await
+    text(page, &format!("[data-testid=board-{node}] .cell:last-child text")).await
 }
 
 async fn recover(page: &Page, server: &Server) {
