@@ -372,7 +372,7 @@ impl App {
         html! {
             <TimelineBar second={self.second_lane()} marks={model.cursor.marks.clone()} hits={model.search.as_ref().map(|search| search.hits.clone())}
                 protocol={model.cursor.view.runs()} time={model.cursor.time} position={model.cursor.position} shown={model.shown()}
-                width={self.strip_width} playing={model.playing} following={(live && model.gone.is_none()).then_some(model.following)} speed={model.speed}
+                width={self.strip_width} playing={model.playing} following={(live && !model.gone).then_some(model.following)} speed={model.speed}
                 strip={self.strip.clone()} on={self.on.clone()} />
         }
     }

@@ -41,9 +41,9 @@ impl Model {
                 self.notice = Some(Notice { text: reason, bad: true, undo: false });
             }
             Answer::Skipped { at, reason } => self.skipped.push((at, reason)),
-            Answer::Detached { refused, reason } => {
+            Answer::Detached { reason } => {
                 self.halt();
-                self.gone = Some(refused);
+                self.gone = true;
                 self.offers = Offers::LIVE;
                 self.pending.clear();
                 self.notice = Some(Notice { text: reason, bad: true, undo: false });

@@ -71,6 +71,8 @@ pub struct Marks {
     pub marks: Vec<Mark>,
     /// The terms and their leaders.
     pub terms: Vec<TermBand>,
+    /// The periods whose records are missing.
+    pub gaps: Vec<(Time, Time)>,
     /// How many records are known.
     pub records: u64,
     /// Descriptions of some marks, by position.
@@ -160,6 +162,7 @@ impl Cursor {
             words,
             marks: self.timeline.marks().to_vec(),
             terms: self.timeline.terms().to_vec(),
+            gaps: super::live::gaps(&self.timeline),
             records: self.timeline.len(),
         });
     }

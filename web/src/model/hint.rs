@@ -31,8 +31,9 @@ pub fn next(view: &View, playing: bool, offers: Offers, device: Device) -> Strin
     let down = stopped(false).or_else(|| stopped(true));
     // A trace file and a watched cluster take no commands, so no hint suggests one.
     let only_looks = !offers.crash;
-    let asks =
-        view.nodes.values().filter(up).any(|node| matches!(node.status.role, Role::Candidate | Role::PreCandidate));
+    // A pre-vote beside a leader is no election: the leader's followers refuse it.
+    let campaigns = |role| role == Role::Candidate || role == Role::PreCandidate && leader.is_none();
+    let asks = view.nodes.values().filter(up).any(|node| campaigns(node.status.role));
     let asked_for = view.clients.values().any(|client| !client.operations.is_empty());
     if let Some(violation) = view.violations.last() {
         let conflict = ring::broken(view);
@@ -130,6 +131,8 @@ mod tests {
         view.nodes.get_mut(&NodeId(2)).expect("n2 is there").status.role = Role::Leader;
         let led = next(&view, true, Offers::SIMULATION, Device::Keyboard);
         assert_ne!(before, led);
+        view.nodes.get_mut(&NodeId(3)).expect("n3 is there").status.role = Role::PreCandidate;
+        assert_eq!(next(&view, true, Offers::SIMULATION, Device::Keyboard), led, "no election is on");
         assert!(led.contains("n2") && led.ends_with("crash it (K)."));
         let touch = next(&view, true, Offers::SIMULATION, Device::Touch);
         assert!(touch.ends_with("crash it.") && !touch.contains('('), "{touch}");

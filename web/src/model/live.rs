@@ -2,7 +2,7 @@
 
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::Time;
-use quorumscope_lab::trace::timeline::{MarkKind, Timeline};
+use quorumscope_lab::trace::timeline::{Mark, MarkKind, Timeline};
 
 use super::Model;
 use super::cursor::instant;
@@ -15,25 +15,26 @@ impl Model {
     /// Whether a live cluster was asked for, and none has let the page in.
     #[must_use]
     pub fn is_outside(&self) -> bool {
-        self.gone.is_some() && self.cursor.timeline.is_empty()
+        self.gone && self.cursor.timeline.is_empty()
     }
 
     /// Says how old the picture is, if it may be older than the cursor.
     #[must_use]
     pub fn age(&self) -> Option<String> {
-        let gap = gap(&self.cursor.timeline, self.cursor.position).map(words::gap);
-        gap.or_else(|| self.gone.map(|_| words::gone(instant(self.cursor.known))))
+        let now = instant(self.cursor.time);
+        let gap = self.cursor.marks.gaps.iter().find(|(from, to)| (*from..*to).contains(&now));
+        gap.copied().map(words::gap).or_else(|| self.gone.then(|| words::gone(instant(self.cursor.known))))
     }
 }
 
-/// The times at which the gap around a position begins and ends. It lasts until the next message or timer.
-fn gap(timeline: &Timeline, position: u64) -> Option<(Time, Time)> {
-    let before = timeline.marks().get(..timeline.marks().partition_point(|mark| mark.position <= position))?;
-    let mark = before.last().filter(|mark| mark.kind == MarkKind::Gap)?;
-    let is_routine = |record: &Record| matches!(record.body, Body::Delivered { .. } | Body::DeadlineReached);
-    let mut after = (mark.position..mark.position + SEARCHED).map_while(|at| Some((at, timeline.record(at)?)));
-    let (end, record) = after.find(|(_, record)| is_routine(record))?;
-    (position <= end).then_some((mark.at, record.at))
+/// The times at which each gap begins and ends. It lasts until the next message or timer.
+pub(super) fn gaps(timeline: &Timeline) -> Vec<(Time, Time)> {
+    let is_routine = |record: &&Record| matches!(record.body, Body::Delivered { .. } | Body::DeadlineReached);
+    let span = |mark: &Mark| {
+        let mut after = (mark.position..mark.position + SEARCHED).map_while(|at| timeline.record(at));
+        Some((mark.at, after.find(is_routine)?.at))
+    };
+    timeline.marks().iter().filter(|mark| mark.kind == MarkKind::Gap).filter_map(span).collect()
 }
 
 #[cfg(test)]
@@ -52,7 +53,6 @@ mod tests {
         };
         let mut timeline = Timeline::new();
         timeline.push((1..).zip(bodies).map(record).collect());
-        let within = Some((Time(20), Time(40)));
-        assert_eq!([1, 2, 3, 4].map(|position| gap(&timeline, position)), [None, within, within, None]);
+        assert_eq!(gaps(&timeline), [(Time(20), Time(40))]);
     }
 }

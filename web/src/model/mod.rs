@@ -98,8 +98,8 @@ pub struct Model {
     pub window: Option<Micros>,
     /// How much time the lanes show.
     pub span: Micros,
-    /// `Some` if the live cluster has disconnected; true if it refused the page from the start.
-    pub gone: Option<bool>,
+    /// Whether the live cluster has disconnected, or has not let the page in.
+    pub gone: bool,
     /// How far the learner is in each lesson.
     pub progress: String,
     /// The filter text of the scenario list, and the index of the marked match; `None` while the list is closed.
@@ -317,7 +317,7 @@ impl Model {
             notice: None,
             window: None,
             span: SPAN,
-            gone: None,
+            gone: false,
             progress: String::new(),
             list: None,
             learning: None,

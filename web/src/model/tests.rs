@@ -264,8 +264,8 @@ fn what_is_done_while_the_past_of_a_live_cluster_is_seen_is_said() {
 #[test]
 fn a_live_cluster_that_is_gone_offers_nothing() {
     let mut model = live();
-    model.update(Action::Answered(Answer::Detached { refused: false, reason: "gone".into() }));
-    assert_eq!((model.gone, model.offers), (Some(false), Offers::LIVE));
+    model.update(Action::Answered(Answer::Detached { reason: "gone".into() }));
+    assert_eq!((model.gone, model.offers), (true, Offers::LIVE));
 }
 
 pub(super) fn opened(id: &str, at: Micros) -> Page {

@@ -21,8 +21,8 @@ pub struct Props {
     pub scenario: Document,
     /// Whether the cluster is live.
     pub live: bool,
-    /// `Some` if the live cluster has disconnected; true if it refused the page from the start.
-    pub gone: Option<bool>,
+    /// Whether the live cluster has disconnected.
+    pub gone: bool,
     /// The views on the stage.
     pub views: Views,
     /// Whether the stage has room for two of them.
@@ -52,11 +52,10 @@ pub fn bar(props: &Props) -> Html {
         <>
             <h1 class="aloud">{ if props.live { texts::LIVE_TITLE } else { texts::TITLE } }</h1>
             if props.live {
-                <span class={classes!("live", props.gone.map(|_| "gone"))} title={texts::LIVE_NOTE} data-testid="live"><i></i>
-                    { match props.gone { None => texts::LIVE, Some(false) => texts::OFFLINE, Some(true) => texts::REFUSED } }
+                <span class={classes!("live", props.gone.then_some("gone"))} title={texts::LIVE_NOTE} data-testid="live"><i></i>
+                    { if props.gone { texts::OFFLINE } else { texts::LIVE } }
                     if !props.name.is_empty() { <b>{ &props.name }</b> }
                 </span>
-                if props.gone.is_some() { <a class="pick" href="./" data-testid="simulations">{ texts::SIMULATIONS }</a> }
             } else {
                 { part(picker::Props { name: props.name.clone(), list: props.list.clone(), on: props.on.clone() }, picker::picker) }
                 { seed_field("seed", &props.scenario, &props.reseed, &props.on) }

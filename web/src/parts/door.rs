@@ -32,7 +32,7 @@ pub fn Door(props: &Props) -> Html {
         <main class="door" data-testid="door">
             <h2>{ words::TITLE }</h2>
             <p>{ words::WHAT }</p>
-            if !props.problem.is_empty() { <p class="problem bad" role="alert" data-testid="notice">{ &props.problem }</p> }
+            if !props.problem.is_empty() && !*is_wrong { <p class="problem bad" role="alert" data-testid="notice">{ &props.problem }</p> }
             <ol>
                 <li><b>{ words::START }</b><code>{ words::COMMAND }</code><p class="quiet">{ words::OR_RUN }</p></li>
                 <li><label for="live-link">{ words::PASTE }</label>
@@ -44,7 +44,7 @@ pub fn Door(props: &Props) -> Html {
                     <p class="quiet">{ words::TOKEN }</p>
                 </li>
             </ol>
-            <p class="ways"><a href="docs/operating.html#watch-it-on-the-page">{ words::OWN_NODES }</a><a href="./#laboratory">{ words::SIMULATE }</a></p>
+            <p class="onward"><a href="docs/operating.html#watch-it-on-the-page">{ words::OWN_NODES }</a><a href="./#laboratory">{ words::SIMULATE }</a></p>
         </main>
     }
 }

@@ -199,6 +199,9 @@ fn strip(props: &StripProps) -> Html {
     html! {
         <g transform={format!("translate(0 {:.0})", props.top)}>
             { for props.marks.terms.iter().enumerate().filter_map(|(index, band)| band_of(band, props.protocol, index < props.begun, props.band, &ruler)) }
+            { for props.marks.gaps.iter().filter_map(|(from, to)| ruler.span(from.0 as f64, to.0 as f64)).map(|(x, width)| html! {
+                <path class="missing" d={format!("M{x:.1} {:.1}h{width:.1}", BAND.0 + props.band - 2.0)} />
+            }) }
             { for thinned(&props.marks.marks, &ruler).into_iter().map(|(mark, x)| mark_of(mark, x, &props.marks.words)) }
             { for props.hits.iter().flat_map(|hits| found(hits, &ruler)).map(|x| html! { <path class="hit" data-testid="hit" d={format!("M{x} 1v7")} /> }) }
         </g>

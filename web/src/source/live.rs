@@ -99,7 +99,7 @@ impl Live {
         let has_token = !attachment.token.is_empty();
         let Some(socket) = has_token.then(|| WebSocket::new(&attachment.url).ok()).flatten() else {
             let reason = if has_token { words::NO_ANSWER } else { "" };
-            answer.emit(Answer::Detached { refused: false, reason: reason.into() });
+            answer.emit(Answer::Detached { reason: reason.into() });
             return Self { socket: None, state, _listeners: Vec::new() };
         };
         socket.set_binary_type(BinaryType::Arraybuffer);
@@ -130,9 +130,8 @@ impl Live {
                 let mut state = state.borrow_mut();
                 let (problem, is_admitted) = (state.problem.take(), state.is_admitted);
                 drop(state);
-                let refused = problem.is_some() && !is_admitted;
                 let reason = match problem {
-                    Some(problem) if refused => {
+                    Some(problem) if !is_admitted => {
                         js::tab::forget(REMEMBERED);
                         words::refused(&problem)
                     }
@@ -140,7 +139,7 @@ impl Live {
                     None if is_admitted => notice::DISCONNECTED.into(),
                     None => words::NO_ANSWER.into(),
                 };
-                answer.emit(Answer::Detached { refused, reason });
+                answer.emit(Answer::Detached { reason });
             })
         };
         socket.set_onopen(Some(opened.as_ref().unchecked_ref()));

@@ -97,8 +97,6 @@ pub enum Answer {
     },
     /// The live cluster is gone.
     Detached {
-        /// Whether it refused the page from the start.
-        refused: bool,
         /// The reason, in one sentence.
         reason: String,
     },

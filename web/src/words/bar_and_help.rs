@@ -44,15 +44,11 @@ pub mod bar {
     pub const LIVE: &str = "live";
     /// The live cluster has disconnected.
     pub const OFFLINE: &str = "offline";
-    /// The live cluster refused the page.
-    pub const REFUSED: &str = "refused";
-    /// The link to the simulations, shown without a connection.
-    pub const SIMULATIONS: &str = "Open the simulations";
     /// Before the names of rules.
     pub const RULE_OFF: &str = "rule off: ";
     /// The live cluster's own caveat.
     pub const LIVE_NOTE: &str =
-        "A node's store survives a crash. It survives the end of serve if it is on disk (--data or --watch).";
+        "What a node has stored survives its crash. It survives the end of serve only with --data or --watch.";
     /// The panel of the scenario, on a phone.
     pub const OPEN_LESSON: &str = "Scenario";
     /// The inspector, on a phone.
@@ -82,7 +78,7 @@ pub mod notice {
     /// The simulation's worker did not start, or has stopped.
     pub const NO_WORKER: &str = "The simulation has stopped: its program did not load, or ran out of memory. Load the page again; it comes back to this run.";
     /// A file beside a live cluster.
-    pub const FILE_BESIDE_LIVE: &str = "Open the simulations first: a trace cannot be shown beside a live cluster.";
+    pub const FILE_BESIDE_LIVE: &str = "Go to the laboratory first: a trace cannot be shown beside a live cluster.";
     /// The module that reads and writes traces cannot be fetched.
     pub const NO_TRACES: &str =
         "The part of the page that reads and writes traces could not be loaded: check the connection, and try again.";

@@ -40,10 +40,10 @@ pub mod lesson {
     /// The heading while a run is being computed.
     pub const COMPUTING: &str = "Not there yet";
     /// A live cluster.
-    pub const LIVE_TEXT: &str = "These are native nodes. The page shows the records that they send to the relay.";
+    pub const LIVE_TEXT: &str = "These nodes are real, and run in real time. The page draws what they report.";
     /// Suggestions for a live cluster.
     pub const LIVE_TRIES: [&str; 3] = [
-        "Crash the [[leader]], here or by ending its process. Once their [[timers|election timeout]] have run out, the others elect the next.",
+        "Crash the [[leader]]. Once their [[timers|election timeout]] have run out, the others elect the next.",
         "Press Space to pause, choose 1/40 and play it again slowly.",
         "Set a key, then read it back through another node.",
     ];

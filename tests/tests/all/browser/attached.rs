@@ -95,7 +95,10 @@ fn live_asks_for_the_link_refuses_a_wrong_token_and_remembers_the_right_one() {
         page.write("live-link", &format!("live cluster  {}", server.live)).await;
         page.click("join").await;
         page.until_address("the token leaves the address", |address| address.ends_with("#live")).await;
-        page.reload().await;
+        page.click_on("shell-header a[href$='#laboratory']").await;
+        page.wait_for("return document.querySelector('[data-testid=scenario]') !== null").await;
+        page.click_on("shell-header a[href$='#live']").await;
+        page.wait_for("return document.querySelector('[data-testid=live]') !== null").await;
         page.until("a leader", |seen| seen.leader().is_some()).await;
     });
 }
@@ -113,8 +116,7 @@ fn a_cluster_that_ends_is_said_to_be_offline_and_offers_nothing() {
         let controls = "return ['crash', 'pause-node', 'partition', 'propose-set']
             .filter(name => document.querySelector(`[data-testid=${name}]`) !== null)";
         assert_eq!(page.read::<Vec<String>>(controls).await, Vec::<String>::new());
-        let link: String = page.read("return document.querySelector('[data-testid=simulations]').href").await;
-        assert!(!link.contains('#'), "{link}");
+        assert!(text(page, "[data-testid=hint]").await.trim().starts_with("The connection ended at "));
         page.screenshot("wide-dark-live-offline").await;
     });
 }
