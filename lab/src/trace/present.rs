@@ -140,6 +140,12 @@ impl View {
         self.runs().presentation()
     }
 
+    /// The words for the instant of a commit: `entry 3 is committed`.
+    #[must_use]
+    pub fn decided_words(&self, index: LogIndex) -> String {
+        crate::text::text!(self.presentation().decided_line, index = index.0)
+    }
+
     /// The state that stands beside a node in a picture.
     #[must_use]
     pub fn notes(&self, node: &NodeView) -> Vec<String> {

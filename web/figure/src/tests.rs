@@ -220,3 +220,29 @@ fn built_in_captions_stand_at_events_of_their_runs() {
         assert!(reseeded.captions.is_empty(), "{name}");
     }
 }
+
+#[test]
+fn an_acceptor_shows_its_promise_and_its_vote_and_single_decree_has_no_leader() {
+    let mut figure = prepared("paxos-single-decree", ms(300));
+    for (at, expected) in [
+        (95, "n2, acceptor, ballot 0, no promise, accepted nothing"),
+        (125, "n2, acceptor, ballot 1, promised 1.n1, accepted nothing"),
+        (140, "n2, acceptor, ballot 1, promised 1.n1, accepted x=1 @1.n1"),
+        (300, "n1, proposer, ballot 1, promised 1.n1, learned x=1"),
+    ] {
+        let svg = figure.frame(ms(at), &Look::default());
+        assert!(svg.contains(expected) && !svg.contains("leader"), "at {at} ms: {:?}", texts(&svg));
+    }
+    assert!(prepared("paxos-stable-leader", ms(900)).frame(ms(900), &Look::default()).contains(">leader<"));
+}
+
+#[test]
+fn while_a_figure_plays_its_sides_glide_so_that_they_are_apart_at_the_cut() {
+    let source = "until = '1s'\n[[step]]\nat = '500ms'\npartition = [['n1', 'n3'], ['n2', 'n4', 'n5']]";
+    let mut figure = prepared(source, ms(600));
+    let mut frame = |at, playing| figure.frame(Time(at), &Look { playing, ..Look::default() });
+    assert_eq!(frame(400_000, true), frame(400_000, false));
+    assert_ne!(frame(499_000, true), frame(499_000, false));
+    assert_eq!(frame(500_000, true), frame(500_000, false));
+    assert!(frame(500_000, false).contains(">3 of 5: a majority<"));
+}

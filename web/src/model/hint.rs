@@ -67,6 +67,11 @@ pub fn next(view: &View, playing: bool, offers: Offers, device: Device) -> Strin
             words::leader_paused(node)
         }
         (None, Some(_)) => words::NO_LEADER.into(),
+        (Some(winner), _)
+            if view.nodes.get(&winner).is_some_and(|node| view.role_face(node).ring != face::Ring::Crowned) =>
+        {
+            words::proposer(winner, device)
+        }
         (Some(leader), Some(down)) => words::leader_and_stopped(leader, down, device),
         (Some(leader), None) if !asked_for => words::leader(leader, device),
         (Some(leader), None) if offers.network => words::leader_and_clients(leader, device),

@@ -216,7 +216,7 @@ fn traffic(props: &Props, cluster: &Cluster, on: &Callback<Selection>) -> Html {
 }
 
 /// The flash of the entry that has just been committed, and the copies of that entry or of the selected one.
-fn flashes(Props { recent, insight, time, linger, details, .. }: &Props, cluster: &Cluster) -> Vec<Shape> {
+fn flashes(Props { view, recent, insight, time, linger, details, .. }: &Props, cluster: &Cluster) -> Vec<Shape> {
     let fading = recent.decided.iter().rev().map(|(index, _, at)| (*index, fade(*at, *time, *linger)));
     let decided = fading.filter(|_| details.disks || details.roles).find(|(_, strength)| *strength > 0.0);
     let lit = insight.support.as_ref().map(|(index, support)| (*index, support, 1.0));
@@ -224,7 +224,7 @@ fn flashes(Props { recent, insight, time, linger, details, .. }: &Props, cluster
     let copies =
         lit.filter(|_| details.disks).map(|(index, support, strength)| cluster.copies(index, support, strength));
     let flash = |(index, strength)| {
-        cluster.commit([&words::decided(index), &recent.support.words], &recent.support.by, strength)
+        cluster.commit([&view.decided_words(index), &recent.support.words], &recent.support.by, strength)
     };
     copies.into_iter().chain(decided.and_then(flash)).collect()
 }

@@ -20,9 +20,9 @@ use crate::sweep;
 
 /// Each window, whether it is in lecture mode, and the smallest picture that it has with the panels beside and below.
 const STAGES: [((f64, f64), bool, (f64, f64)); 3] = [
-    ((1440.0, 900.0), false, (848.0, 400.0)),
-    ((1280.0, 720.0), true, (800.0, 290.0)),
-    ((390.0, 844.0), false, (390.0, 340.0)),
+    ((1440.0, 900.0), false, (860.0, 400.0)),
+    ((1280.0, 720.0), true, (800.0, 280.0)),
+    ((390.0, 844.0), false, (390.0, 260.0)),
 ];
 
 fn spaces() -> impl Iterator<Item = Space> {
@@ -54,7 +54,7 @@ fn flaws(view: &View, time: Time, space: Space) -> Vec<String> {
         cluster.messages(view, Instant { time, pace: Pace::Smooth, losses: &[], linger: 0.0, selection: None }),
     );
     shapes.extend(cluster.nodes(&Pointed::default()));
-    shapes.extend(cluster.commit(["entry 12 committed", "on 3 of 5 disks"], &[NodeId(1)], 1.0));
+    shapes.extend(cluster.commit(["entry 12 is committed", "on 3 of 5 disks"], &[NodeId(1)], 1.0));
     let legend = Bounds::new(Point::default(), space.size.width, space.reserved.0);
     let mut flaws = faults(&shapes, space.size, &[legend]);
     let mut demand = |holds: bool, flaw: String| flaws.extend((!holds).then_some(flaw));
@@ -136,7 +136,7 @@ fn the_sides_of_every_two_way_split_stand_apart() {
 
 #[test]
 fn the_messages_of_a_broadcast_stand_apart_as_they_leave() {
-    let mut figure = figure("nodes = 5\nuntil = '1s'");
+    let mut figure = figure("nodes = 5\nuntil = '1s'\nopen_sessions = true");
     while !figure.prepare(Time(1_000_000)) {}
     let departed = |figure: &mut Figure, ms: u64| {
         figure.view(Time(ms * 1_000)).messages.values().next().map(|message| message.departed)

@@ -45,9 +45,9 @@ impl Glide {
                 let count = |cast: &Cast| cast.groups.iter().map(Vec::len).sum::<usize>();
                 let regrouped =
                     before.is_some_and(|(before, _)| before.groups != cast.groups && count(&before) == count(&cast));
-                let shown =
-                    self.shown.as_ref().filter(|(shown, _)| regrouped && pace == Pace::Smooth && shown.space == space);
-                self.left = shown.map(|(_, cluster)| (cluster.layout.clone(), now));
+                if regrouped && pace == Pace::Smooth {
+                    self.left = self.shown.as_ref().map(|(_, cluster)| (cluster.layout.clone(), now));
+                }
                 Layout::new(space, &cast)
             }
         };

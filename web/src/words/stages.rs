@@ -4,7 +4,7 @@
 pub mod stage {
     use std::collections::BTreeSet;
 
-    use quorumscope_core::types::{LogIndex, NodeId, Term};
+    use quorumscope_core::types::{NodeId, Term};
     use quorumscope_lab::trace::face;
     use quorumscope_lab::view::View;
 
@@ -29,12 +29,6 @@ pub mod stage {
     #[must_use]
     pub fn actions(node: NodeId) -> String {
         format!("Actions of {node}")
-    }
-
-    /// An entry was decided.
-    #[must_use]
-    pub fn decided(index: LogIndex) -> String {
-        format!("entry {} committed", index.0)
     }
 
     /// The button that splits the chosen nodes off.
@@ -194,6 +188,13 @@ pub mod hints {
         let k = device.keys(" (K)");
         let x = device.keys(" (X)");
         format!("{node} leads. Crash it{k}, or draw a [[partition]]{x} that leaves it with a minority.")
+    }
+
+    /// A proposer that has won its ballot in a Paxos without a leader.
+    #[must_use]
+    pub fn proposer(node: NodeId, device: Device) -> String {
+        let t = device.keys(" (T)");
+        format!("A majority has promised the [[ballot]] of {node}. Time out another node{t} to start a higher one.")
     }
 
     /// A leader of a live cluster.

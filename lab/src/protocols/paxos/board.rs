@@ -11,6 +11,7 @@ use quorumscope_core::types::{LogIndex, NodeId};
 use super::present::replica;
 use crate::text::text;
 use crate::trace::face::{self, Board, Cell, Heading, Reached, Row, Table, runs};
+use crate::trace::why::committed::Support;
 use crate::view::{NodeView, View};
 
 const KEY: &str = "A cell shows an accepted value and its ballot. Dashed: not on disk yet. Filled: the node knows \
@@ -46,13 +47,27 @@ pub(super) fn notes(node: &NodeView) -> Vec<String> {
     let (value, ballot) = (entry.map(|entry| face::entry(entry).label), vote.map(|vote| vote.ballot));
     let template = match (instance.0, &value, ballot) {
         (0, ..) => "accepted nothing",
-        (_, None, _) => "learned up to {instance}",
+        (_, None, _) => "learned up to #{instance}",
         (1, _, Some(_)) => "accepted {value} @{ballot}",
-        (_, _, Some(_)) => "{instance}: accepted {value} @{ballot}",
+        (_, _, Some(_)) => "accepted #{instance}: {value} @{ballot}",
         (1, _, None) => "learned {value}",
-        (_, _, None) => "{instance}: learned {value}",
+        (_, _, None) => "learned #{instance}: {value}",
     };
     vec![promise, text!(template, instance = instance.0, value, ballot)]
+}
+
+/// The acceptors whose disks hold the value of an instance: the votes of its strongest ballot, and those who know it.
+pub(super) fn support(view: &View, instance: LogIndex) -> Support {
+    let voters = view.members().voters;
+    let ballot = |id: &NodeId| Some(stored(view.nodes.get(id)?, instance)?.ballot);
+    let votes = |wanted: &_| voters.iter().filter(|id| ballot(id) == Some(*wanted)).count();
+    let strongest = voters.iter().filter_map(ballot).max_by_key(|ballot| (votes(ballot), *ballot));
+    let holds = |id: &NodeId| {
+        (strongest.is_some() && ballot(id) == strongest)
+            || view.nodes.get(id).is_some_and(|node| node.durable >= instance)
+    };
+    let by: Vec<NodeId> = voters.iter().copied().filter(holds).collect();
+    Support { words: text!("on {have} of {of} disks", have = by.len(), of = voters.len()), by }
 }
 
 fn hard(any: Option<&AnyHard>) -> Option<&HardState> {

@@ -97,3 +97,33 @@ fn at_a_zoom_of_150_percent_a_node_is_crashed_and_the_log_is_seen() {
         scrolls_nowhere(page).await;
     });
 }
+
+/// The picture's size in its own pixels. `web/src/scene/geometry_tests.rs` measures pictures of the least sizes.
+async fn is_at_least(page: &Page, (width, height): (f64, f64), what: &str) {
+    let size =
+        "const { clientWidth, clientHeight } = document.querySelector('.picture'); return [clientWidth, clientHeight]";
+    let size: (f64, f64) = page.read(size).await;
+    assert!(size.0 >= width && size.1 >= height, "{what}: {size:?}");
+}
+
+#[test]
+fn the_menu_at_a_node_partitions_and_crashes_it_and_pictures_are_as_large_as_the_geometric_test_assumes() {
+    browse(Look::WIDE.still(), async |page, server| {
+        open_at(page, server, "pbft-two-liars", 0.7).await;
+        is_at_least(page, (860.0, 400.0), "a laptop").await;
+        page.click_node("n3").await;
+        page.click("menu-partition").await;
+        let sides =
+            "return [...document.querySelectorAll('[data-testid=quorum]')].map(side => side.textContent).join()";
+        page.wait_for(&format!("{sides} === '3 of 4: a quorum,1 of 4: no quorum'")).await;
+        page.click("menu-crash").await;
+        page.until("the crash", |seen| seen.node("n3").status == "crashed").await;
+        sees_all(page, "a partition").await;
+        page.resize((390, 844)).await;
+        is_at_least(page, (390.0, 260.0), "a phone").await;
+        page.resize((1280, 720)).await;
+        page.click("lecture").await;
+        page.wait_for("return document.querySelector('.app.lecture') !== null").await;
+        is_at_least(page, (800.0, 280.0), "a lecture").await;
+    });
+}

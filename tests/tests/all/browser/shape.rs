@@ -78,7 +78,7 @@ const PLACES: &str = r#"
         for (const element of document.querySelectorAll('[data-testid="message"] .reach')) {
             const message = element.parentNode;
             message.number ??= `m${window.numbered = (window.numbered ?? 0) + 1}`;
-            (places[message.number] ??= {})[`${element.getAttribute('cx')} ${element.getAttribute('cy')}`] = true;
+            (places[message.number] ??= {})[message.getAttribute('transform')] = true;
         }
         if (performance.now() - begun < 2000) { requestAnimationFrame(look); } else { window.places = places; }
     };
@@ -175,7 +175,7 @@ fn along(from: (f64, f64), to: (f64, f64)) -> impl Iterator<Item = (f64, f64)> {
 /// The least distance of two nodes, in radii of a node.
 const CLOSEST: &str = r#"
     const bodies = [...document.querySelectorAll('.node .body')];
-    const place = (body) => [+body.getAttribute('cx'), +body.getAttribute('cy'), +body.getAttribute('r')];
+    const place = (body) => [body.parentNode.getCTM().e, body.parentNode.getCTM().f, +body.getAttribute('r')];
     let closest = 1000;
     for (const a of bodies.map(place)) for (const b of bodies.map(place)) {
         if (a !== b && (a[0] !== b[0] || a[1] !== b[1])) {
@@ -190,7 +190,7 @@ fn nodes_keep_apart_on_a_small_laptop() {
     browse(Look { size: (1024, 700), ..Look::WIDE }, async |page, server| {
         page.open(&server.laboratory()).await;
         let closest: f64 = page.read(CLOSEST).await;
-        assert!(closest > 3.0, "two nodes stand {closest} radii apart");
+        assert!((3.0..10.0).contains(&closest), "two nodes stand {closest} radii apart");
         page.press(fantoccini::key::Key::End.into()).await;
         page.until("a leader", |seen| seen.leader().is_some()).await;
         fits_sideways(page).await;

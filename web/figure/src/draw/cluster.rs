@@ -174,7 +174,7 @@ impl Cluster {
         let copy = |at: Point| {
             let plate =
                 Shape::rect(Point::new(-half, -9.0), (half * 2.0, 18.0), 4.0, fill(GOOD).stroke(BACKGROUND, 2.0));
-            let number = Shape::text(Point::new(0.0, 4.2), &text, font(BACKGROUND, 12.0).bold().mono());
+            let number = Shape::text(Point::new(0.0, 4.2), &text, font(BACKGROUND, 12.5).bold().mono());
             Shape::placed(at.moved(offset.x, offset.y), scale.max(0.7), vec![plate, number]).test("copy")
         };
         let copies = support.by.iter().filter_map(|node| self.layout.node(*node)).map(copy);

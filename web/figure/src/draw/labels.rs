@@ -40,8 +40,8 @@ pub(super) fn of_node(
     let lines = lines(view, shape, layout.space.letters, details);
     let Some(at) = layout.goal(shape.id).filter(|_| !lines.is_empty()) else { return Vec::new() };
     let (within, middle) = layout.home(shape.id);
-    let forms = [(false, 1.0), (true, 1.0), (false, 0.86), (true, 0.86)].map(|(wrap, scale)| (false, wrap, scale));
-    let inward = [(true, false, 1.0), (true, false, 0.86), (true, true, 0.86), (true, false, 0.74), (true, true, 0.74)];
+    let forms = [(false, 1.0), (true, 1.0), (false, 0.9), (true, 0.9)].map(|(wrap, scale)| (false, wrap, scale));
+    let inward = [(true, false, 1.0), (true, false, 0.9), (true, true, 0.9), (true, false, 0.78), (true, true, 0.78)];
     let found = forms.into_iter().chain(inward).find_map(|(inward, wrap, scale)| {
         let lines: Vec<Line> = lines.iter().flat_map(|line| line.set(wrap, scale)).collect();
         let width = lines.iter().map(|line| line.font.width(&line.text)).fold(0.0, f64::max);
@@ -60,7 +60,7 @@ pub(super) fn of_node(
     let text = |Line { text, font, class }| {
         y += font.size * LEADING;
         let at = Point::new(x - at.x, y - font.size * 0.33 - at.y);
-        let text = Shape::text(at, text, font.anchor(anchor).halo()).class(class).label();
+        let text = Shape::text(at, text, Font { anchor, halo: layout.sides.is_empty(), ..font }).class(class).label();
         let is_first = class == "role differs" && !core::mem::replace(&mut named, true);
         if is_first { text.test(format!("differs-{}", shape.id)) } else { text }
     };
@@ -108,7 +108,7 @@ impl Line {
 pub(super) fn of_side(side: &Side, verdict: &Verdict, letters: f64) -> Shape {
     let Verdict { count, words, enough } = verdict;
     let (room, top) = (side.bounds.to.x - side.bounds.from.x - 12.0, side.bounds.from.y + 3.0);
-    let plain = font(if *enough { GOOD } else { SOFT }, letters * 1.08).bold().halo();
+    let plain = font(if *enough { GOOD } else { SOFT }, letters * 1.08).bold();
     let lines = match side.inside.from.y - top > letters * 2.7 {
         true => vec![count.clone(), (*words).into()],
         false => vec![format!("{count}: {words}")],

@@ -52,7 +52,7 @@ fn chunk(letter: &str) -> Vec<Shape> {
     vec![
         Shape::rect(Point::new(-14.0, -10.0), (28.0, 20.0), 2.0, fill(BACKGROUND).stroke(MUTED, 1.7)),
         Shape::path(hatching, stroke(MUTED, 1.4).opacity(0.45)),
-        Shape::text(Point::new(0.0, 4.2), letter, font(INK, 12.0).bold().halo()),
+        Shape::text(Point::new(0.0, 4.2), letter, font(INK, 12.5).bold().halo()),
     ]
 }
 
@@ -69,7 +69,7 @@ fn outline((shape, letter, filled): (face::Shape, &str, bool), ink: Ink) -> Vec<
     }];
     if !letter.is_empty() {
         let at = Point::new(0.0, if shape == face::Shape::Triangle { 6.5 } else { 4.2 });
-        shapes.push(Shape::text(at, letter, font(text, 12.0).bold()));
+        shapes.push(Shape::text(at, letter, font(text, 12.5).bold()));
     }
     shapes
 }

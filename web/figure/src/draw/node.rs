@@ -81,10 +81,10 @@ fn inside(
     pointed: &Pointed,
 ) -> Vec<Shape> {
     let down = ring == Ring::Crossed;
-    let name = font(if down { MUTED } else { INK }, (radius * 0.5).max(11.0).min(radius * 0.85)).bold();
-    let small = font(SOFT, (radius * 0.3).max(letters * 0.9).min(radius * 0.46));
+    let name = font(if down { MUTED } else { INK }, (radius * 0.5).max(letters).min(radius * 0.85)).bold();
+    let small = font(SOFT, (radius * 0.3).max(letters * 0.9));
     // An acceptor's words give its whole ballot.
-    let has_term = details.terms && !down && shape.notes.is_empty() && radius >= 17.0;
+    let has_term = details.terms && !down && shape.notes.is_empty() && radius >= letters * 1.5;
     let baseline = if has_term || down { radius * 0.06 } else { name.size * 0.36 };
     let mut drawn = vec![Shape::text(Point::new(0.0, baseline), shape.id.to_string(), name).class("name").label()];
     if has_term {

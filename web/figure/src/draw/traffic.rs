@@ -3,7 +3,7 @@
 use core::f64::consts::TAU;
 
 use quorumscope_core::record::{DropReason, Endpoint};
-use quorumscope_lab::trace::face::{self, MessageFace, MessageKind, Subjects};
+use quorumscope_lab::trace::face::{self, Chunk, MessageFace, Subjects};
 use quorumscope_lab::view::View;
 
 use super::cluster::Cluster;
@@ -77,7 +77,12 @@ impl Cluster {
                 Shape::circle(Point::default(), REACH * scale + 4.5, rim).class("reach"),
                 message::symbol(&face, ink, Point::default(), scale),
             ];
-            parts.extend(subjects.tag(&face).map(message::tag).or_else(|| part_of_snapshot(&face, scale)));
+            parts.extend(
+                subjects
+                    .tag(&face)
+                    .map(message::tag)
+                    .or_else(|| part_of_snapshot(&face, scale, self.layout.space.letters)),
+            );
             let shape = Shape::group(parts).class("message").class_if(selected, "selected");
             let shape = shape.class_if(moving.message.held, "held").test("message").key(key).selects(selection);
             shapes.push(shape.moving(Motion::At(moving.at)).on(Layer::Ground).beneath());
@@ -113,11 +118,11 @@ fn way(Travelling { lane, message, .. }: &Travelling<'_>, ink: Ink, strength: f6
     Shape::group(arrow).class("way").moving(Motion::Opacity(strength)).on(Layer::Ground)
 }
 
-/// Where in its snapshot a chunk begins.
-fn part_of_snapshot(face: &MessageFace, scale: f64) -> Option<Shape> {
-    let (_, offset) = face.fields.iter().find(|(name, _)| face.kind == MessageKind::Snapshot && *name == "offset")?;
-    let at = Point::new(0.0, REACH * scale + 11.0);
-    Some(Shape::text(at, format!("from byte {offset}"), font(SOFT, 10.5).halo()))
+/// Which part of its snapshot a chunk is.
+fn part_of_snapshot(face: &MessageFace, scale: f64, letters: f64) -> Option<Shape> {
+    let Chunk { offset, bytes, total } = face.chunk?;
+    let words = format!("{offset}–{} of {total} B", offset.saturating_add(bytes));
+    Some(Shape::text(Point::new(0.0, REACH * scale + letters * 0.8), words, font(SOFT, letters * 0.9).halo()))
 }
 
 fn reason(reason: DropReason) -> &'static str {

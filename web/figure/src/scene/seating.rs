@@ -12,7 +12,7 @@ use crate::shape::Bounds;
 pub const GAP: f64 = 26.0;
 
 /// The least radius that holds a name.
-const SMALLEST: f64 = 13.0;
+const SMALLEST: f64 = 15.0;
 
 /// What a node needs.
 #[derive(Clone, Copy)]
@@ -83,7 +83,9 @@ fn shares(weights: &[f64], mut from: f64, to: f64) -> impl Iterator<Item = (f64,
 fn in_box(count: usize, bounds: Bounds, caption: Option<f64>, need: Need) -> Seats {
     let inside =
         caption.map_or(bounds, |caption| Bounds { from: bounds.from.moved(0.0, caption), ..bounds }.grown(-3.0));
-    let (width, height) = (inside.to.x - inside.from.x, inside.to.y - inside.from.y);
+    // A large box keeps its nodes away from its outline.
+    let padded = |length: f64| length - if caption.is_some() { ((length - 280.0) * 0.3).clamp(0.0, 70.0) } else { 0.0 };
+    let (width, height) = (padded(inside.to.x - inside.from.x), padded(inside.to.y - inside.from.y));
     let reach = need.radius + RIM + 2.0;
     let tall = need.lines as f64 * need.letters * 1.25 + 2.0;
     let wide = need.letters * [0.0, 8.0, 11.5][need.lines.min(2)];
@@ -107,7 +109,8 @@ fn in_box(count: usize, bounds: Bounds, caption: Option<f64>, need: Need) -> Sea
             }
             let middle = inside.center().moved(0.0, (top - bottom) / 2.0);
             let places: Vec<Point> = unit.iter().map(|at| middle.moved(at.x * x, at.y * y)).collect();
-            let apart = (need.radius * 3.2).max(need.radius * 2.0 + 40.0 + (tall - 20.0).max(0.0));
+            let apart =
+                (need.radius * 3.2).max(need.radius * 2.0 + 40.0 + (top + bottom - 2.0 * reach - 40.0).max(0.0) / 3.0);
             // A box without room for one node and its words is too small, however few nodes it holds.
             let fits = (width / (2.0 * side)).min(height / (top + bottom));
             let ease = (closest(&places) / apart).min(if fits < 1.0 { fits } else { 3.0 });
