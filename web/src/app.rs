@@ -8,6 +8,7 @@ use web_sys::Element;
 use yew::prelude::*;
 
 use crate::js::{self, FrameTimes, SizeWatch};
+use crate::model::lesson::Learn;
 use crate::model::selection::{Selection, Sheet, Views};
 use crate::model::{Action, Effect, Model, Notice};
 use crate::parts::emits;
@@ -28,6 +29,7 @@ mod address;
 mod breaking;
 mod caption;
 mod files;
+mod learn;
 mod pair;
 mod picture;
 mod shell;
@@ -62,11 +64,11 @@ pub struct App {
     stage_width: f64,
     watches: Vec<SizeWatch>,
     ring_watch: Option<(Element, SizeWatch)>,
-    /// The dialog that has the focus.
-    dialog: Option<Sheet>,
     address: address::Address,
     /// The selector of the element to focus after the next render.
     wanted: Option<&'static str>,
+    /// The layout that was last drawn: whether it is a lesson's, and whether its list is open.
+    staged: Option<(bool, bool)>,
     /// Whether to scroll to a question's answer after the next render.
     answered: bool,
     /// The place for the signs in the help sheet.
@@ -149,9 +151,9 @@ impl Component for App {
             stage_width: 860.0,
             watches: Vec::new(),
             ring_watch: None,
-            dialog: None,
             address: address::Address::default(),
             wanted: None,
+            staged: None,
             answered: false,
             help: None,
             focus: js::focus::Focus::watch(),
@@ -209,6 +211,9 @@ impl Component for App {
             return self.door();
         }
         let model = &self.model;
+        if let Some(learning) = &model.learning {
+            return self.lesson_stage(learning);
+        }
         let live = !model.offers.past;
         let sheet = |which: Sheet| (model.sheet == Some(which)).then_some("open");
         let shown = model.shown_views();
@@ -221,7 +226,7 @@ impl Component for App {
         };
         let name = model.name();
         // While something covers the page, nothing behind it takes keys or focus.
-        let inert = dialog(model.sheet).is_some() || model.blank;
+        let inert = model.blank;
         let room = self.room();
         let focus = self.focus.clone();
         html! {
@@ -229,7 +234,7 @@ impl Component for App {
                 { self.top(true) }
                 <aside class={classes!("panel", "lesson", sheet(Sheet::Lesson))} {inert} aria-label={regions::LESSON}>
                     { self.sheet_close() }
-                    { part(lesson::Props { name, live, lesson: model.lesson(), file: model.file.clone(), files: self.files.clone(), computing: model.computing(), scenario: model.scenario.clone(), reseed: self.reseed.clone(), on: self.on.clone() }, lesson::lesson) }
+                    { part(lesson::Props { name, live, file: model.file.clone(), files: self.files.clone(), computing: model.computing(), scenario: model.scenario.clone(), reseed: self.reseed.clone(), on: self.on.clone() }, lesson::lesson) }
                 </aside>
                 <main ref={self.stage.clone()} class={classes!("stage", views, model.computing().map(|_| "computing"))} {inert} aria-label={regions::STAGE}>
                     if let Some(pair) = &model.pair { { self.pair_stage(pair) } } else {
@@ -250,10 +255,7 @@ impl Component for App {
                     <div class="lower" key={model.run}>{ self.clients() }{ self.checks() }</div>
                 </aside>
                 <footer class="time" {inert} aria-label={regions::TIMELINE}>
-                    <TimelineBar second={self.second_lane()} marks={model.cursor.marks.clone()} hits={model.search.as_ref().map(|search| search.hits.clone())}
-                        protocol={model.cursor.view.runs()} time={model.cursor.time} position={model.cursor.position} shown={model.shown()}
-                        width={self.strip_width} playing={model.playing} following={(live && model.gone.is_none()).then_some(model.following)} speed={model.speed}
-                        strip={self.strip.clone()} on={self.on.clone()} />
+                    { self.timeline() }
                 </footer>
                 <p class="aloud" aria-live="polite" data-testid="narration">{ &model.narration }</p>
                 if model.blank { { self.blank() } }
@@ -262,8 +264,10 @@ impl Component for App {
         }
     }
 
-    fn rendered(&mut self, context: &Context<Self>, first: bool) {
-        if first {
+    fn rendered(&mut self, context: &Context<Self>, _first: bool) {
+        // The laboratory and the lesson stage have different elements.
+        if self.restage() {
+            self.ring_watch = None;
             let (link, of_stage) = (context.link().clone(), context.link().clone());
             let strip = watch(&self.strip, move |size| link.send_message(Message::StripSize(size)));
             let stage = watch(&self.stage, move |size| of_stage.send_message(Message::StageSize(size)));
@@ -272,22 +276,11 @@ impl Component for App {
                 .and_then(|body| SizeWatch::new(body, move |size| link.send_message(Message::WindowSize(size))));
             self.watches = [strip, stage, window].into_iter().flatten().collect();
         }
-        // A dialog takes the focus, so that keys and screen readers are in it, and gives it back.
-        let open = dialog(self.model.sheet);
-        if open != self.dialog {
-            js::focus(match (open, self.dialog) {
-                (Some(Sheet::Share), _) => ".share textarea, .share .primary",
-                (Some(_), _) => "#help-close",
-                (None, Some(Sheet::Share)) => "#open-share",
-                (None, _) => "#open-help",
-            });
-            self.dialog = open;
-        }
         if let Some(wanted) = self.wanted.take() {
             js::focus(wanted);
         }
         if core::mem::take(&mut self.answered) {
-            js::bring_into_view(".page nav");
+            js::bring_into_view(".verdict");
         }
         if self.model.list.is_some() {
             js::bring_into_view("[role=option][aria-selected=true]");
@@ -302,18 +295,17 @@ impl Component for App {
     }
 }
 
-/// The sheet that is a dialog, if one is open.
-fn dialog(sheet: Option<Sheet>) -> Option<Sheet> {
-    sheet.filter(|sheet| sheet.is_dialog())
-}
-
 fn watch(node: &NodeRef, callback: impl Fn(Size) + 'static) -> Option<SizeWatch> {
     node.cast::<Element>().and_then(|element| SizeWatch::new(element, callback))
 }
 
 impl App {
     fn act(&mut self, context: &Context<Self>, action: Action) {
-        if matches!(action, Action::Open { .. } | Action::Trace(_) | Action::RunAgain) || pair::is_new_page(&action) {
+        if matches!(
+            action,
+            Action::Open { .. } | Action::Trace(_) | Action::RunAgain | Action::Learn(Learn::Open(..) | Learn::Leave)
+        ) || pair::is_new_page(&action)
+        {
             self.leave_in_history();
         }
         // If the inspector is a sheet, a tap on a node or a log entry opens it. Lecture mode keeps the stage in view.
@@ -367,13 +359,22 @@ impl App {
         match sheet {
             Sheet::Lesson => self.room().is_snug(),
             Sheet::Inspector => self.room().is_narrow(),
-            Sheet::Help | Sheet::Share => true,
         }
     }
 
     /// Covers the page until a key press or a click.
     fn blank(&self) -> Html {
         html! { <button class="blank" aria-label={regions::BLANK} data-testid="blank" onclick={emits(&self.on, Action::Blank(false))}></button> }
+    }
+
+    fn timeline(&self) -> Html {
+        let (model, live) = (&self.model, !self.model.offers.past);
+        html! {
+            <TimelineBar second={self.second_lane()} marks={model.cursor.marks.clone()} hits={model.search.as_ref().map(|search| search.hits.clone())}
+                protocol={model.cursor.view.runs()} time={model.cursor.time} position={model.cursor.position} shown={model.shown()}
+                width={self.strip_width} playing={model.playing} following={(live && model.gone.is_none()).then_some(model.following)} speed={model.speed}
+                strip={self.strip.clone()} on={self.on.clone()} />
+        }
     }
 
     fn inspector(&self) -> Html {

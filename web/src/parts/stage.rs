@@ -26,7 +26,7 @@ use super::part::part;
 use crate::js;
 use crate::model::cursor::Recent;
 use crate::model::insight::Insight;
-use crate::model::selection::{Selection, Sheet, Tool};
+use crate::model::selection::{Selection, Tool};
 use crate::model::{Action, hint};
 use crate::parts::emits;
 use crate::scene::geometry::{Point, inside};
@@ -323,8 +323,6 @@ pub struct HintProps {
     pub offers: Offers,
     /// A text that replaces the hint.
     pub instead: Option<String>,
-    /// Set if that text is the question of a lesson whose panel is closed. A click then opens the panel.
-    pub asks: Option<Callback<Action>>,
 }
 
 /// One line that says what to try next.
@@ -335,11 +333,5 @@ pub fn hint_line(props: &HintProps) -> Html {
         None if props.choosing => act::PARTITION_HINT.to_owned(),
         None => hint::next(&props.view, props.playing, props.offers, device),
     };
-    match props.asks.clone() {
-        Some(on) => {
-            let open = Callback::from(move |_: MouseEvent| on.emit(Action::Sheet(Some(Sheet::Lesson))));
-            html! { <button class="hint" data-testid="hint" onclick={open}>{ quorumscope_figure::glossary::plain(&text) }{ " ›" }</button> }
-        }
-        None => html! { <p class="hint" data-testid="hint">{ explained(&text) }</p> },
-    }
+    html! { <p class="hint" data-testid="hint">{ explained(&text) }</p> }
 }
