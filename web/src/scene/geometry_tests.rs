@@ -8,7 +8,7 @@ use quorumscope_core::types::{NodeId, Time};
 use quorumscope_figure::draw::cluster::{Cluster, Details, Pointed};
 use quorumscope_figure::draw::traffic::Instant;
 use quorumscope_figure::shape::{Bounds, Form, Shape, faults};
-use quorumscope_figure::{Figure, Options, Script, names};
+use quorumscope_figure::{Figure, Options, Script, names, pages};
 use quorumscope_lab::view::View;
 
 use super::geometry::Point;
@@ -60,6 +60,8 @@ fn flaws(view: &View, time: Time, space: Space) -> Vec<String> {
     let mut demand = |holds: bool, flaw: String| flaws.extend((!holds).then_some(flaw));
     demand(count(&shapes, "name") == view.nodes.len(), "a name is missing".into());
     demand(count(&shapes, "role") >= view.nodes.len(), "a role is missing".into());
+    let notes: usize = view.nodes.values().map(|node| view.notes(node).len()).sum();
+    demand(count(&shapes, "role note") >= notes || !layout.sides.is_empty(), "a note is missing".into());
     demand(layout.radius >= 15.0, format!("the radius is {:.0}", layout.radius));
     for (index, side) in layout.sides.iter().enumerate() {
         let mut others = layout.sides[..index].iter();
@@ -94,7 +96,7 @@ fn flaws_in_all_windows(case: &str, view: &View, time: Time) -> impl Iterator<It
 #[test]
 fn no_name_is_covered_or_cut_off_at_any_key_moment() {
     let mut flaws = Vec::new();
-    for name in names().map(String::from).step_by(sweep::stride()) {
+    for name in names().map(String::from).chain(pages()).step_by(sweep::stride()) {
         let mut figure = figure(&name);
         let Script { scenario, captions, start, end } = figure.script().clone();
         while !figure.prepare(end) {}

@@ -110,11 +110,17 @@ impl Cluster {
         let caption =
             |side: &Side| Bounds { to: Point::new(side.bounds.to.x, side.inside.from.y - 3.0), ..side.bounds };
         floor.boxes.extend(layout.sides.iter().map(caption));
-        let worded = |shape: NodeShape| {
-            let words = labels::of_node(view, &shape, &layout, details, &mut floor);
-            (shape, words)
+        let worded = |notes: bool| {
+            let mut floor = floor.clone();
+            let words = |shape| labels::of_node(view, shape, &layout, (details, notes), &mut floor);
+            let words: Vec<Vec<Shape>> = shapes.iter().map(words).collect();
+            (words, floor)
         };
-        let nodes = shapes.into_iter().map(worded).collect();
+        // If the notes of one node have no room, no node shows them.
+        let lacks =
+            |words: &[Vec<Shape>]| shapes.iter().zip(words).any(|(shape, words)| words.len() < shape.notes.len());
+        let (words, floor) = Some(worded(true)).filter(|(words, _)| !lacks(words)).unwrap_or_else(|| worded(false));
+        let nodes = shapes.into_iter().zip(words).collect();
         let verdicts = layout.sides.iter().map(|side| sides::verdict(view, &side.nodes, weakened)).collect();
         Self { layout, details, floor, nodes, verdicts }
     }

@@ -34,10 +34,11 @@ pub(super) fn of_node(
     view: &View,
     shape: &NodeShape,
     layout: &Layout,
-    details: Details,
+    (details, notes): (Details, bool),
     floor: &mut Floor,
 ) -> Vec<Shape> {
-    let lines = lines(view, shape, layout.space.letters, details);
+    let mut lines = lines(view, shape, layout.space.letters, details);
+    lines.retain(|line| notes || line.class != "role note");
     let Some(at) = layout.goal(shape.id).filter(|_| !lines.is_empty()) else { return Vec::new() };
     let (within, middle) = layout.home(shape.id);
     let forms = [(false, 1.0), (true, 1.0), (false, 0.9), (true, 0.9)].map(|(wrap, scale)| (false, wrap, scale));

@@ -22,8 +22,9 @@ const USUAL_FLIGHT: Micros = 10_000.0;
 /// The part of the way that a message of unknown arrival covers at most.
 const STOPS_SHORT: f64 = 0.9;
 
-/// A message starts and ends so many pixels from its nodes. Those of one broadcast then stand apart from the start.
-const CLEAR: (f64, f64) = (34.0, 16.0);
+/// How far from its nodes a message starts and ends at least: in pixels, and as a share of its lane.
+/// Those of one broadcast then stand apart from the start.
+const CLEAR: [(f64, f64); 2] = [(34.0, 0.22), (16.0, 0.0)];
 
 /// How a message moves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,11 +58,11 @@ pub fn messages<'a>(view: &'a View, layout: &Layout, time: Micros, pace: Pace) -
         let Some(lane) = layout.lane(message.from, message.to) else { continue };
         let progress = progress(message, time, pace);
         // The lanes from a corner part more slowly than those from a node.
-        let share = |end, pixels: f64| {
-            let least = if matches!(end, Endpoint::Client(_)) { 0.26 } else { 0.0 };
+        let share = |end, (pixels, least): (f64, f64)| {
+            let least = if matches!(end, Endpoint::Client(_)) { 0.26 } else { least };
             (pixels / lane.from.distance(lane.to).max(1.0)).clamp(least, 0.36)
         };
-        let (first, last) = (share(message.from, CLEAR.0), 1.0 - share(message.to, CLEAR.1));
+        let (first, last) = (share(message.from, CLEAR[0]), 1.0 - share(message.to, CLEAR[1]));
         travelling.push(Travelling {
             key: *key,
             message,

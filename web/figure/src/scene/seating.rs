@@ -1,6 +1,7 @@
 //! How do groups of nodes share an area?
 //!
 //! It tries a few arrangements and keeps the one that leaves most room. If none leaves enough, the nodes shrink.
+//! If that does not help either, the sides of a partition keep room for one line of words at each node.
 
 use core::f64::consts::{FRAC_PI_2, PI, TAU};
 
@@ -36,10 +37,15 @@ pub(super) struct Seats {
 /// The radius of the nodes, and the seats of groups of these sizes.
 pub(super) fn seat(counts: &[usize], area: Bounds, mut need: Need) -> (f64, Vec<Seats>) {
     let ease = |all: &[Seats]| all.iter().map(|seats| seats.ease).fold(f64::INFINITY, f64::min);
+    let wanted = need.radius;
     loop {
         let tried = (1..=counts.len().min(7)).map(|rows| in_rows(counts, rows, area, need));
         let best = tried.reduce(|best, next| if ease(&next) > ease(&best) * 1.05 { next } else { best });
         let best = best.unwrap_or_default();
+        if need.radius <= SMALLEST && need.lines > 1 && ease(&best) < 1.0 && counts.len() > 1 {
+            need = Need { radius: wanted, lines: 1, ..need };
+            continue;
+        }
         if ease(&best) >= 1.0 || need.radius <= SMALLEST {
             let nearest = best.iter().map(|seats| closest(&seats.places)).fold(f64::INFINITY, f64::min);
             return (need.radius.min(nearest / 2.4), best);
