@@ -58,7 +58,7 @@ test("on a phone every page reaches every other, keeps the theme, and answers th
       await tab.getByRole("dialog", { name }).waitFor();
       assert.deepEqual(await axe(tab), [], `${name} at ${tab.url()}`);
       await tab.keyboard.press("Escape");
-      await tab.locator("dialog").waitFor({ state: "detached" });
+      await tab.locator("dialog.sheet").waitFor({ state: "detached" });
     }
     for (const expected of ["light", "dark"]) {
       await tab.keyboard.press("d");
