@@ -381,12 +381,13 @@ const COMMANDS = {
   start: () => goBack(),
   end: () => COMMANDS.finish(),
   "next-mark"() {
+    if (state.goal !== null) return;
     pass();
     Object.assign(state, { playing: false, leg: true, goal: state.frame.time + LEG_MS });
   },
   "lead-on"() {
     if (isLesson()) return COMMANDS.forward();
-    if (state.leg && state.playing) return COMMANDS["next-mark"]();
+    if (state.goal !== null || (state.leg && state.playing)) return COMMANDS["next-mark"]();
     pass();
     Object.assign(state, { clock: state.frame.time, playing: true, leg: true });
   },
