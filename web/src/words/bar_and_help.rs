@@ -153,7 +153,7 @@ pub mod help {
     /// Over the signs.
     pub const SIGNS_TITLE: &str = "Signs";
     /// Sign and what it means.
-    pub const SIGNS: [(&str, &str); 26] = [
+    pub const SIGNS: [(&str, &str); 27] = [
         ("△ on the timeline", "a node asks for votes; red with a mark in it: a check failed"),
         ("♛", "a node leads"),
         ("● green", "an entry is committed"),
@@ -164,7 +164,7 @@ pub mod help {
         ("squiggle", "another intervention: a pause, a cut link, a held message, a network change, a reconfiguration"),
         ("‖", "records are missing here"),
         ("arc round a node", "the time until its timer runs out"),
-        ("dots in a node", "votes: full granted, dashed on its way, crossed refused"),
+        ("dots in a node", "votes: full granted, pale on its way, crossed refused"),
         ("small ring", "a learner; with an eye, an observer; dotted, not a member"),
         ("+ − at a node", "members change: it has its vote in the new half alone, or in the old half alone"),
         ("E at a node", "an edge: it holds the part of the state that it subscribes to"),
@@ -174,8 +174,9 @@ pub mod help {
         ("≠ at a node", "honest nodes committed different entries: this node's entry"),
         ("A, B in the grids", "different batches for one sequence number: a vote counts for its own letter alone"),
         ("§ at a node", "convicted: the cluster has decided that it lied"),
-        ("bars under a node", "its threat level, from none to critical"),
-        ("platter under a node", "its disk: filled while it writes, dashed while the node is down"),
+        ("bars at a node", "its threat level, from none to critical"),
+        ("platter at a node", "its disk: filled while it writes, dashed while the node is down"),
+        ("box round nodes", "a side of a partition: solid if it holds a quorum, dashed if not"),
         ("dotted ring, bars", "the node is paused"),
         ("log entry", "full: committed. Dashed: not known to be. Faint: not on its disk yet"),
         ("underlined entry", "the leader knows that the follower holds it"),

@@ -110,11 +110,17 @@ impl Cluster {
         let caption =
             |side: &Side| Bounds { to: Point::new(side.bounds.to.x, side.inside.from.y - 3.0), ..side.bounds };
         floor.boxes.extend(layout.sides.iter().map(caption));
-        let worded = |shape: NodeShape| {
-            let words = labels::of_node(view, &shape, &layout, details, &mut floor);
-            (shape, words)
+        let worded = |notes: bool| {
+            let mut floor = floor.clone();
+            let words = |shape| labels::of_node(view, shape, &layout, (details, notes), &mut floor);
+            let words: Vec<Vec<Shape>> = shapes.iter().map(words).collect();
+            (words, floor)
         };
-        let nodes = shapes.into_iter().map(worded).collect();
+        // If the notes of one node have no room, no node shows them.
+        let lacks =
+            |words: &[Vec<Shape>]| shapes.iter().zip(words).any(|(shape, words)| words.len() < shape.notes.len());
+        let (words, floor) = Some(worded(true)).filter(|(words, _)| !lacks(words)).unwrap_or_else(|| worded(false));
+        let nodes = shapes.into_iter().zip(words).collect();
         let verdicts = layout.sides.iter().map(|side| sides::verdict(view, &side.nodes, weakened)).collect();
         Self { layout, details, floor, nodes, verdicts }
     }
@@ -174,7 +180,7 @@ impl Cluster {
         let copy = |at: Point| {
             let plate =
                 Shape::rect(Point::new(-half, -9.0), (half * 2.0, 18.0), 4.0, fill(GOOD).stroke(BACKGROUND, 2.0));
-            let number = Shape::text(Point::new(0.0, 4.2), &text, font(BACKGROUND, 12.0).bold().mono());
+            let number = Shape::text(Point::new(0.0, 4.2), &text, font(BACKGROUND, 12.5).bold().mono());
             Shape::placed(at.moved(offset.x, offset.y), scale.max(0.7), vec![plate, number]).test("copy")
         };
         let copies = support.by.iter().filter_map(|node| self.layout.node(*node)).map(copy);
