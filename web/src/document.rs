@@ -90,12 +90,6 @@ impl Document {
         few::distinct(keys.flatten().map(|key| key.split('/').next().unwrap_or_default().to_owned()))
     }
 
-    /// The names of the rules that are off.
-    pub fn rules_off(&self) -> String {
-        let off = self.parsed().map_or(&[][..], |scenario| &scenario.rules_off);
-        off.iter().map(|rule| rule.name()).collect::<Vec<_>>().join(", ")
-    }
-
     /// The rules that are off.
     pub fn off(&self) -> &[Rule] {
         self.parsed().map_or(&[], |scenario| &scenario.rules_off)

@@ -76,8 +76,6 @@ fn recorded(file: &str, props: &Props) -> Html {
 
 /// The description of the shown run.
 fn about(props: &Props) -> Html {
-    let off = props.scenario.rules_off();
-    let off = html! { if !off.is_empty() { <p class="note">{ bar::RULE_OFF }<b>{ off }</b></p> } };
     let seed = match &props.file {
         Some(file) => recorded(file, props),
         None => bar_part::seed_field("lesson-seed", &props.scenario, &props.reseed, &props.on),
@@ -88,7 +86,6 @@ fn about(props: &Props) -> Html {
                 <h2>{ words::scenario(built.protocol()) }</h2><h3>{ built.title }</h3>{ seed }
                 // A scenario from an older link has no description, so use the built-in one.
                 <p>{ with_moments(&Some(props.scenario.about().to_owned()).filter(|about| !about.is_empty()).unwrap_or_else(|| Document::from(built.toml).about().to_owned()), &props.on) }</p>
-                { off }
                 { tries(built.tries, &props.on) }{ steps(&props.scenario, &props.on) }
             </>
         },
@@ -97,7 +94,6 @@ fn about(props: &Props) -> Html {
                 <h2>{ words::SCENARIO }</h2><h3>{ &props.name }</h3>{ seed }
                 <p>{ explained(props.scenario.about()) }</p>
                 if props.file.is_none() && props.scenario.about().is_empty() { <p>{ words::OWN }</p> }
-                { off }
                 { tries(&words::OWN_TRIES, &props.on) }{ steps(&props.scenario, &props.on) }
             </>
         },

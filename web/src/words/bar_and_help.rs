@@ -48,8 +48,6 @@ pub mod bar {
     pub const REFUSED: &str = "refused";
     /// The link to the simulations, shown without a connection.
     pub const SIMULATIONS: &str = "Open the simulations";
-    /// Before the names of rules.
-    pub const RULE_OFF: &str = "rule off: ";
     /// The live cluster's own caveat.
     pub const LIVE_NOTE: &str =
         "A node's store survives a crash. It survives the end of serve if it is on disk (--data or --watch).";

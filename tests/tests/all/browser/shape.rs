@@ -205,13 +205,11 @@ fn a_run_with_a_rule_switched_off_says_so() {
     browse(Look::WIDE.light(), async |page, server| {
         page.open(&server.laboratory()).await;
         page.choose("scenario", "cut-off-leader").await;
-        for number in 1..4 {
-            page.click("turn").await;
-            page.wait_for(&format!("return document.querySelector('[data-testid=page]').dataset.page === '{number}'"))
-                .await;
-        }
+        page.click("open-rules").await;
+        page.click_on("#rules [data-rule='raft.majority-quorum']").await;
+        page.click("close-rules").await;
         page.wait_for(
-            "return document.querySelector('[data-testid=rule-off]')?.textContent.includes('majority') === true",
+            "return document.querySelector('[data-testid=rule-off]')?.textContent.includes('more than half') === true",
         )
         .await;
         page.press(fantoccini::key::Key::End.into()).await;
