@@ -192,12 +192,14 @@ impl Charts {
                 phase: step.name(round.key),
                 round: chained.map(|key| key.named(key.route.label)).unwrap_or_default(),
                 title: title(round, timeline),
-                hue: rival.unwrap_or(if has_rivals { Term(0) } else { step.hue() }),
+                hue: rival.unwrap_or(step.hue()),
                 flights,
                 down: down(timeline, began),
             }
         };
-        let columns = draft.columns.iter().map(&mut column).collect();
+        // Between the phases of several leaders, requests and replies would hide the pattern.
+        let shown = draft.columns.iter().filter(|(_, step)| !has_rivals || matches!(step, Step::Phase(_)));
+        let columns = shown.map(&mut column).collect();
         Chart { columns, votes: draft.columns.first().and_then(|(round, _)| votes(&self.rounds[*round])) }
     }
 }

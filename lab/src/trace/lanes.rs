@@ -8,7 +8,7 @@ use litemap::LiteMap;
 use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Time};
 
-use super::face::{self, MessageFace};
+use super::face::{self, MessageFace, Ring};
 use super::timeline::Timeline;
 use crate::view::{Liveness, NodeView, View};
 
@@ -93,7 +93,8 @@ pub struct State {
 
 impl State {
     fn of(view: &View, node: &NodeView) -> Self {
-        Self { liveness: node.liveness, leads: view.leads(node), term: node.status.term, lies: node.lies }
+        let leads = view.leads(node) && view.role_face(node).ring == Ring::Crowned;
+        Self { liveness: node.liveness, leads, term: node.status.term, lies: node.lies }
     }
 }
 

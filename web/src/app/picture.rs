@@ -73,7 +73,8 @@ impl App {
         let (selection, on) = (run.selection, on.clone());
         let wants_log = self.model.learning.as_ref().is_some_and(|learning| learning.slide().show.has(Item::Log));
         if shown != Views::Log && !wants_log && face::board_kind(&view).is_some() {
-            part(board::Props { view, width, alone: shown == Views::Board, selection, on }, board::board)
+            let (alone, tall) = (shown == Views::Board, shown == Views::Board && self.room().has_two());
+            part(board::Props { view, width, alone, tall, selection, on }, board::board)
         } else {
             part(table::Props { view, time: run.cursor.time, pace: run.pace, width, selection, on }, table::log_table)
         }

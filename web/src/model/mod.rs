@@ -432,7 +432,10 @@ impl Model {
             Action::Tool(tool) => self.tool = tool,
             Action::Choose(node) => self.choose(node),
             Action::Split => return self.split(),
-            Action::Views(views) => self.views = views,
+            Action::Views(views) => {
+                self.views = views;
+                return self.foresee_round();
+            }
             Action::Sheet(sheet) => self.sheet = sheet,
             Action::Act(command) => return self.act(command),
             Action::Break(action) => return self.break_it(action),

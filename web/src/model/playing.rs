@@ -6,6 +6,7 @@
 
 use super::cursor::{Place, instant};
 use super::search::Search;
+use super::selection::Views;
 use super::speed::Speed;
 use super::{Effect, Model};
 use crate::scene::motion::Micros;
@@ -92,6 +93,11 @@ impl Model {
         }
         self.asked = self.cursor.time + ahead * 2.0;
         vec![Effect::Ask(Request::Until(instant(self.asked)))]
+    }
+
+    /// A round is drawn to its end, so it needs the run beyond a paused cursor too.
+    pub(super) fn foresee_round(&mut self) -> Vec<Effect> {
+        if self.views == Views::Round && self.opening.is_none() { self.keep_ahead() } else { Vec::new() }
     }
 
     pub(super) fn halt(&mut self) {
@@ -197,6 +203,7 @@ impl Model {
                 self.goal = None;
                 self.opening = None;
                 self.cursor.go_back_to(place, self.linger());
+                return self.foresee_round();
             }
             Some(Goal::FirstDeadline) => {
                 self.opening = None;

@@ -4,7 +4,7 @@ use quorumscope_figure::draw;
 use quorumscope_lab::view::View;
 use yew::prelude::*;
 
-use super::canvas::{canvas, selects};
+use super::canvas::resting;
 use super::table::view_box;
 use crate::model::Action;
 use crate::model::selection::Selection;
@@ -21,6 +21,8 @@ pub struct Props {
     pub width: f64,
     /// Whether it has the stage to itself.
     pub alone: bool,
+    /// Whether there is room for two rows of grids.
+    pub tall: bool,
     /// The selection.
     pub selection: Option<Selection>,
     /// Receives the actions.
@@ -29,11 +31,11 @@ pub struct Props {
 
 /// The board, if the protocol has one.
 pub fn board(props: &Props) -> Html {
-    let Props { view, width, alone, selection, on } = props;
-    let Some((shapes, height)) = draw::board::draw(view, *width, *alone, *selection) else { return Html::default() };
+    let Props { view, width, alone, tall, selection, on } = props;
+    let Some((shapes, height)) = draw::board::draw(view, *width, *tall, *selection) else { return Html::default() };
     html! {
         <div class={classes!("board", alone.then_some("alone"))} role="region" aria-label={regions::BOARD} tabindex="0" data-testid="board">
-            <svg viewBox={view_box(Size { width: *width, height })} role="group">{ canvas(&shapes, &selects(on)) }</svg>
+            <svg viewBox={view_box(Size { width: *width, height })} role="group">{ resting(shapes, on) }</svg>
         </div>
     }
 }

@@ -11,6 +11,7 @@ use yew::html::{onclick, onkeydown};
 use yew::prelude::*;
 use yew::virtual_dom::{AttributeOrProperty, Attributes, VTag};
 
+use super::part::part;
 use crate::model::Action;
 use crate::scene::geometry::Fixed;
 
@@ -130,4 +131,10 @@ pub fn sign(shapes: &[Shape]) -> Html {
 #[must_use]
 pub fn px(value: f64) -> String {
     Fixed(value, 1).to_string()
+}
+
+/// Like [`canvas`], but a shape of the list that has not changed is not built again.
+pub fn resting(shapes: Vec<Shape>, on: &Callback<Action>) -> Html {
+    let one = |shape| part((shape, on.clone()), |(shape, on)| canvas(core::slice::from_ref(shape), &selects(on)));
+    shapes.into_iter().map(one).collect()
 }

@@ -8,7 +8,7 @@ use quorumscope_lab::trace::lanes::{Flight, Lanes};
 use quorumscope_lab::view::View;
 use yew::prelude::*;
 
-use super::canvas::{canvas, selects};
+use super::canvas::{canvas, resting, selects};
 use super::icons::{Icon, glyph};
 use super::part::part;
 use super::stage::{LegendProps, legend, search};
@@ -123,7 +123,7 @@ fn in_real_time(Props { view, lanes, window, time, selection, on, .. }: &Props, 
     let cursor = canvas(&in_time::cursor(&frame, *time), &Callback::noop());
     let names =
         part((view.clone(), frame, selection.and_then(Selection::node), on.clone()), |(view, frame, node, on)| {
-            canvas(&names::names(view, frame, *node), &selects(on))
+            resting(names::names(view, frame, *node), on)
         });
     html! { <g>{ still }{ cursor }{ names }</g> }
 }
@@ -144,7 +144,7 @@ fn by_phase(
     });
     let standing =
         part((view.clone(), chart.clone(), steps, *selection, on.clone()), |(view, chart, steps, selection, on)| {
-            canvas(&round::standing(view, chart, steps, *selection), &selects(on))
+            resting(round::standing(view, chart, steps, *selection), on)
         });
     html! { <g class="round">{ still }{ filled }{ standing }</g> }
 }

@@ -4,7 +4,7 @@ use quorumscope_figure::draw::logs;
 use quorumscope_lab::view::View;
 use yew::prelude::*;
 
-use super::canvas::{canvas, selects};
+use super::canvas::{canvas, resting};
 use super::part::part;
 use crate::model::Action;
 use crate::model::selection::Selection;
@@ -35,7 +35,7 @@ pub fn log_table(props: &Props) -> Html {
     let Props { view, time, pace, width, selection, on } = props;
     let size = Size { width: *width, height: logs::height(view, *width) };
     let rows = part((view.clone(), size, *selection, on.clone()), |(view, size, selection, on)| {
-        canvas(&logs::draw(view, *size, *selection), &selects(on))
+        resting(logs::draw(view, *size, *selection), on)
     });
     html! {
         <div class="log" role="region" aria-label={regions::LOG} data-testid="log">

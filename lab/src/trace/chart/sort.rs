@@ -92,10 +92,11 @@ impl Round {
         first.map_or(Time(0), |trip| trip.departed)
     }
 
-    /// Adds a message, unless an earlier one of its phase took the same way with the same fate.
+    /// Adds a message, unless an earlier one of its phase took the same way with the same fate, or its own is open.
     fn add(&mut self, trip: Trip) {
-        let way = |trip: &Trip| (trip.step, trip.from, trip.to, trip.is_lost());
-        if !self.trips.iter().any(|other| way(other) == way(&trip)) {
+        let is_open = matches!(trip.end, Some(End::OnItsWay(_)));
+        let same_way = |other: &&Trip| (other.step, other.from, other.to) == (trip.step, trip.from, trip.to);
+        if !self.trips.iter().filter(same_way).any(|other| is_open || other.is_lost() == trip.is_lost()) {
             self.trips.insert(self.trips.partition_point(|other| other.departed <= trip.departed), trip);
         }
     }
@@ -248,11 +249,14 @@ pub(super) fn drafts(rounds: &[Round]) -> Vec<Draft> {
             (drafts.len() - 1, Time(0))
         });
         let phases = (0..round.key.map_or(0, |key| key.route.phases.len())).map(Step::Phase);
-        for step in [Step::Request, Step::Forward].into_iter().chain(phases).chain([Step::Reply]) {
+        let steps: Vec<Step> = [Step::Request, Step::Forward].into_iter().chain(phases).chain([Step::Reply]).collect();
+        let has_trips = |step: &Step| round.of(*step).next().is_some();
+        let reached = steps.iter().rposition(has_trips).unwrap_or(0);
+        for (place, step) in steps.iter().enumerate() {
             // A round by itself also shows the phases that it never reaches.
-            let is_due = matches!(step, Step::Phase(_)) || step == Step::Reply && !round.requests.is_empty();
-            if (is_due && !chained) || round.of(step).next().is_some() {
-                drafts[at].add(rounds, number, step);
+            let is_due = matches!(step, Step::Phase(_)) || *step == Step::Reply && !round.requests.is_empty();
+            if has_trips(step) || (is_due && !chained && place > reached) {
+                drafts[at].add(rounds, number, *step);
             }
         }
         if chained {

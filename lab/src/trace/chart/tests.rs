@@ -67,7 +67,7 @@ fn each_arrow_is_a_message_of_the_lanes_in_real_time() {
     for (toml, ms, phases) in [
         (RAFT, 1_020, &["request", "append", "acknowledge", "reply"][..]),
         (HYBRID, 30, &["request", "append", "ack", "prepared", "name", "committed", "reply"]),
-        (HOTSTUFF, 20, &["request", "proposal", "vote", "QC"]),
+        (HOTSTUFF, 20, &["proposal", "vote", "QC", "proposal"]),
         (PBFT, 20, &["request", "pre-prepare"]),
     ] {
         let mut timeline = timeline(toml, ms + 200);

@@ -22,12 +22,12 @@ const GRID_HEAD: f64 = 60.0;
 /// The width of a column of a table.
 const TABLE_COLUMN: f64 = 112.0;
 
-/// The board at a width, and its height. With `alone`, grids take two rows, so that each shows more positions. A
+/// The board at a width, and its height. If it may be `tall`, grids take two rows, so that each shows more positions. A
 /// protocol without a board has none.
 #[must_use]
-pub fn draw(view: &View, width: f64, alone: bool, selection: Option<Selection>) -> Option<(Vec<Shape>, f64)> {
+pub fn draw(view: &View, width: f64, tall: bool, selection: Option<Selection>) -> Option<(Vec<Shape>, f64)> {
     let nodes = view.nodes.len();
-    let (across, groups) = grids_that_fit(width - 2.0 * MARGIN, if alone { nodes.div_ceil(2) } else { nodes });
+    let (across, groups) = grids_that_fit(width - 2.0 * MARGIN, if tall { nodes.div_ceil(2) } else { nodes });
     let columns = (((width - 2.0 * MARGIN) / TABLE_COLUMN) as usize).saturating_sub(1).max(1);
     Some(match face::board(view, groups.max(columns))? {
         Board::Grids(all) => grids(&all, width, (across, groups), selection.and_then(Selection::node)),

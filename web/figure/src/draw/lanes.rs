@@ -9,7 +9,7 @@ use quorumscope_lab::trace::face::Subjects;
 use quorumscope_lab::trace::lanes::{End, Flight, Lanes, Round, Stretch};
 use quorumscope_lab::view::{Liveness, View};
 
-use super::note::{SMALL, first_fit, label, small};
+use super::note::{SMALL, label, small};
 use super::{message, names, wording};
 use crate::scene::geometry::Point;
 use crate::scene::lanes::{Frame, Line, ROW};
@@ -122,8 +122,8 @@ fn phases(row: usize, round: &Round, frame: &Frame) -> Vec<Shape> {
     for (place, phase) in round.phases.iter().enumerate() {
         let left = x(frame, Some(phase.from));
         let (width, both) = (x(frame, phase.to) - left - 1.5, format!("{} {}", round.name, phase.name));
-        let texts = [(place == 0).then(|| both.clone()), Some(phase.name.into()), phase.name.get(..1).map(Into::into)];
-        let text = first_fit(texts.into_iter().flatten(), font, width - 5.0);
+        let whole = (place == 0 && font.width(&both) <= width - 5.0).then(|| both.clone());
+        let text = whole.unwrap_or_else(|| font.fit(phase.name, width - 5.0));
         let mut step = vec![
             Shape::rect(Point::new(left, top), (width, ROW - 3.0), 3.0, fill(SURFACE)),
             label(Point::new(left + 3.0, top + ROW / 2.0 - 1.5), text, font),

@@ -8,7 +8,7 @@ use quorumscope_lab::trace::chart::{Chart, Votes};
 use quorumscope_lab::trace::face::{self, Board, Column, Grid, Mark, Reached, Row};
 use quorumscope_lab::view::View;
 
-use super::note::{MARGIN, SMALL, label, lines, scaled, small};
+use super::note::{MARGIN, SMALL, first_fit, label, lines, scaled, small};
 use super::{board, chain, wording};
 use crate::scene::geometry::Point;
 use crate::scene::layout::Anchor;
@@ -32,15 +32,19 @@ pub(super) fn draw(view: &View, chart: &Chart, steps: &Steps) -> Vec<Shape> {
         Aside::Beside(_, width) => width,
         Aside::Below(_) => half - NAME,
     };
+    let line = if let Aside::Below(_) = steps.aside { 13.0 } else { (steps.frame.pitch() / 2.0).min(13.0) };
     let (heading, tallies): (Vec<Shape>, Vec<(NodeId, Vec<Shape>)>) = match face::board(view, POSITIONS) {
         Some(Board::Grids(grids)) => {
-            let tallies = grids.iter().map(|grid| (grid.node, votes(view, chart, grid, width)));
+            let tallies = grids.iter().map(|grid| (grid.node, votes(view, chart, grid, (width, line))));
             (chart.votes.as_ref().map(|_| voters(&view.voters)).unwrap_or_default(), tallies.collect())
         }
         Some(Board::Table(table)) => {
             let name = table.columns.last().map(|last| wording::instance(&last.label));
             let heading = name.map(|name| label(Point::default(), name, small(MUTED)));
-            (heading.into_iter().collect(), table.rows.iter().map(|row| (row.node, values(row, width))).collect())
+            (
+                heading.into_iter().collect(),
+                table.rows.iter().map(|row| (row.node, values(row, (width, line)))).collect(),
+            )
         }
         Some(Board::Tree(_)) | None => return Vec::new(),
     };
@@ -89,17 +93,17 @@ fn voters(voters: &[NodeId]) -> Vec<Shape> {
 }
 
 /// One row of cells for each phase that counts votes, centred on the height of the origin.
-fn votes(view: &View, chart: &Chart, grid: &Grid, width: f64) -> Vec<Shape> {
-    let said = |text: &str| lines(Point::new(0.0, -6.0), text, small(MUTED), width, 2);
+fn votes(view: &View, chart: &Chart, grid: &Grid, (width, line): (f64, f64)) -> Vec<Shape> {
+    let said = |text: &str| match small(MUTED).width(text) > width && line > 12.0 {
+        true => lines(Point::new(0.0, -6.0), text, small(MUTED), width, 2),
+        false => lines(Point::default(), text, small(MUTED), width, 1),
+    };
     let Some(votes) = chart.votes.as_ref().filter(|_| grid.up && grid.votes) else {
         return said(if grid.up { &grid.words } else { wording::DOWN });
     };
     let group = group(grid, votes);
-    // A replica forgets the votes of a round that is over.
-    if group.is_none()
-        && chart.has_reached(grid.node, view.at)
-        && grid.term.within_instance() >= votes.term.within_instance()
-    {
+    // A replica reports no votes for a round that is over, or for a view that it has not asked for.
+    if group.is_none() && chart.has_reached(grid.node, view.at) {
         return said(&grid.words);
     }
     let (side, count) = (cell(grid.rows.len()), votes.phases.len());
@@ -107,19 +111,20 @@ fn votes(view: &View, chart: &Chart, grid: &Grid, width: f64) -> Vec<Shape> {
     for (row, (phase, hue, reached)) in votes.phases.iter().enumerate() {
         let column: Option<&Column> =
             group.and_then(|group| group.columns.get((group.columns.len() + row).checked_sub(count)?));
-        let (y, ink) = ((row as f64 - (count - 1) as f64 / 2.0) * 13.0, Ink::of(*hue));
+        let (y, ink) = ((row as f64 - (count - 1) as f64 / 2.0) * line, Ink::of(*hue));
         for place in 0..grid.rows.len() {
             let mark = column.and_then(|column| column.marks.get(place).copied()).unwrap_or(Mark::Awaited);
             let mark = if mark == Mark::Never { Mark::Awaited } else { mark };
-            let corner = Point::new(place as f64 * side, y - 5.0);
-            shapes.extend(board::mark(mark, false, corner, (side - 2.5, 10.0), ink));
+            let corner = Point::new(place as f64 * side, y - line / 2.0 + 1.5);
+            shapes.extend(board::mark(mark, false, corner, (side - 2.5, line - 3.0), ink));
         }
         let text = column.map_or_else(|| (*phase).into(), |column| wording::tally(phase, reached, column));
         let batch = group.and_then(|group| group.batch).map(|letter| format!(" {letter}")).unwrap_or_default();
         let font = if column.is_some_and(|column| column.full) { small(ink).bold() } else { small(MUTED) };
         let left = side * grid.rows.len() as f64 + 4.0;
         let font = if font.width(&text) + font.width(&batch) > width - left { small(font.ink) } else { font };
-        shapes.push(label(Point::new(left, y), font.fit(&(text + &batch), width - left), font));
+        let count = column.map(wording::of).unwrap_or_default();
+        shapes.push(label(Point::new(left, y), first_fit([text + &batch, count + &batch], font, width - left), font));
     }
     shapes
 }
@@ -131,7 +136,7 @@ fn group<'a>(grid: &'a Grid, votes: &Votes) -> Option<&'a face::Group> {
 }
 
 /// A node's promise, and its value for the newest position.
-fn values(row: &Row, width: f64) -> Vec<Shape> {
+fn values(row: &Row, (width, line): (f64, f64)) -> Vec<Shape> {
     let Some(last) = row.cells.last().filter(|_| row.up) else {
         return vec![label(Point::default(), wording::DOWN, small(MUTED))];
     };
@@ -142,7 +147,7 @@ fn values(row: &Row, width: f64) -> Vec<Shape> {
         }
     };
     vec![
-        label(Point::new(0.0, -6.5), small(SOFT).fit(&row.note, width), small(SOFT)),
-        label(Point::new(0.0, 6.5), font.fit(&text, width), font).title(&last.words),
+        label(Point::new(0.0, -line / 2.0), small(SOFT).fit(&row.note, width), small(SOFT)),
+        label(Point::new(0.0, line / 2.0), font.fit(&text, width), font).title(&last.words),
     ]
 }

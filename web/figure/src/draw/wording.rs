@@ -10,7 +10,7 @@ use crate::scene::geometry::Fixed;
 
 pub(super) const NO_ROUND: &str = "No round near this moment";
 pub(super) const REFUSED: &str = "refused";
-pub(super) const VOTES_FROM: &str = "votes from";
+pub(super) const VOTES_FROM: &str = "← voter";
 pub(super) const TWO_BATCHES: &str = "solid: batch A, dashed: batch B";
 
 pub(super) const INDEX: &str = "index";

@@ -17,11 +17,13 @@ use crate::shape::{font, ink};
 /// The least width of a column, in pixels, if a chart can be cut.
 const LEAST_COLUMN: f64 = 60.0;
 /// A few columns do not grow beyond this width.
-const MOST_COLUMN: f64 = 190.0;
+const MOST_COLUMN: f64 = 250.0;
 /// The height of one row of tallies below the lanes.
 pub const TALLY_ROW: f64 = 36.0;
+/// The least distance between lanes that have a tally beside them.
+const TALLY_PITCH: f64 = 20.5;
 /// The width of a tally's words.
-pub const TALLY_WORDS: f64 = 88.0;
+pub const TALLY_WORDS: f64 = 92.0;
 /// The height of the chain of blocks below the lanes.
 const CHAIN: f64 = 104.0;
 /// The least distance between lanes that leaves room for something below them.
@@ -68,9 +70,9 @@ impl Steps {
     #[must_use]
     pub fn new(size: Size, reserved: f64, view: &View, chart: &Chart, time: Micros) -> Self {
         let mut frame = Frame::compact(size, view, (0.0, 0.0));
-        let (top, lanes) = (30.0, frame.lanes().len() as f64);
+        let (top, lanes) = (if reserved > 0.0 { 35.0 } else { 30.0 }, frame.lanes().len() as f64);
         let spare = size.height - top - 62.0 - (lanes - 1.0) * LEAST_PITCH;
-        let aside = aside(size, view, spare);
+        let aside = aside(size, view, spare, (size.height - top - 76.0) / (lanes - 1.0).max(1.0));
         let (right, bottom) = match aside {
             Aside::Nowhere => (size.width - 8.0, size.height),
             Aside::Beside(left, _) => (left - 8.0, size.height),
@@ -80,8 +82,9 @@ impl Steps {
         let (room, all) = (right - frame.gutter, chart.columns.len());
         let has_begun = |column: &Column| column.flights.first().is_some_and(|first| first.departed.0 as f64 <= time);
         let current = chart.columns.iter().rposition(has_begun).unwrap_or(0);
-        let is_chain = chart.columns.iter().any(|column| !column.round.is_empty());
-        let shown = if is_chain { page(all, ((room / LEAST_COLUMN) as usize).max(2), current) } else { 0..all };
+        let rounds: Vec<&str> = chart.columns.iter().map(|column| &*column.round).collect();
+        let is_chain = rounds.iter().any(|round| !round.is_empty());
+        let shown = if is_chain { page(&rounds, ((room / LEAST_COLUMN) as usize).max(2), current) } else { 0..all };
         let width = if all == 0 { room } else { (room / shown.len() as f64).min(MOST_COLUMN) };
         let names = || chart.columns[shown.clone()].iter().map(|column| column.phase);
         let widest = |bold: bool| {
@@ -113,7 +116,7 @@ pub fn cell(voters: usize) -> f64 {
     (84.0 / voters.max(1) as f64).min(15.0)
 }
 
-fn aside(size: Size, view: &View, spare: f64) -> Aside {
+fn aside(size: Size, view: &View, spare: f64, pitch: f64) -> Aside {
     let width = match face::board(view, 1) {
         Some(Board::Grids(_)) => cell(view.voters.len()) * view.voters.len() as f64 + TALLY_WORDS + 6.0,
         Some(Board::Table(_)) => 132.0,
@@ -124,18 +127,25 @@ fn aside(size: Size, view: &View, spare: f64) -> Aside {
     };
     let below = view.nodes.len().div_ceil(2) as f64 * TALLY_ROW + 14.0;
     match (size.width >= 560.0, spare >= below) {
-        (true, _) if spare > -40.0 => Aside::Beside(size.width - width - 6.0, width),
+        (true, _) if pitch >= TALLY_PITCH => Aside::Beside(size.width - width - 6.0, width),
         (false, true) => Aside::Below(size.height - below),
         (true, _) | (false, false) => Aside::Nowhere,
     }
 }
 
-/// The page that holds a column, of as few and as equal pages as possible.
-fn page(all: usize, most: usize, column: usize) -> Range<usize> {
-    let length = all.div_ceil(all.div_ceil(most).max(1)).max(1);
-    // The last page reaches back, so that all pages have one length.
-    let first = (column / length * length).min(all.saturating_sub(length));
-    first..(first + length).min(all)
+/// The page that holds a column, given each column's round. If it can, a page ends before a round begins.
+fn page(rounds: &[&str], most: usize, column: usize) -> Range<usize> {
+    let begins = |place: &usize| !rounds[..*place].contains(&rounds[*place]);
+    let mut first = 0;
+    while first + most < rounds.len() {
+        let end = (first + most / 2 + 1..=first + most).rfind(begins).unwrap_or(first + most);
+        if column < end {
+            return first..end;
+        }
+        first = end;
+    }
+    // The last page reaches back, so that it is not left with a column or two.
+    (rounds.len().saturating_sub(most)..first).find(begins).unwrap_or(first)..rounds.len()
 }
 
 #[cfg(test)]
@@ -143,11 +153,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_column_is_on_its_page_and_no_page_is_too_long() {
-        for (all, most) in (1..40).flat_map(|all| (2..14).map(move |most| (all, most))) {
+    fn every_column_is_on_its_page_and_pages_hold_whole_rounds_if_they_fit() {
+        let rounds = ["1", "2", "3", "4", "5", "6", "7"].map(|round| [round; 3]).concat();
+        for (all, most) in (1..=rounds.len()).flat_map(|all| (2..14).map(move |most| (all, most))) {
             for column in 0..all {
-                let page = page(all, most, column);
+                let page = page(&rounds[..all], most, column);
                 assert!(page.contains(&column) && page.len() <= most && page.end <= all, "{all} {most} {column}");
+                assert!(most < 5 || page.start.is_multiple_of(3), "{all} {most} {column}: {page:?}");
             }
         }
     }

@@ -9,6 +9,7 @@ use quorumscope_core::entry::Entry;
 use quorumscope_core::few;
 use quorumscope_core::record::Transfer;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
+use quorumscope_lab::trace::face::Ring;
 use quorumscope_lab::trace::members::Part;
 use quorumscope_lab::view::{Liveness, NodeView, View};
 
@@ -100,7 +101,7 @@ pub fn table(view: &View, fit: u64) -> Table {
         Row {
             node: *id,
             up: up(node),
-            leads: node.liveness == Liveness::Up && view.leads(node),
+            leads: node.liveness == Liveness::Up && view.leads(node) && view.role_face(node).ring == Ring::Crowned,
             part: view.part_among(*id, &members),
             commit: node.status.commit,
             compacted: (compacted as u64, node.base.index),
