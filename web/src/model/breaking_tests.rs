@@ -9,6 +9,7 @@ use quorumscope_lab::scenario::ProtocolName;
 use super::*;
 use crate::link;
 use crate::model::Action;
+use crate::model::pair::{Pairing, With};
 use crate::model::tests::Page;
 use crate::source::{Answer, Offers};
 use crate::{sweep, words};
@@ -115,6 +116,8 @@ fn the_search_reports_its_progress_and_its_run_pauses_at_the_violation() {
     assert!(told[0].starts_with("Trying") && told.last().is_some_and(|last| last.contains("Shrinking")), "{told:?}");
     let pin = page.model.pin().expect("a run").clone();
     assert!(matches!(pin.origin, Origin::Search { from, .. } if pin.scenario.steps().len() < from), "{pin:?}");
+    let detail = words::rules::detail(&pin.found, ProtocolName::Raft);
+    assert!(detail.contains(" leads term ") && detail.contains("(term "), "{detail}");
     for _ in 0..200 {
         page.run(Action::Frame(100.0));
     }
@@ -145,6 +148,19 @@ fn a_switch_is_an_edit_that_keeps_the_time_and_goes_into_links() {
     assert_eq!(page.model.scenario.off(), [Rule::MajorityQuorum]);
     page.run(Action::Redo);
     assert_eq!(page.model.scenario, link.scenario);
+}
+
+#[test]
+fn a_witness_compares_with_its_rule_on_and_a_switch_leaves_the_pair() {
+    let mut page = without(Rule::UpToDateCheck);
+    run(&mut page, Breaking::Witness(Rule::UpToDateCheck), PATIENT);
+    page.run(Action::Break(Breaking::Jump));
+    page.run(Action::Pair(Pairing::Open(With::Rule(Rule::UpToDateCheck))));
+    let broken = page.model.both().expect("a pair").map(|run| !run.cursor.view.violations.is_empty());
+    assert_eq!(broken, [false, true]);
+    page.run(Action::Break(Breaking::Switch(Rule::UpToDateCheck, true)));
+    assert!(page.model.pair.is_none() && page.model.scenario.off().is_empty());
+    assert!(page.model.goal.is_none() && page.model.cursor.view.violations.is_empty());
 }
 
 #[test]
