@@ -53,7 +53,7 @@ fn lesson(lesson: &Lesson) -> Value {
             "question": plain(&page.ask.text),
             "choices": page.choices.iter().map(|choice| &choice.say).collect::<Vec<_>>(),
             "answer": checked.answer,
-            "panels": slide.show.panels(),
+            "panels": slide.show.panels,
             "start_ms": report::millis(slide.start),
             "end_ms": report::millis(checked.end),
             "why": plain(&page.why.text),

@@ -41,10 +41,11 @@ fn rows(file: &Path) -> Result<String, Box<dyn Error>> {
         for event in page.events.iter().filter(|event| !event.say.is_empty()) {
             writeln!(toml, "#: {} {}", event.at.as_ref().map_or("", |at| &at.text), event.say)?;
         }
+        let show: Vec<_> = page.show.iter().map(|word| &word.text).collect();
         let (start, end) = (&page.at.text, page.until.as_ref().map_or("", |until| &until.text));
         writeln!(
             rows,
-            "Named {{ id: {id:?}, page: {number}, toml: {toml:?}, at_ms: 0, span: [{start:?}, {end:?}] }},"
+            "Named {{ id: {id:?}, page: {number}, toml: {toml:?}, at_ms: 0, span: [{start:?}, {end:?}], show: &{show:?} }},"
         )?;
     }
     Ok(rows)

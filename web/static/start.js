@@ -46,6 +46,8 @@ function watchFiles() {
 
 /** Starts the page. Rejects if the browser cannot load or run it. */
 export default async function () {
+  // The still picture is that of the first lesson.
+  if (location.hash.length > 1) document.querySelectorAll("#still > div").forEach(picture => picture.remove());
   let worker = startWorker();
   worker?.addEventListener("error", () => (worker = undefined));
   const module = await compile(await fetch(sibling("quorumscope_web_bg.wasm")));

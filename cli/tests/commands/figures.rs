@@ -68,8 +68,8 @@ fn the_documented_commands_draw_the_documented_figures() {
 #[test]
 fn the_still_pictures_of_the_page_are_current() {
     let still = Path::new(env!("CARGO_MANIFEST_DIR")).join("../web/still");
-    for (file, size) in [("wide.svg", "--width 752 --height 470"), ("phone.svg", "--width 348 --height 311")] {
-        let arguments = format!("leader-election --at 156ms {size}");
+    for (file, size) in [("wide.svg", "--width 795 --height 638"), ("phone.svg", "--width 390 --height 354")] {
+        let arguments = format!("why-agree/1 --at 499ms {size}");
         let is_current = figure(&arguments) == fs::read_to_string(still.join(file)).expect(file);
         assert!(is_current, "{file} is stale; run in web/still/: quorumscope figure {arguments} --out {file}");
     }

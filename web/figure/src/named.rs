@@ -6,6 +6,7 @@
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::{ScenarioError, nearest};
 
+use crate::draw::cluster::Details;
 use crate::scenarios::{CLASSICS, OTHERS};
 use crate::script::read_time;
 
@@ -26,16 +27,18 @@ pub(crate) struct Named {
     at_ms: u32,
     /// The times at which a page begins and ends; each may be empty.
     span: [&'static str; 2],
+    /// The panels and details that a page names.
+    show: &'static [&'static str],
 }
 
 const COUNT: usize = CLASSICS.len() + OTHERS.len();
 
 static RUNS: [Named; COUNT] = {
-    let mut runs = [Named { id: "", page: 0, toml: "", at_ms: 0, span: [""; 2] }; COUNT];
+    let mut runs = [Named { id: "", page: 0, toml: "", at_ms: 0, span: [""; 2], show: &[] }; COUNT];
     let mut next = 0;
     while next < COUNT {
         let built = if next < CLASSICS.len() { &CLASSICS[next] } else { &OTHERS[next - CLASSICS.len()] };
-        runs[next] = Named { id: built.id, page: 0, toml: built.toml, at_ms: built.at, span: [""; 2] };
+        runs[next] = Named { id: built.id, page: 0, toml: built.toml, at_ms: built.at, span: [""; 2], show: &[] };
         next += 1;
     }
     runs
@@ -51,6 +54,11 @@ impl Named {
     /// Its key moment, if the catalogue has one.
     pub fn key(&self) -> Option<Time> {
         (self.at_ms > 0).then_some(Time(u64::from(self.at_ms) * 1_000))
+    }
+
+    /// The details of the cluster, if its page of a lesson chooses them.
+    pub fn details(&self) -> Option<Details> {
+        (!self.show.is_empty()).then(|| Details::of_lesson(|name| self.show.contains(&name)))
     }
 
     /// The times at which its page of a lesson begins and ends.

@@ -102,7 +102,7 @@ impl Figure {
     /// caption and at the end.
     pub fn advance(&mut self, at: Time, real_ms: f64) -> Time {
         self.prepare(at);
-        let Script { scenario, captions, start, end } = &self.script;
+        let Script { scenario, captions, start, end, .. } = &self.script;
         let said = self.recording.lines.iter().chain(captions).map(|(at, _)| *at);
         let steps = scenario.steps.iter().map(|step| step.at);
         // A pre-vote has no headline. It starts a round trip before its election.
@@ -129,7 +129,7 @@ impl Figure {
     /// decide it travel; after a later fault or any violation it is the end.
     #[must_use]
     pub fn opening(&self) -> Time {
-        let Script { scenario, captions, start, end } = &self.script;
+        let Script { scenario, captions, start, end, .. } = &self.script;
         let events = || self.events().iter().filter(|event| (*start..=*end).contains(&event.at));
         let is_broken = events().any(|event| matches!(event.kind, EventKind::Violation(_)));
         match events().rfind(|event| matches!(event.kind, EventKind::Commit(..) | EventKind::Fault)) {
@@ -260,6 +260,7 @@ impl Figure {
             Some((from, to)) => (from.0 as f64, to.max(from).0 as f64),
             None => lanes::window(time, self.lanes_span(look), 0.0),
         };
+        let details = self.script.details;
         let (weakened, glide) = (is_weakened(&self.script.scenario), self.span(GLIDE_MS));
         let timeline = &mut self.recording.timeline;
         let (from, to) = (Time(window.0 as u64), Time(window.1 as u64));
@@ -280,7 +281,7 @@ impl Figure {
             _ => None,
         });
         let view = timeline.view_at(position);
-        let outlook = Outlook { weakened, coming: change.map(|(cut, share)| (split(view, &cut), share)) };
+        let outlook = Outlook { weakened, details, coming: change.map(|(cut, share)| (split(view, &cut), share)) };
         Moment { view, time, losses, linger, outlook, lanes: &self.lanes.0, window, chart: &self.chart.0 }
     }
 }

@@ -7,6 +7,7 @@ use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::{self, MAX_DOCUMENT_BYTES, Scenario, ScenarioError, read_span};
 use toml::de::DeTable;
 
+use crate::draw::cluster::Details;
 use crate::speed::{Speed, latency};
 use crate::{Error, named};
 
@@ -42,6 +43,8 @@ pub struct Script {
     pub start: Time,
     /// The end of playback.
     pub end: Time,
+    /// What the picture of the cluster shows.
+    pub details: Details,
 }
 
 /// Reads a time such as `1.5s` or `600ms`.
@@ -66,7 +69,9 @@ impl Script {
         let until = scenario.until;
         scenario.expect.clear();
         scenario.until = until.max(LONG);
-        let mut script = Self { scenario, captions: Vec::new(), start: Time(0), end: Time(0) };
+        let chosen = named.and_then(named::Named::details).unwrap_or_default();
+        let details = Details { disks: false, arrows: true, controls: false, ..chosen };
+        let mut script = Self { scenario, details, captions: Vec::new(), start: Time(0), end: Time(0) };
         // Built-in captions describe one run only.
         let changed = options.protocol.is_some() || options.nodes.is_some() || options.seed.is_some();
         if named.is_none() || !changed {

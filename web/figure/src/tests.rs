@@ -159,7 +159,8 @@ fn nodes_stay_apart_and_inside_at_any_size() {
         for (width, height) in [(340.0, None), (0.0, Some(-1.0)), (f64::NAN, Some(f64::INFINITY)), (900.0, None)] {
             let look = Look { width, height, ..all_panels() };
             assert!(texts(&figure.frame(Time(u64::MAX), &look)).contains(&NodeId(count).to_string()));
-            let layout = look.layout(figure.view(Time(0))).expect("a cluster");
+            let layout =
+                look.layout(figure.view(Time(0)), crate::draw::cluster::Details::default()).expect("a cluster");
             for (id, at) in layout.nodes() {
                 let margins = [at.x, at.y, layout.space.size.width - at.x, layout.space.size.height - at.y];
                 assert!(margins.iter().all(|margin| *margin > layout.radius), "{count} nodes, {look:?}");

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorumscope_figure::lessons::{File, Item, Lesson, link};
+use quorumscope_figure::lessons::{File, Lesson, link};
 use quorumscope_lab::scenario::Scenario;
 use yew::prelude::*;
 
@@ -72,7 +72,7 @@ impl App {
         let (model, room, show) = (&self.model, self.room(), &learning.slide().show);
         let inert = model.blank || learning.listing;
         // The timeline shows the future, so it waits for the answer. A small room has no place for it.
-        let has_bar = show.has(Item::Timeline) && room.has_two() && !room.is_narrow();
+        let has_bar = show.timeline && room.has_two() && !room.is_narrow();
         let shows_bar = has_bar && matches!(learning.phase, Phase::Answered(_));
         let class = classes!(
             "app",
@@ -80,7 +80,8 @@ impl App {
             room.names(),
             model.lecture.then_some("lecture"),
             model.playing.then_some("playing"),
-            has_bar.then_some("timed")
+            has_bar.then_some("timed"),
+            (!matches!(learning.phase, Phase::Answered(_))).then_some("undecided")
         );
         html! {
             <div key="learning" {class} style={model.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", room.scale))} onclick={Callback::from(|event: MouseEvent| js::release(&event))}>
@@ -96,7 +97,7 @@ impl App {
                             if !learning.listing { { self.notice() } }
                         </div>
                     </div>
-                    if show.has(Item::Board) || show.has(Item::Log) { { self.table_of(model, &self.on) } }
+                    if show.below.is_some() { { self.table_of(model, &self.on) } }
                 </main>
                 <footer class={classes!("time", shows_bar.then_some("shown"))} {inert} aria-label={regions::TIMELINE}>{ self.timeline() }</footer>
                 if learning.listing {

@@ -1,11 +1,11 @@
 //! Connects the pictures and tables of a run to its model.
 
+use quorumscope_figure::Panel;
 use quorumscope_figure::draw::cluster::Details;
 use quorumscope_lab::trace::face;
 use yew::prelude::*;
 
 use super::App;
-use crate::lessons::Item;
 use crate::model::selection::Views;
 use crate::model::{Action, Model};
 use crate::parts::part::part;
@@ -16,22 +16,11 @@ use crate::scene::sides::is_weakened;
 impl App {
     /// What the picture of the cluster shows.
     fn details(&self) -> Details {
-        let Some(show) = self.model.learning.as_ref().map(|learning| &learning.slide().show) else {
-            return Details::default();
-        };
-        Details {
-            terms: show.has(Item::Terms),
-            roles: show.has(Item::Roles),
-            timers: show.has(Item::Timers),
-            disks: show.has(Item::Disks),
-            clients: show.has(Item::Clients),
-            heartbeats: show.has(Item::Heartbeats),
-            values: show.has(Item::Values),
-            legend: show.has(Item::Legend),
-            actions: false,
-            controls: false,
-            ..Details::default()
-        }
+        let Some(learning) = &self.model.learning else { return Details::default() };
+        let (show, room) = (&learning.slide().show, self.room());
+        // Above another panel in a small room, the nodes need all of the picture.
+        let is_roomy = show.below.is_none() || (room.has_two() && !room.is_phone());
+        Details { clients: show.details.clients && is_roomy, legend: show.details.legend && is_roomy, ..show.details }
     }
 
     /// The cluster or the lanes of a run.
@@ -71,7 +60,8 @@ impl App {
     pub(super) fn table_of(&self, run: &Model, on: &Callback<Action>) -> Html {
         let (view, shown, width) = (run.cursor.view.clone(), self.model.shown_views(), self.table_width());
         let (selection, on) = (run.selection, on.clone());
-        let wants_log = self.model.learning.as_ref().is_some_and(|learning| learning.slide().show.has(Item::Log));
+        let wants_log =
+            self.model.learning.as_ref().is_some_and(|learning| learning.slide().show.below == Some(Panel::Logs));
         if shown != Views::Log && !wants_log && face::board_kind(&view).is_some() {
             part(board::Props { view, width, alone: shown == Views::Board, selection, on }, board::board)
         } else {

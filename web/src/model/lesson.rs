@@ -7,18 +7,22 @@
 use std::sync::Arc;
 
 use quorumscope_core::types::Time;
+use quorumscope_figure::Panel;
 use quorumscope_lab::scenario::Scenario;
 
 use super::cursor::Place;
 use super::selection::Views;
 use super::{Effect, Model};
-use crate::lessons::{self, Item, Lesson, Page, Slide};
+use crate::lessons::{self, Lesson, Page, Slide};
 use crate::scene::motion::Micros;
 use crate::source::Expectation;
 use crate::words::learn as words;
 
 /// A caption stays for this long, and this long for each of its words, in milliseconds.
 const READING_MS: (f64, f64) = (700.0, 230.0);
+
+/// The least time that the timeline shows of a page.
+const LEAST_WINDOW: Micros = 40_000.0;
 
 /// The learner's place in a lesson.
 #[derive(Clone, Debug, PartialEq)]
@@ -165,8 +169,11 @@ impl Model {
         let Some(slide) = lesson.slides.get(page) else { return Vec::new() };
         let scenario = Scenario { name: words::run(&lesson.file.name, page + 1), ..slide.scenario.clone() };
         let start = Place { time: slide.start.0 as f64, position: None };
-        let pictures = [(Item::Lanes, Views::Lanes), (Item::Round, Views::Round)];
-        self.views = pictures.into_iter().find(|(item, _)| slide.show.has(*item)).map_or(Views::Ring, |(_, it)| it);
+        self.views = match slide.show.picture {
+            Panel::Lanes => Views::Lanes,
+            Panel::Round => Views::Round,
+            Panel::Cluster | Panel::Logs | Panel::Board => Views::Ring,
+        };
         self.sheet = None;
         let (chosen, phase) = (None, Phase::Asked);
         self.learning = Some(Learning { lesson, page, chosen, phase, listing: false, came: Vec::new(), judged: -1.0 });
@@ -253,13 +260,15 @@ impl Model {
         if self.cursor.time < end || (answer.is_none() && learning.judged <= end && !self.finished) {
             return Vec::new();
         }
-        let mut effects = vec![Effect::ShowAnswer];
+        let (mut effects, start) = (vec![Effect::ShowAnswer], learning.slide().start.0 as f64);
         if let Some(id) = learning.lesson.id() {
             let pages = read(&self.progress, &learning.lesson).max(learning.page + 1);
             let others = self.progress.split_whitespace().filter(|word| word.split('=').next() != Some(id));
             self.progress = others.flat_map(|word| [word, " "]).collect::<String>() + &format!("{id}={pages}");
             effects.push(Effect::KeepProgress(self.progress.clone()));
         }
+        // The timeline shows this page, and a little of what follows.
+        self.window = Some((end - start).max(LEAST_WINDOW) * 1.8);
         self.halt();
         if self.cursor.time > end {
             self.cursor.seek(end, self.linger());

@@ -218,7 +218,7 @@ fn traffic(props: &Props, cluster: &Cluster, on: &Callback<Selection>) -> Html {
 /// The flash of the entry that has just been committed, and the copies of that entry or of the selected one.
 fn flashes(Props { recent, insight, time, linger, details, .. }: &Props, cluster: &Cluster) -> Vec<Shape> {
     let fading = recent.decided.iter().rev().map(|(index, _, at)| (*index, fade(*at, *time, *linger)));
-    let decided = fading.filter(|_| details.disks || details.roles).find(|(_, strength)| *strength > 0.0);
+    let decided = fading.filter(|_| details.commits).find(|(_, strength)| *strength > 0.0);
     let lit = insight.support.as_ref().map(|(index, support)| (*index, support, 1.0));
     let lit = lit.or_else(|| decided.map(|(index, strength)| (index, &recent.support, strength)));
     let copies =

@@ -96,7 +96,7 @@ fn no_name_is_covered_or_cut_off_at_any_key_moment() {
     let mut flaws = Vec::new();
     for name in names().map(String::from).step_by(sweep::stride()) {
         let mut figure = figure(&name);
-        let Script { scenario, captions, start, end } = figure.script().clone();
+        let Script { scenario, captions, start, end, .. } = figure.script().clone();
         while !figure.prepare(end) {}
         let steps = scenario.steps.iter().map(|step| step.at);
         let events = figure.events().iter().map(|event| event.at);

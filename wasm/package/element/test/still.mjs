@@ -26,10 +26,10 @@ for (const look of [WIDE, PHONE]) {
     const still = await page.locator("#still > div:visible").evaluate(centres);
 
     await (await held).continue();
-    await page.getByTestId("node-n5").waitFor();
+    await page.getByTestId("node-n2").waitFor();
     assert.equal(await page.locator("#still").count(), 0);
     const running = await page.locator(".ring").evaluate(centres);
     const apart = running.map(([x, y], node) => Math.round(Math.hypot(x - still[node][0], y - still[node][1])));
-    assert.ok(apart.length === 5 && Math.max(...apart) <= MOST_PIXELS_APART, `${still.join(" ")} became ${running.join(" ")}`);
+    assert.ok(apart.length === 2 && Math.max(...apart) <= MOST_PIXELS_APART, `${still.join(" ")} became ${running.join(" ")}`);
   }, look);
 }

@@ -34,6 +34,8 @@ pub struct Details {
     pub heartbeats: bool,
     /// The values in the state machine of each node.
     pub values: bool,
+    /// What the checkers know and the nodes do not: commits, entries that differ, and quorums that a rule has weakened.
+    pub commits: bool,
     /// The whole way of each message, which gives its direction in a still picture.
     pub arrows: bool,
     /// The legend.
@@ -54,6 +56,7 @@ impl Default for Details {
             clients: true,
             heartbeats: true,
             values: false,
+            commits: true,
             arrows: false,
             legend: true,
             actions: true,
@@ -63,6 +66,15 @@ impl Default for Details {
 }
 
 impl Details {
+    /// The details of a lesson's page, which has no controls. `shows` says whether the page names a detail.
+    #[must_use]
+    pub fn of_lesson(shows: impl Fn(&str) -> bool) -> Self {
+        let [terms, roles, timers, disks, clients, heartbeats, values, commits, legend] =
+            ["terms", "roles", "timers", "disks", "clients", "heartbeats", "values", "commits", "legend"].map(shows);
+        let plain = Self { actions: false, controls: false, ..Self::default() };
+        Self { terms, roles, timers, disks, clients, heartbeats, values, commits, legend, ..plain }
+    }
+
     /// Who is on the stage in a view.
     #[must_use]
     pub fn cast(self, view: &View) -> Cast {
@@ -96,6 +108,8 @@ pub struct Cluster {
     pub(super) floor: Floor,
     nodes: Vec<(NodeShape, Vec<Shape>)>,
     verdicts: Vec<Verdict>,
+    /// Whether the sides show their verdicts in words.
+    captioned: bool,
 }
 
 impl Cluster {
@@ -116,7 +130,7 @@ impl Cluster {
         };
         let nodes = shapes.into_iter().map(worded).collect();
         let verdicts = layout.sides.iter().map(|side| sides::verdict(view, &side.nodes, weakened)).collect();
-        Self { layout, details, floor, nodes, verdicts }
+        Self { layout, details, floor, nodes, verdicts, captioned: details.commits || !weakened }
     }
 
     /// The sides of a partition and the links.
@@ -160,7 +174,7 @@ impl Cluster {
             shapes.push(client.key(name));
         }
         shapes.extend(self.nodes.iter().map(|(shape, words)| node::node(shape, words, layout, self.details, pointed)));
-        let sides = layout.sides.iter().zip(&self.verdicts).filter(|_| layout.settled >= 1.0);
+        let sides = layout.sides.iter().zip(&self.verdicts).filter(|_| layout.settled >= 1.0 && self.captioned);
         let captions = sides.map(|(side, verdict)| labels::of_side(side, verdict, layout.space.letters));
         shapes.push(Shape::group(captions.collect()).key("sides"));
         shapes

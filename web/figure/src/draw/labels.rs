@@ -79,7 +79,7 @@ fn lines(view: &View, shape: &NodeShape, letters: f64, details: Details) -> Vec<
         };
         add(shape.standing(), role, "role");
     }
-    if let Some(differs) = &shape.differs {
+    if let Some(differs) = shape.differs.as_ref().filter(|_| details.commits) {
         add(differs.clone(), font(BAD, letters).bold(), "role differs");
     }
     for note in &shape.notes {

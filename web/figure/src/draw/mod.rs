@@ -165,8 +165,8 @@ impl Look {
 
     /// The positions of a view's nodes; `None` without the cluster panel.
     #[must_use]
-    pub fn layout(&self, view: &View) -> Option<Layout> {
-        self.sized().find(|(panel, _)| *panel == Panel::Cluster).map(|(_, size)| ring::layout(view, size))
+    pub fn layout(&self, view: &View, details: cluster::Details) -> Option<Layout> {
+        self.sized().find(|(panel, _)| *panel == Panel::Cluster).map(|(_, size)| ring::layout(view, size, details))
     }
 }
 
@@ -195,7 +195,7 @@ impl Moment<'_> {
             }
         }
         let mut label = format!("{} at {}", self.view.name, self.clock());
-        for node in crate::scene::ring::nodes(self.view, &ring::layout(self.view, look.size())) {
+        for node in crate::scene::ring::nodes(self.view, &ring::layout(self.view, look.size(), self.outlook.details)) {
             label.extend([". ", &node.label()]);
         }
         document(look, &label, &body)

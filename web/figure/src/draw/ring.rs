@@ -24,29 +24,28 @@ const CLOCK: f64 = 66.0;
 pub(crate) struct Outlook {
     /// Whether quorums are one vote too small.
     pub weakened: bool,
+    /// What it shows.
+    pub details: Details,
     /// The sides after the next change of links, and how far the nodes have glided there. The glide ends at the change.
     pub coming: Option<(Vec<Vec<NodeId>>, f64)>,
-}
-
-fn details() -> Details {
-    Details { disks: false, arrows: true, controls: false, ..Details::default() }
 }
 
 fn space(size: Size) -> Space {
     Space { size, reserved: (2.0, LEGEND), letters: 11.5 }
 }
 
-pub(super) fn layout(view: &View, size: Size) -> Layout {
-    Layout::new(space(size), &details().cast(view))
+pub(super) fn layout(view: &View, size: Size, details: Details) -> Layout {
+    Layout::new(space(size), &details.cast(view))
 }
 
 pub(super) fn shapes(moment: &Moment<'_>, size: Size, look: &Look) -> Vec<Shape> {
-    let (view, cast) = (moment.view, details().cast(moment.view));
+    let details = moment.outlook.details;
+    let (view, cast) = (moment.view, details.cast(moment.view));
     let mut layout = Layout::new(space(size), &cast);
     if let Some((groups, share)) = moment.outlook.coming.clone().filter(|(groups, _)| *groups != cast.groups) {
         layout = Layout::new(space(size), &Cast { groups, ..cast }).coming_from(&layout, share);
     }
-    let cluster = Cluster::new(view, layout, details(), moment.outlook.weakened);
+    let cluster = Cluster::new(view, layout, details, moment.outlook.weakened);
     let selection = look.selected.map(Selection::Node);
     let now = Instant { time: moment.time, pace: look.pace, losses: &moment.losses, linger: moment.linger, selection };
     let mut shapes = cluster.ground(view, None);
@@ -54,7 +53,9 @@ pub(super) fn shapes(moment: &Moment<'_>, size: Size, look: &Look) -> Vec<Shape>
     shapes.extend(cluster.messages(view, now));
     shapes.extend(cluster.losses(now));
     shapes.extend(cluster.nodes(&Pointed { selection, ..Pointed::default() }));
-    shapes.extend(legend(view, size));
+    if details.legend || details.commits {
+        shapes.extend(legend(view, size));
+    }
     let corner = Point::new(size.width - 10.0, size.height - 9.0);
     shapes.push(Shape::text(corner, moment.clock(), font(MUTED, 11.0).anchor(Anchor::End)).label());
     shapes

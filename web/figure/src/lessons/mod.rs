@@ -18,7 +18,7 @@ pub use quorumscope_lesson::{Error, Lesson as File, MAX_BYTES, Page, decide};
 use quorumscope_lesson::{Script, Word};
 
 pub use check::Checked;
-pub use show::{Item, Show};
+pub use show::Show;
 
 use crate::scenarios;
 

@@ -4,97 +4,54 @@ use quorumscope_lab::scenario::unknown;
 use quorumscope_lesson::Word;
 
 use super::{Error, File};
+use crate::Panel;
+use crate::draw::cluster::Details;
 
-/// A panel, or a detail of the cluster's picture.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Item {
-    /// The nodes and their messages. It is the picture of a page that names none.
-    Cluster,
-    /// Lanes in real time.
-    Lanes,
-    /// Lanes with one column for each phase.
-    Round,
-    /// The logs, below the picture.
-    Log,
-    /// The votes, blocks or instances, below the picture.
-    Board,
-    /// The transport bar, once the question is answered.
-    Timeline,
-    /// The term of each node.
-    Terms,
-    /// The timer of each node.
-    Timers,
-    /// The disk of each node.
-    Disks,
-    /// The clients.
-    Clients,
-    /// The role of each node, and the leader's crown.
-    Roles,
-    /// Heartbeats and their replies.
-    Heartbeats,
-    /// The state machine's value at each node.
-    Values,
-    /// The legend.
-    Legend,
-}
+/// Panels that take the same place: the picture, and what stands below it.
+const PLACES: [&[&str]; 2] = [&["cluster", "lanes", "round"], &["log", "board"]];
 
-const NAMES: [(&str, Item); 14] = [
-    ("cluster", Item::Cluster),
-    ("lanes", Item::Lanes),
-    ("round", Item::Round),
-    ("log", Item::Log),
-    ("board", Item::Board),
-    ("timeline", Item::Timeline),
-    ("terms", Item::Terms),
-    ("timers", Item::Timers),
-    ("disks", Item::Disks),
-    ("clients", Item::Clients),
-    ("roles", Item::Roles),
-    ("heartbeats", Item::Heartbeats),
-    ("values", Item::Values),
-    ("legend", Item::Legend),
-];
+/// The transport bar, and the details of the cluster's picture.
+const DETAILS: [&str; 10] =
+    ["timeline", "terms", "roles", "timers", "disks", "clients", "heartbeats", "values", "commits", "legend"];
 
-/// What a page shows if its lesson does not say.
-const USUAL: [Item; 7] =
-    [Item::Cluster, Item::Terms, Item::Timers, Item::Clients, Item::Roles, Item::Heartbeats, Item::Legend];
-
-/// Items that take the same place.
-const RIVALS: [&[Item]; 2] = [&[Item::Cluster, Item::Lanes, Item::Round], &[Item::Log, Item::Board]];
-
-/// The items that a page shows.
+/// The panels and details that a page shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Show(Vec<Item>);
+pub struct Show {
+    /// The picture: the cluster, lanes or a round.
+    pub picture: Panel,
+    /// The logs or the board, below the picture.
+    pub below: Option<Panel>,
+    /// Whether the transport bar appears once the question is answered.
+    pub timeline: bool,
+    /// The details of the cluster.
+    pub details: Details,
+    /// The names of the panels, as a figure takes them.
+    pub panels: String,
+}
 
 impl Show {
     pub(super) fn read(file: &File, words: &[Word]) -> Result<Self, Error> {
-        let mut items = Vec::new();
+        let (known, mut panels) = ([PLACES[0], PLACES[1], &DETAILS].concat(), [None; 2]);
         for Word { text, place } in words {
-            let Some((_, item)) = NAMES.into_iter().find(|(name, _)| name == text) else {
-                return Err(file.error(*place, unknown("panel or detail", text, NAMES.map(|(name, _)| name).to_vec())));
-            };
-            let is_taken = |rivals: &&[Item]| rivals.contains(&item) && rivals.iter().any(|it| items.contains(it));
-            if RIVALS.iter().any(is_taken) {
+            if !known.contains(&text.as_str()) {
+                return Err(file.error(*place, unknown("panel or detail", text, known)));
+            }
+            let taken = PLACES.iter().zip(&mut panels).find(|(names, _)| names.contains(&text.as_str()));
+            if taken.is_some_and(|(_, panel)| panel.replace(text.as_str()).is_some()) {
                 return Err(
                     file.error(*place, "a page shows one of cluster, lanes and round, and one of log and board")
                 );
             }
-            items.push(item);
         }
-        Ok(Self(if items.is_empty() { USUAL.into() } else { items }))
-    }
-
-    /// Whether the page shows an item.
-    #[must_use]
-    pub fn has(&self, item: Item) -> bool {
-        self.0.contains(&item)
-    }
-
-    /// The names of its panels, as a figure takes them.
-    #[must_use]
-    pub fn panels(&self) -> String {
-        let name = |rivals: &[Item]| NAMES.iter().find(|(_, it)| rivals.contains(it) && self.has(*it)).map(|it| it.0);
-        let picture = name(RIVALS[0]).unwrap_or("cluster");
-        name(RIVALS[1]).map_or_else(|| picture.into(), |below| format!("{picture} {below}"))
+        let shows = |name: &str| words.iter().any(|word| word.text == name);
+        let [picture, below] = panels.map(|name| Panel::named(name?).ok());
+        Ok(Self {
+            picture: picture.unwrap_or(Panel::Cluster),
+            below,
+            timeline: shows("timeline"),
+            // A lesson that does not choose looks like the laboratory.
+            details: Details::of_lesson(|name| shows(name) || (words.is_empty() && name != "values")),
+            panels: panels[0].or(Some("cluster")).into_iter().chain(panels[1]).collect::<Vec<_>>().join(" "),
+        })
     }
 }

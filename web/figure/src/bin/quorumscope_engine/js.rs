@@ -65,8 +65,9 @@ impl Figure {
 
     /// `[{id, x, y, r, up, leader, label}]`; empty without the cluster panel.
     pub fn nodes(&mut self, at: f64, look: &JsValue) -> Result<Array, Thrown> {
+        let details = self.0.script().details;
         let view = self.0.view(time(at));
-        let Some(layout) = read_look(look)?.layout(view) else { return Ok(Array::new()) };
+        let Some(layout) = read_look(look)?.layout(view, details) else { return Ok(Array::new()) };
         let node = |shape: &ring::NodeShape| {
             object(&[
                 ("id", shape.id.to_string().into()),
