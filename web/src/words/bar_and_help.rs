@@ -44,15 +44,11 @@ pub mod bar {
     pub const LIVE: &str = "live";
     /// The live cluster has disconnected.
     pub const OFFLINE: &str = "offline";
-    /// The live cluster refused the page.
-    pub const REFUSED: &str = "refused";
-    /// The link to the simulations, shown without a connection.
-    pub const SIMULATIONS: &str = "Open the simulations";
     /// Before the names of rules.
     pub const RULE_OFF: &str = "rule off: ";
     /// The live cluster's own caveat.
     pub const LIVE_NOTE: &str =
-        "A node's store survives a crash. It survives the end of serve if it is on disk (--data or --watch).";
+        "What a node has stored survives its crash. It survives the end of serve only with --data or --watch.";
     /// The panel of the scenario, on a phone.
     pub const OPEN_LESSON: &str = "Scenario";
     /// The inspector, on a phone.
@@ -82,7 +78,7 @@ pub mod notice {
     /// The simulation's worker did not start, or has stopped.
     pub const NO_WORKER: &str = "The simulation has stopped: its program did not load, or ran out of memory. Load the page again; it comes back to this run.";
     /// A file beside a live cluster.
-    pub const FILE_BESIDE_LIVE: &str = "Open the simulations first: a trace cannot be shown beside a live cluster.";
+    pub const FILE_BESIDE_LIVE: &str = "Go to the laboratory first: a trace cannot be shown beside a live cluster.";
     /// The module that reads and writes traces cannot be fetched.
     pub const NO_TRACES: &str =
         "The part of the page that reads and writes traces could not be loaded: check the connection, and try again.";
@@ -157,7 +153,7 @@ pub mod help {
     /// Over the signs.
     pub const SIGNS_TITLE: &str = "Signs";
     /// Sign and what it means.
-    pub const SIGNS: [(&str, &str); 26] = [
+    pub const SIGNS: [(&str, &str); 27] = [
         ("△ on the timeline", "a node asks for votes; red with a mark in it: a check failed"),
         ("♛", "a node leads"),
         ("● green", "an entry is committed"),
@@ -168,7 +164,7 @@ pub mod help {
         ("squiggle", "another intervention: a pause, a cut link, a held message, a network change, a reconfiguration"),
         ("‖", "records are missing here"),
         ("arc round a node", "the time until its timer runs out"),
-        ("dots in a node", "votes: full granted, dashed on its way, crossed refused"),
+        ("dots in a node", "votes: full granted, pale on its way, crossed refused"),
         ("small ring", "a learner; with an eye, an observer; dotted, not a member"),
         ("+ − at a node", "members change: it has its vote in the new half alone, or in the old half alone"),
         ("E at a node", "an edge: it holds the part of the state that it subscribes to"),
@@ -178,8 +174,9 @@ pub mod help {
         ("≠ at a node", "honest nodes committed different entries: this node's entry"),
         ("A, B in the grids", "different batches for one sequence number: a vote counts for its own letter alone"),
         ("§ at a node", "convicted: the cluster has decided that it lied"),
-        ("bars under a node", "its threat level, from none to critical"),
-        ("platter under a node", "its disk: filled while it writes, dashed while the node is down"),
+        ("bars at a node", "its threat level, from none to critical"),
+        ("platter at a node", "its disk: filled while it writes, dashed while the node is down"),
+        ("box round nodes", "a side of a partition: solid if it holds a quorum, dashed if not"),
         ("dotted ring, bars", "the node is paused"),
         ("log entry", "full: committed. Dashed: not known to be. Faint: not on its disk yet"),
         ("underlined entry", "the leader knows that the follower holds it"),
