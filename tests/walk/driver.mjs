@@ -2,7 +2,6 @@
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync } from "node:fs";
 import { createServer } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -11,12 +10,9 @@ const PATIENCE_MS = 60_000;
 /** The key under which WebDriver names an element. */
 const ELEMENT = "element-6066-11e4-a52e-4f735466cecf";
 
-/** Debian's `firefox` is a script, which geckodriver refuses. */
-const FIREFOX = ["/usr/bin/firefox-esr"].find(existsSync);
-
 /** Each engine's command and capabilities. WebKitGTK has no headless mode, so it gets a virtual screen. */
 export const ENGINES = {
-  firefox: [["geckodriver"], { "moz:firefoxOptions": { binary: FIREFOX, args: ["-headless"] } }],
+  firefox: [["geckodriver"], { "moz:firefoxOptions": { args: ["-headless"] } }],
   webkit: [["xvfb-run", "--auto-servernum", "--server-args=-screen 0 1600x1100x24", "WebKitWebDriver"], {}],
   chromium: [["chromedriver"], { "goog:chromeOptions": { args: ["--headless", "--no-sandbox", "--disable-gpu"] } }],
 };
@@ -52,7 +48,8 @@ export async function open(engine) {
 
   let base = `http://127.0.0.1:${port}`;
   async function ask(path, body, method = body ? "POST" : "GET") {
-    const response = await fetch(base + path, { method, body: JSON.stringify(body), signal: AbortSignal.timeout(2 * PATIENCE_MS) });
+    const headers = { "Content-Type": "application/json" };
+    const response = await fetch(base + path, { method, headers, body: JSON.stringify(body), signal: AbortSignal.timeout(2 * PATIENCE_MS) });
     const { value } = await response.json();
     if (!response.ok) throw new Error(`${value.error}: ${value.message}`);
     return value;
