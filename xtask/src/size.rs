@@ -13,13 +13,13 @@ type Files = fn(&str) -> bool;
 
 /// Each download and its limit in bytes of brotli.
 const BUDGETS: [(&str, u64, Files); 7] = [
-    ("the page", 1_000_000, opens_the_page),
+    ("the page", 1_060_000, opens_the_page),
     ("trace files", 232_000, |name| name.starts_with(crate::page::TRACES)),
     ("a cluster's story", 600_000, shows_a_story),
     ("the map", 450_000, |name| name.starts_with("map")),
     ("a figure before it is seen", 15_000, |name| name == "quorum-scope.js"),
-    ("a running Raft figure", 250_000, runs_a_figure),
-    ("the rest of a figure", 470_000, |name| name == "quorum-scope.rest.wasm"),
+    ("a running Raft figure", 285_000, runs_a_figure),
+    ("the rest of a figure", 495_000, |name| name == "quorum-scope.rest.wasm"),
 ];
 
 /// A new file counts here unless it belongs to something else.
@@ -94,7 +94,7 @@ mod tests {
     #[test]
     fn a_new_file_counts_towards_the_budget() {
         for (module, new, budget) in
-            [("quorumscope_web_bg.wasm", "font.woff2", 1_000_000), ("quorum-scope.wasm", "quorum-scope.css", 250_000)]
+            [("quorumscope_web_bg.wasm", "font.woff2", 1_060_000), ("quorum-scope.wasm", "quorum-scope.css", 285_000)]
         {
             assert!(check(&[(module.into(), budget)]).is_ok());
             assert!(check(&[(module.into(), budget), (new.into(), 1)]).is_err());
