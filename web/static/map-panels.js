@@ -74,8 +74,8 @@ const OUTCOMES = {
 export function procedure({ frame, setup, selected }) {
   const rank = (it) => (selected === `a${it.agent}` ? 2e6 : 0) + (it.outcome ? it.changed : 1e6);
   const it = frame.procedures.reduce((best, other) => (!best || rank(other) > rank(best) ? other : best), null);
-  const hint = setup.questions.length > 0 ? "Predict in the guide, then watch the map." : "Select a node and pull its plug, or drag an agent to another node.";
-  if (!it) return html`<p class="hint">${hint}</p>`;
+  // A lesson has its own words.
+  if (!it) return setup.questions.length > 0 ? "" : html`<p class="hint">Select a node and pull its plug, or drag an agent to another node.</p>`;
   const times = it.steps.map(([, time]) => time).filter((time) => time !== null);
   const [first, last] = [Math.min(...times), Math.max(...times)];
   const current = it.steps.findLastIndex(([, time]) => time === last);

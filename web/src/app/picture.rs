@@ -72,6 +72,13 @@ impl App {
     /// The width for logs and grids, in their own pixels. They are enlarged in lecture mode, and if they fill the stage.
     fn table_width(&self) -> f64 {
         const ENLARGED: f64 = 1.45;
+        /// The grids of four replicas stand in one row at this width.
+        const FOUR_GRIDS: f64 = 488.0;
+        let below = self.model.learning.as_ref().and_then(|learning| learning.slide().show.below);
+        if below == Some(Panel::Board) {
+            // A lesson cannot scroll to its evidence, so a phone shows the board smaller.
+            return self.stage_width.max(FOUR_GRIDS);
+        }
         let is_large = self.model.lecture || !self.model.shown_views().has_picture() && self.model.pair.is_none();
         let is_large = is_large && self.model.learning.is_none();
         let across = if self.model.pair.is_some() && !self.room().is_phone() { 2.0 } else { 1.0 };

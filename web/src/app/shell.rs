@@ -25,7 +25,7 @@ impl App {
         };
         // A link holds a scenario, so a run without one can only be saved.
         let (link, offers) = match model.scenario.parsed() {
-            Some(_) if model.learning.is_some() => ("lesson", "embed"),
+            _ if model.learning.is_some() => ("lesson", "embed"),
             Some(_) => ("run", "save-trace embed"),
             None => ("none", "save-trace"),
         };

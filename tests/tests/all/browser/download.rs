@@ -13,7 +13,7 @@ use super::{Look, browse};
 fn a_loaded_page_needs_no_server() {
     browse(Look::WIDE, async |page, _| {
         let server = Server::start();
-        page.open(&server.page).await;
+        page.open(&server.laboratory()).await;
         drop(server);
         page.click_node("n1").await;
         page.click("crash").await;
