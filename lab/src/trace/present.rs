@@ -29,6 +29,8 @@ pub struct Presentation {
     pub requests_go: &'static str,
     /// Whether leaders change all the time, without any fault.
     pub rotates: bool,
+    /// Whether its scenarios open with the lanes by phase, because that is its classic picture.
+    pub by_phase: bool,
     /// Why a change of voters may wait.
     pub change_waits: Option<&'static str>,
     /// Why no node leads, if the protocol has a reason of its own.
@@ -101,6 +103,7 @@ impl Presentation {
         era: "term",
         requests_go: "to the leader that the client believes in",
         rotates: false,
+        by_phase: false,
         change_waits: None,
         leaderless: |_| None,
         inner_era: |_| None,

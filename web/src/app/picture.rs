@@ -2,6 +2,7 @@
 
 use quorumscope_figure::Panel;
 use quorumscope_figure::draw::cluster::Details;
+use quorumscope_figure::scene::board::width_of_row;
 use quorumscope_lab::trace::face;
 use yew::prelude::*;
 
@@ -12,6 +13,9 @@ use crate::parts::part::part;
 use crate::parts::stage::Stage;
 use crate::parts::{board, lanes, table};
 use crate::scene::sides::is_weakened;
+
+/// The least scale of the board of one of two runs.
+const SMALLEST: f64 = 0.65;
 
 impl App {
     /// What the picture of the cluster shows.
@@ -64,6 +68,9 @@ impl App {
             self.model.learning.as_ref().is_some_and(|learning| learning.slide().show.below == Some(Panel::Logs));
         if shown != Views::Log && !wants_log && face::board_kind(&view).is_some() {
             let (alone, tall) = (shown == Views::Board, shown == Views::Board && self.room().has_two());
+            // Half a stage has no room for two rows of grids, so one row is drawn smaller.
+            let one_row = width_of_row(view.nodes.len()).min(width / SMALLEST);
+            let width = if self.model.pair.is_some() { width.max(one_row) } else { width };
             part(board::Props { view, width, alone, tall, selection, on }, board::board)
         } else {
             part(table::Props { view, time: run.cursor.time, pace: run.pace, width, selection, on }, table::log_table)

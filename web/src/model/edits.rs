@@ -9,7 +9,7 @@ use quorumscope_core::types::NodeId;
 
 use super::cursor::{Place, instant};
 use super::playing::{AHEAD, BEFORE_MS, Goal};
-use super::selection::Tool;
+use super::selection::{Tool, Views};
 use super::{Effect, Model};
 use crate::document::Document;
 use crate::scenarios;
@@ -117,6 +117,18 @@ impl Model {
         self.leg = None;
         self.narration.clear();
         self.run += 1;
+    }
+
+    /// A built-in scenario opens with its protocol's classic picture, unless the user has chosen other views.
+    pub(super) fn choose_views(&mut self, next: &Document) {
+        let usual = |document: &Document| {
+            let is_built = scenarios::by_name(document.name()).is_some();
+            let by_phase = document.parsed().is_some_and(|scenario| scenario.protocol.presentation().by_phase);
+            if is_built && by_phase { Views::Round } else { Views::Both }
+        };
+        if self.views == usual(&self.scenario) {
+            self.views = usual(next);
+        }
     }
 
     pub(super) fn open(&mut self, scenario: Document, at: Option<Place>) -> Vec<Effect> {

@@ -442,6 +442,9 @@ impl Model {
             Action::Undo => return self.travel(true),
             Action::Redo => return self.travel(false),
             Action::Open { scenario, at } => {
+                if at.is_none() {
+                    self.choose_views(&scenario);
+                }
                 return self.open(scenario, at.map(|time| Place { time, position: None }));
             }
             Action::RunAgain => return self.open(self.scenario.prolonged(), Some(self.cursor.place())),

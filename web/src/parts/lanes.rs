@@ -137,8 +137,6 @@ fn by_phase(
     // On a phone the buttons stand above the picture.
     let steps = Steps::new(size, if size.width < 420.0 { 0.0 } else { TOOLS / scale }, view, chart, *time);
     let filled = canvas(&round::filled(chart, &steps, *time, *pace), &Callback::noop());
-    // The other layers stay as they are while the cursor moves from column to column.
-    let steps = Steps { current: 0, ..steps };
     let still = part((chart.clone(), steps.clone(), *selection, on.clone()), |(chart, steps, selection, on)| {
         canvas(&round::still(chart, steps, *selection), &selects(on))
     });

@@ -12,6 +12,7 @@ use crate::view::NodeView;
 
 pub(crate) static PRESENTATION: Presentation = Presentation {
     title: "PBFT",
+    by_phase: true,
     role_words: |role| match role {
         Role::Leader => "primary",
         Role::Follower => "backup",

@@ -4,6 +4,7 @@ use core::ops::Range;
 
 use litemap::LiteMap;
 use quorumscope_core::few;
+use quorumscope_core::protocol::Outcome;
 use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
 use quorumscope_core::types::{RecordId, Term, Time};
 
@@ -118,7 +119,8 @@ impl Scan {
             Body::Asked { client, number, to, .. } => {
                 (Endpoint::Client(*client), Endpoint::Node(*to), Step::Request, None, vec![(*client, *number)], left)
             }
-            Body::Answered { client, number, .. } => {
+            // A node that turns a client away has no part in the round that later orders its request.
+            Body::Answered { client, number, outcome: Outcome::Applied { .. } | Outcome::Replied(_) } => {
                 (here?, Endpoint::Client(*client), Step::Reply, None, vec![(*client, *number)], left)
             }
             Body::Sent { to, message, .. } => {

@@ -27,6 +27,10 @@ pub async fn open_at(page: &Page, server: &Server, scenario: &str, seconds: f64)
     // The title is that of the run that is seen, not of the one that is asked for.
     page.wait_for(&format!("return document.querySelector('[data-testid=scenario]').dataset.running === '{scenario}'"))
         .await;
+    // PBFT opens with its round. These tests begin at the ring.
+    if page.read("return document.querySelector('.lanes .round') !== null").await {
+        page.click_on(".segments button").await;
+    }
     go_to(page, seconds).await;
 }
 

@@ -45,7 +45,10 @@ pub(super) fn without_legend(view: &View, width: f64) -> (Vec<Shape>, f64) {
     let mut blocks = Vec::new();
     for (number, of) in tree.blocks.iter().enumerate() {
         let corner = grid.corner(number);
-        blocks.push(block(of, corner, grid.width, voters));
+        // A lock covers the ancestors of its block.
+        let is_locked = !of.locked.is_empty()
+            || tree.blocks.iter().any(|child| child.parent == Some(number) && !child.locked.is_empty());
+        blocks.push(block(of, is_locked, corner, grid.width, voters));
         let Some(parent) = of.parent.map(|parent| grid.corner(parent)) else { continue };
         let (from, to) = (corner.moved(0.0, HEIGHT / 2.0), parent.moved(grid.width + 1.0, HEIGHT / 2.0));
         // An arrow to another lane runs along the block's own, and turns in the gap after its parent.
@@ -88,8 +91,8 @@ fn bracket(tree: &Tree, grid: &Grid, width: f64) -> Option<Shape> {
     Some(Shape::group(shapes).test("chain-of-three"))
 }
 
-fn block(block: &Block, corner: Point, width: f64, voters: usize) -> Shape {
-    let (state, ink, paint, by) = match (block.committed.is_empty(), block.locked.is_empty(), block.certified) {
+fn block(block: &Block, is_locked: bool, corner: Point, width: f64, voters: usize) -> Shape {
+    let (state, ink, paint, by) = match (block.committed.is_empty(), !is_locked, block.certified) {
         (false, ..) => (wording::COMMITTED, GOOD, fill(GOOD).stroke(GOOD, 1.6), &block.committed[..]),
         (true, false, _) => (wording::LOCKED, WARN, tint(WARN, 0.22).stroke(WARN, 2.6), &block.locked[..]),
         (true, true, true) => {

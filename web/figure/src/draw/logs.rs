@@ -25,6 +25,8 @@ use crate::shape::{Ink, Layer, Motion, Paint, Selection, Shape, fill, font, stro
 const HEAD: f64 = 22.0;
 /// The least width of a column.
 const COLUMN: f64 = 64.0;
+/// The greatest width of a travelling chunk, so that it hides little.
+const MOST_CHUNK: f64 = 26.0;
 /// The height of a row on the page, and the greatest one in a figure.
 const PITCH: (f64, f64) = (25.0, 32.0);
 
@@ -193,7 +195,7 @@ pub fn chunks(view: &View, size: Size, time: Micros, pace: Pace) -> Vec<Shape> {
         let (arriving, total) = (receiver.arriving?, chunk.total.max(1) as f64);
         let (start, share) = (chunk.offset as f64 / total, chunk.bytes as f64 / total);
         let (whole, source) = (sheet.cells(arriving.cells), sheet.cells((sender.compacted.0 as usize).max(1)).0);
-        let slice = ((whole.0 * share).clamp(6.0, whole.0), whole.1);
+        let slice = ((whole.0 * share).clamp(6.0, MOST_CHUNK), whole.1);
         let from = sheet.corner(above, 0).moved((source * start).min(source - slice.0).max(0.0), 0.0);
         let to =
             sheet.corner(below, receiver.compacted.0 as usize + arriving.after).moved(whole.0 * start.min(1.0), 0.0);

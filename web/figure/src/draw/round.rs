@@ -2,6 +2,7 @@
 //!
 //! Every arrow crosses its column, however long its message took. [`still`] draws the whole round faintly, and
 //! [`filled`] draws over it what has happened by the cursor. `tally` adds what each node has counted.
+//! Whatever tells of the future has the class `ahead`, so that a lesson can hide it.
 
 use quorumscope_core::record::{DropReason, Endpoint};
 use quorumscope_core::types::NodeId;
@@ -87,7 +88,7 @@ fn refuses(flight: &Flight) -> bool {
 fn heading(column: &Column, steps: &Steps, place: usize) -> Shape {
     let (ink, left, width) = (ink(column), steps.x(place), steps.width);
     let (top, middle, bottom) = (steps.top, left + width / 2.0, steps.frame.ends.1 - 2.0);
-    let refused = !column.flights.is_empty() && column.flights.iter().all(refuses);
+    let refused = !steps.is_ahead(place) && !column.flights.is_empty() && column.flights.iter().all(refuses);
     let name = if refused { wording::REFUSED } else { column.phase };
     let mut shapes = vec![
         Shape::rect(Point::new(left + 1.0, top), (width - 2.0, bottom - top), 5.0, tint(ink, 0.07)),
@@ -100,12 +101,14 @@ fn heading(column: &Column, steps: &Steps, place: usize) -> Shape {
     let forms = [Some(&*column.round), column.round.split(',').next(), column.round.rsplit(' ').next()];
     let round = first_fit(forms.into_iter().flatten().map(Into::into), below, width - 3.0);
     shapes.push(label(at.moved(0.0, 13.5), round, below));
-    Shape::group(shapes).test("phase").with("data-phase", column.phase).title(&column.title)
+    // The phases of a round are always the same. Which round comes next is news.
+    let is_news = !steps.begun || steps.is_ahead(place) && !column.round.is_empty();
+    Shape::group(shapes).class_if(is_news, "ahead").test("phase").with("data-phase", column.phase).title(&column.title)
 }
 
 /// The lanes between two columns. A node's lane ends with a cross where it is first down.
 fn lanes(steps: &Steps, (from, to): (usize, usize), before: Option<&Column>, down: &[NodeId]) -> Vec<Shape> {
-    let mut shapes = Vec::new();
+    let (mut shapes, is_ahead) = (Vec::new(), steps.is_ahead(from));
     for lane in steps.frame.lanes() {
         let Some(y) = steps.frame.y(*lane) else { continue };
         let [from, to] = [from, to].map(|place| Point::new(steps.x(place), y));
@@ -113,7 +116,7 @@ fn lanes(steps: &Steps, (from, to): (usize, usize), before: Option<&Column>, dow
             Endpoint::Node(id) if down.contains(id) => {
                 if before.is_none_or(|before| !before.down.contains(id)) {
                     let cross = Shape::path(glyph::cross(from.moved(9.0, 0.0), 5.5), stroke(BAD, 2.6));
-                    shapes.push(cross.test("down").with("data-of", id.to_string()));
+                    shapes.push(cross.class_if(is_ahead, "ahead").test("down").with("data-of", id.to_string()));
                 }
                 stroke(FAINT, 1.4).dashed(0.5, 6.0)
             }
@@ -235,7 +238,11 @@ pub fn filled(chart: &Chart, steps: &Steps, time: Micros, pace: Pace) -> Vec<Sha
         let told = has_rival.then(|| format!("{name} ({})", wording::TWO_BATCHES));
         let title =
             told.filter(|told| font.width(told) <= steps.title).unwrap_or_else(|| font.fit(&column.title, steps.title));
-        shapes.push(label(Point::new(MARGIN, steps.frame.head), title, font).test("round-title"));
+        shapes.push(
+            label(Point::new(MARGIN, steps.frame.head), title, font)
+                .class_if(!steps.begun, "ahead")
+                .test("round-title"),
+        );
     }
     shapes
 }

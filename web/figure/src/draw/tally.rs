@@ -48,8 +48,10 @@ pub(super) fn draw(view: &View, chart: &Chart, steps: &Steps) -> Vec<Shape> {
         }
         Some(Board::Tree(_)) | None => return Vec::new(),
     };
-    let mut shapes = Vec::new();
-    let mut put = |at: Point, parts: Vec<Shape>, test: &str| shapes.push(Shape::placed(at, 1.0, parts).test(test));
+    let (mut shapes, is_ahead) = (Vec::new(), !steps.begun && chart.votes.is_some());
+    let mut put = |at: Point, parts: Vec<Shape>, test: &str| {
+        shapes.push(Shape::placed(at, 1.0, parts).class_if(is_ahead, "ahead").test(test))
+    };
     let names = |node: NodeId| format!("tally-{node}");
     if let Aside::Below(top) = steps.aside {
         put(Point::new(MARGIN + NAME, top + 7.0), heading, "tallies");

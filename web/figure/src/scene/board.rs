@@ -21,12 +21,19 @@ pub struct Placed {
     pub lanes: usize,
 }
 
+/// Pixels beside the cells of a grid: names and margins.
+const BESIDE: f64 = ROW_NAMES + 14.0;
+
+/// The width of a board whose grids stand in one row, with its margins.
+#[must_use]
+pub fn width_of_row(grids: usize) -> f64 {
+    grids as f64 * (BESIDE + 3.0 * CELL + GROUP_GAP) + 25.0
+}
+
 /// How many grids fit side by side into `width`, and how many groups of three columns fit into each. Uses as few rows
 /// as possible, so that the whole board is visible without scrolling.
 #[must_use]
 pub fn grids_that_fit(width: f64, grids: usize) -> (usize, usize) {
-    /// Pixels beside the cells of a grid: names and margins.
-    const BESIDE: f64 = ROW_NAMES + 14.0;
     let group = 3.0 * CELL + GROUP_GAP;
     let most = ((width / (BESIDE + group)).floor() as usize).max(1);
     let across = grids.div_ceil(grids.div_ceil(most).max(1)).max(1);

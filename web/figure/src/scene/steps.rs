@@ -38,6 +38,8 @@ pub struct Steps {
     pub shown: Range<usize>,
     /// The newest column that has begun, or else the first.
     pub current: usize,
+    /// Whether any column has begun.
+    pub begun: bool,
     /// The width of a column.
     pub width: f64,
     /// The upper edge of the columns.
@@ -81,7 +83,8 @@ impl Steps {
         frame.gutter = if frame.is_narrow() { 32.0 } else { 72.0 };
         let (room, all) = (right - frame.gutter, chart.columns.len());
         let has_begun = |column: &Column| column.flights.first().is_some_and(|first| first.departed.0 as f64 <= time);
-        let current = chart.columns.iter().rposition(has_begun).unwrap_or(0);
+        let newest = chart.columns.iter().rposition(has_begun);
+        let (current, begun) = (newest.unwrap_or(0), newest.is_some());
         let rounds: Vec<&str> = chart.columns.iter().map(|column| &*column.round).collect();
         let is_chain = rounds.iter().any(|round| !round.is_empty());
         let shown = if is_chain { page(&rounds, ((room / LEAST_COLUMN) as usize).max(2), current) } else { 0..all };
@@ -95,13 +98,19 @@ impl Steps {
         let letters = if bold { ((width - 4.0) / widest(true)).min(13.5) } else { 10.5 };
         let first = top + if is_chain || widest(bold) * letters > width - 2.0 { 46.0 } else { 36.0 };
         (frame.head, frame.ends) = (15.0, (first, (bottom - 16.0).max(first + 20.0)));
-        Self { frame, shown, current, width, top, letters, bold, title: size.width - 18.0 - reserved, aside }
+        Self { frame, shown, current, begun, width, top, letters, bold, title: size.width - 18.0 - reserved, aside }
     }
 
     /// The left edge of the column at a place of the page.
     #[must_use]
     pub fn x(&self, place: usize) -> f64 {
         self.frame.gutter + self.width * place as f64
+    }
+
+    /// Whether the column at a place of the page lies ahead of the cursor.
+    #[must_use]
+    pub fn is_ahead(&self, place: usize) -> bool {
+        !self.begun || self.shown.start + place > self.current
     }
 
     /// The columns that are shown, each with its place.
