@@ -212,11 +212,13 @@ fn a_file_of_a_long_live_run_has_its_newest_part_behind_a_gap() {
 
 #[test]
 fn pbft_opens_with_its_round_unless_the_user_has_chosen_other_views() {
-    let mut model = super::Model::new(crate::source::Offers::SIMULATION, crate::scene::motion::Pace::Smooth);
+    let mut model = Model::new(Offers::SIMULATION, Pace::Smooth);
     let mut after = |chosen: Option<Views>, id: &str| {
-        let built = crate::scenarios::all().find(|built| built.id == id).expect(id);
+        let built = scenarios::all().find(|built| built.id == id).expect(id);
         model.views = chosen.unwrap_or(model.views);
         model.update(Action::Open { scenario: built.toml.into(), at: None });
+        // The source answers with the scenario.
+        model.scenario = built.toml.into();
         model.views
     };
     assert_eq!(after(None, "pbft-normal-case"), Views::Round);
