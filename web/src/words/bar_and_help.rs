@@ -44,8 +44,6 @@ pub mod bar {
     pub const LIVE: &str = "live";
     /// The live cluster has disconnected.
     pub const OFFLINE: &str = "offline";
-    /// Before the names of rules.
-    pub const RULE_OFF: &str = "rule off: ";
     /// The live cluster's own caveat.
     pub const LIVE_NOTE: &str =
         "What a node has stored survives its crash. It survives the end of serve only with --data or --watch.";
