@@ -432,13 +432,19 @@ impl Model {
             Action::Tool(tool) => self.tool = tool,
             Action::Choose(node) => self.choose(node),
             Action::Split => return self.split(),
-            Action::Views(views) => self.views = views,
+            Action::Views(views) => {
+                self.views = views;
+                return self.foresee_round();
+            }
             Action::Sheet(sheet) => self.sheet = sheet,
             Action::Act(command) => return self.act(command),
             Action::Break(action) => return self.break_it(action),
             Action::Undo => return self.travel(true),
             Action::Redo => return self.travel(false),
             Action::Open { scenario, at } => {
+                if at.is_none() {
+                    self.choose_views(&scenario);
+                }
                 return self.open(scenario, at.map(|time| Place { time, position: None }));
             }
             Action::RunAgain => return self.open(self.scenario.prolonged(), Some(self.cursor.place())),

@@ -8,7 +8,7 @@ use quorumscope_lab::trace::lanes::{Flight, Lanes};
 use quorumscope_lab::view::View;
 use yew::prelude::*;
 
-use super::canvas::{canvas, selects};
+use super::canvas::{canvas, resting, selects};
 use super::icons::{Icon, glyph};
 use super::part::part;
 use super::stage::{LegendProps, legend, search};
@@ -123,7 +123,7 @@ fn in_real_time(Props { view, lanes, window, time, selection, on, .. }: &Props, 
     let cursor = canvas(&in_time::cursor(&frame, *time), &Callback::noop());
     let names =
         part((view.clone(), frame, selection.and_then(Selection::node), on.clone()), |(view, frame, node, on)| {
-            canvas(&names::names(view, frame, *node), &selects(on))
+            resting(names::names(view, frame, *node), on)
         });
     html! { <g>{ still }{ cursor }{ names }</g> }
 }
@@ -137,14 +137,12 @@ fn by_phase(
     // On a phone the buttons stand above the picture.
     let steps = Steps::new(size, if size.width < 420.0 { 0.0 } else { TOOLS / scale }, view, chart, *time);
     let filled = canvas(&round::filled(chart, &steps, *time, *pace), &Callback::noop());
-    // The other layers stay as they are while the cursor moves from column to column.
-    let steps = Steps { current: 0, ..steps };
     let still = part((chart.clone(), steps.clone(), *selection, on.clone()), |(chart, steps, selection, on)| {
         canvas(&round::still(chart, steps, *selection), &selects(on))
     });
     let standing =
         part((view.clone(), chart.clone(), steps, *selection, on.clone()), |(view, chart, steps, selection, on)| {
-            canvas(&round::standing(view, chart, steps, *selection), &selects(on))
+            resting(round::standing(view, chart, steps, *selection), on)
         });
     html! { <g class="round">{ still }{ filled }{ standing }</g> }
 }
