@@ -49,7 +49,7 @@ impl App {
         let (by_answers, known) = (pair.by_answers(), runs[0].cursor.known.min(runs[1].cursor.known));
         let difference =
             pair.difference.clone().ok_or_else(|| words::no_difference(by_answers, pair.has_answers(), known));
-        let changes = words::changes(pair.setup.count(), runs.iter().map(|run| run.skipped().len()).sum());
+        let changes = words::changes(pair.setup.count(), by_answers, runs.iter().map(|run| run.skipped().len()).sum());
         let on = self.on.clone();
         let list = Callback::from(move |_| {
             [Action::Select(None), Action::Sheet(Some(Sheet::Inspector))].into_iter().for_each(|action| on.emit(action))

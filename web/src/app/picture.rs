@@ -15,7 +15,9 @@ use crate::scene::sides::is_weakened;
 impl App {
     /// What the picture of the cluster shows.
     fn details(&self) -> Details {
-        Details::default()
+        // Two small pictures need their room for the nodes.
+        let roomy = self.model.pair.is_none() || self.model.has_two;
+        Details { legend: roomy, disks: roomy, ..Details::default() }
     }
 
     /// The cluster or the lanes of a run.
@@ -65,7 +67,7 @@ impl App {
     /// The width for logs and grids, in their own pixels. They are enlarged in lecture mode, and if they fill the stage.
     fn table_width(&self) -> f64 {
         const ENLARGED: f64 = 1.45;
-        let is_large = self.model.lecture || !self.model.shown_views().has_picture() && self.model.pair.is_none();
+        let is_large = (self.model.lecture || !self.model.shown_views().has_picture()) && self.model.pair.is_none();
         let across = if self.model.pair.is_some() && !self.room().is_phone() { 2.0 } else { 1.0 };
         self.stage_width / across / if is_large && !self.room().is_phone() { ENLARGED } else { 1.0 }
     }

@@ -32,7 +32,7 @@ pub fn board(props: &Props) -> Html {
     let Props { view, width, alone, selection, on } = props;
     let Some((shapes, height)) = draw::board::draw(view, *width, *alone, *selection) else { return Html::default() };
     html! {
-        <div class={classes!("board", alone.then_some("alone"))} role="region" aria-label={regions::BOARD} tabindex="0" data-testid="board">
+        <div class={classes!("board", alone.then_some("alone"))} role="group" aria-label={regions::BOARD} tabindex="0" data-testid="board">
             <svg viewBox={view_box(Size { width: *width, height })} role="group">{ canvas(&shapes, &selects(on)) }</svg>
         </div>
     }

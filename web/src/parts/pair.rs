@@ -131,8 +131,8 @@ pub fn parting(props: &PartingProps) -> Html {
 /// The figures of both runs. The bars of a row share one scale, and grow outward from its name.
 pub fn figures(tallies: &[Tally; 2]) -> Html {
     let rows = [
-        tallies.map(|tally| (tally.messages, tally.messages.to_string(), String::new())),
-        tallies.map(|tally| (tally.bytes, words::bytes(tally.bytes), String::new())),
+        tallies.map(|tally| (tally.messages, words::count(tally.messages), String::new())),
+        tallies.map(|tally| (tally.bytes, words::count(tally.bytes), String::new())),
         tallies.map(|tally| {
             let (median, behind) = words::latency(tally.latency, tally.committed);
             (tally.latency.unwrap_or_default().0, median, behind)
@@ -140,14 +140,18 @@ pub fn figures(tallies: &[Tally; 2]) -> Html {
     ];
     let row = |(cells, (name, meaning)): (&[(u64, String, String); 2], (&'static str, &'static str))| {
         let most = cells[0].0.max(cells[1].0).max(1);
+        // A bar alone would compare with nothing.
+        let is_pair = cells.iter().all(|cell| cell.0 > 0);
         let cell = |side: Side| {
             let (value, text, note) = &cells[side.index()];
-            let bar = format!("transform:scaleX({:.3})", *value as f64 / most as f64);
+            let bar = format!("transform:scaleX({:.3})", if is_pair { *value as f64 / most as f64 } else { 0.0 });
             html! { <td data-side={words::letter(side)}><div><i style={bar}></i><span><b>{ text }</b><small>{ note }</small></span></div></td> }
         };
         html! { <tr>{ cell(Side::A) }<th scope="row" title={meaning}>{ name }</th>{ cell(Side::B) }</tr> }
     };
-    html! { <table class="figures" aria-label={words::FIGURES} data-testid="figures"><tbody>{ for rows.iter().zip(words::MEASURES).map(row) }</tbody></table> }
+    html! { <table class="figures" aria-label={words::FIGURES} data-testid="figures">
+    <thead><tr><th scope="col">{ badge(Side::A) }</th><td>{ words::UP_TO_CURSOR }</td><th scope="col">{ badge(Side::B) }</th></tr></thead>
+    <tbody>{ for rows.iter().zip(words::MEASURES).map(row) }</tbody></table> }
 }
 
 /// The props of the inspector's part about the pair.

@@ -38,7 +38,7 @@ pub fn log_table(props: &Props) -> Html {
         canvas(&logs::draw(view, *size, *selection), &selects(on))
     });
     html! {
-        <div class="log" role="region" aria-label={regions::LOG} data-testid="log">
+        <div class="log" role="group" aria-label={regions::LOG} data-testid="log">
             <svg viewBox={view_box(size)} role="group">{ rows }{ canvas(&logs::chunks(view, size, *time, *pace), &Callback::noop()) }</svg>
         </div>
     }

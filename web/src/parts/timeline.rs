@@ -132,7 +132,7 @@ pub fn TimelineBar(props: &Props) -> Html {
                     <rect class="future" x={px(x)} y="0" width={px((props.width - x).max(0.0))} height={px(height - 18.0)} />
                     if let Some(at) = difference {
                         <g class="parts-here" data-testid="mark-difference" transform={format!("translate({:.1} 0)", ruler.x(at))}>
-                            <path d={format!("M0 0V{:.0}", height - 18.0)} /><rect x="-8" y="30" width="16" height="16" rx="4" /><text y="42.5">{ "≠" }</text>
+                            <path d={format!("M0 0V{:.0}", height - 18.0)} /><g><rect x="-8" y="77" width="16" height="16" rx="4" /><text y="89.5">{ "≠" }</text></g>
                         </g>
                     }
                     <g class="cursor" transform={format!("translate({x:.1} 0)")}>

@@ -46,6 +46,8 @@ pub const OWN_MESSAGE: &str = "it names a message that only this run has";
 pub const COUNTED: &str = "What is counted";
 /// The name of the table of figures.
 pub const FIGURES: &str = "Both runs up to the cursor";
+/// The heading between the sides of that table.
+pub const UP_TO_CURSOR: &str = "up to the cursor";
 /// The figures, each with its definition.
 pub const MEASURES: [(&str, &str); 3] = [
     (
@@ -119,6 +121,11 @@ pub fn arriving(sentence: &str, arrives: Time) -> String {
     format!("{}, due at {:.3} ms.", sentence.trim_end_matches('.'), arrives.0 as f64 / 1_000.0)
 }
 
+/// An operation in quotes. No line ends at its equals sign.
+fn quoted(operation: &str) -> String {
+    format!("“{}”", operation.replace(" = ", "\u{a0}=\u{a0}"))
+}
+
 /// A client accepts an outcome.
 #[must_use]
 pub fn told(client: ClientId, operation: &str, verdict: Verdict, after: Span) -> String {
@@ -128,35 +135,35 @@ pub fn told(client: ClientId, operation: &str, verdict: Verdict, after: Span) ->
         Verdict::Unknown => "stops waiting for",
         Verdict::Early => "has an early answer to",
     };
-    format!("{client} {what} “{operation}” after {}.", clock(after.0 as f64))
+    format!("{client} {what} {} after {}.", quoted(operation), clock(after.0 as f64))
 }
 
 /// A client has no answer yet.
 #[must_use]
 pub fn waits(client: ClientId, operation: &str) -> String {
-    format!("{client} still waits for the result of “{operation}”.")
+    format!("{client} still waits for the result of {}.", quoted(operation))
 }
 
 /// A client does not wait for that answer.
 #[must_use]
 pub fn not_sent(client: ClientId, operation: &str) -> String {
-    format!("{client} has no request “{operation}” under way.")
+    format!("{client} has no request {} under way.", quoted(operation))
 }
 
-/// A number of bytes.
+/// A count, in groups of three digits.
 #[must_use]
-pub fn bytes(bytes: u64) -> String {
-    match bytes {
-        0..10_000 => format!("{bytes} B"),
-        10_000..10_000_000 => format!("{:.1} kB", bytes as f64 / 1e3),
-        _ => format!("{:.1} MB", bytes as f64 / 1e6),
-    }
+pub fn count(count: u64) -> String {
+    if count < 1_000 { count.to_string() } else { format!("{},{:03}", self::count(count / 1_000), count % 1_000) }
 }
 
 /// A median latency, and the number of requests behind it.
 #[must_use]
 pub fn latency(median: Option<Span>, requests: u64) -> (String, String) {
-    let behind = if requests > 1 { format!("median of {requests}") } else { counted(requests, "request") };
+    let behind = match requests {
+        0 => "none answered yet".into(),
+        1 => "1 request".into(),
+        _ => format!("median of {requests}"),
+    };
     (median.map_or_else(|| "–".into(), |median| clock(median.0 as f64)), behind)
 }
 
@@ -176,9 +183,14 @@ pub fn broken(properties: &[&str]) -> String {
 
 /// The button that leads to the differences between the scenarios.
 #[must_use]
-pub fn changes(count: usize, skipped: usize) -> String {
-    let skipped = if skipped > 0 { format!(", {} skipped", counted(skipped as u64, "step")) } else { String::new() };
-    format!("Scenarios: {}{skipped}", counted(count as u64, "difference"))
+pub fn changes(count: usize, by_protocol: bool, skipped: usize) -> String {
+    let differences = match (count, by_protocol) {
+        (0, true) => "Only the protocol differs".into(),
+        (0, false) => "The scenarios are the same".into(),
+        (_, true) => format!("The scenarios have {} besides the protocol", counted(count as u64, "difference")),
+        (_, false) => format!("The scenarios have {}", counted(count as u64, "difference")),
+    };
+    if skipped > 0 { format!("{differences}; {} skipped", counted(skipped as u64, "step")) } else { differences }
 }
 
 /// The heading of what one scenario has alone.

@@ -403,7 +403,10 @@ impl Model {
             pair.tallies = [0, 1].map(|side| pair.ledgers[side].at(position(side)));
         }
         let mut until = self.asked.max(pair.other.asked);
-        if pair.difference.is_none() && difference::known(cursors) >= instant(until) {
+        if pair.difference.is_none()
+            && self.awaited + pair.other.awaited == 0
+            && difference::known(cursors) >= instant(until)
+        {
             let steps = pair.scenarios.iter().filter_map(|scenario| scenario.steps().last());
             let last = steps.map(|step| step.at.0 as f64).fold(0.0, f64::max);
             until = until.max((until + AHEAD).min(last + SEARCHED.0).min(SEARCHED.1));

@@ -238,7 +238,7 @@ fn with_fixed_delays_the_figures_are_those_of_the_papers() {
     assert_eq!(difference.at, Time(640_000));
     let sentences =
         ["c1 has the result of “set x = 1” after 40.0 ms.", "c1 still waits for the result of “set x = 1”."];
-    assert_eq!(difference.sentences, sentences);
+    assert_eq!(difference.sentences.each_ref().map(|sentence| sentence.replace('\u{a0}', " ")), sentences);
 }
 
 #[test]
