@@ -81,8 +81,8 @@ impl App {
             <div class={classes!("side", inspected.then_some("inspected"), has_table.then_some("with-table"))} role="group"
                 aria-label={words::side(side, &pair.setup.titles[side.index()])} data-testid="side">
                 { part(title, pair::title) }
-                // Both pictures have one size, so the page measures the first.
-                if shown.has_picture() { <div class="picture" ref={if side == Side::A { self.ring.clone() } else { NodeRef::default() }}>{ self.picture_of(run, on) }</div> }
+                // Both pictures have one size, so the page measures one. The inspected side is always visible.
+                if shown.has_picture() { <div class="picture" ref={if inspected { self.ring.clone() } else { NodeRef::default() }}>{ self.picture_of(run, on) }</div> }
                 if has_table || !shown.has_picture() { { self.table_of(run, on) } }
             </div>
         }

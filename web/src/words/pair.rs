@@ -187,8 +187,8 @@ pub fn changes(count: usize, by_protocol: bool, skipped: usize) -> String {
     let differences = match (count, by_protocol) {
         (0, true) => "Only the protocol differs".into(),
         (0, false) => "The scenarios are the same".into(),
-        (_, true) => format!("The scenarios have {} besides the protocol", counted(count as u64, "difference")),
-        (_, false) => format!("The scenarios have {}", counted(count as u64, "difference")),
+        (_, true) => format!("Besides the protocol, the scenarios differ in {}", counted(count as u64, "place")),
+        (_, false) => format!("The scenarios differ in {}", counted(count as u64, "place")),
     };
     if skipped > 0 { format!("{differences}; {} skipped", counted(skipped as u64, "step")) } else { differences }
 }
