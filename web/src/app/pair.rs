@@ -47,8 +47,13 @@ impl App {
     pub(super) fn pair_stage(&self, pair: &Pair) -> Html {
         let runs = pair.inspected.order(&self.model, &pair.other);
         let (by_answers, known) = (pair.by_answers(), runs[0].cursor.known.min(runs[1].cursor.known));
-        let difference =
-            pair.difference.clone().ok_or_else(|| words::no_difference(by_answers, pair.has_answers(), known));
+        let difference = pair.difference.clone().ok_or_else(|| {
+            if pair.too_long {
+                words::TOO_LONG.into()
+            } else {
+                words::no_difference(by_answers, pair.has_answers(), known)
+            }
+        });
         let changes = words::changes(pair.setup.count(), by_answers, runs.iter().map(|run| run.skipped().len()).sum());
         let on = self.on.clone();
         let list = Callback::from(move |_| {

@@ -62,6 +62,8 @@ pub const MEASURES: [(&str, &str); 3] = [
 ];
 /// A run has broken no property.
 pub const SAFE: &str = "No property broken";
+/// The runs have more records than the page holds.
+pub const TOO_LONG: &str = "These runs are too long to find their first difference. Compare them at an earlier time.";
 /// A side of the first difference at which no event happens.
 pub const NOTHING: &str = "Nothing happens at this moment.";
 /// A side of the first difference at which an event has just ended.

@@ -98,6 +98,8 @@ pub struct Pair {
     pub setup: Shared<Setup>,
     /// The first difference, if the known records have one.
     pub difference: Option<Shared<Difference>>,
+    /// Whether a run has dropped its oldest records before they were compared.
+    pub too_long: bool,
     /// The totals of both runs at the cursor.
     pub tallies: [Tally; 2],
     /// The scenarios of A and B that `setup` describes.
@@ -372,7 +374,8 @@ impl Model {
             pair.setup = Shared::new(Setup::of([a, b]));
             pair.scenarios = scenarios;
         }
-        if pair.difference.is_none() && cursors.iter().all(|cursor| !cursor.timeline.is_empty()) {
+        pair.too_long = !pair.by_answers() && cursors.iter().any(|cursor| cursor.timeline.dropped() > pair.same);
+        if pair.difference.is_none() && !pair.too_long && cursors.iter().all(|cursor| !cursor.timeline.is_empty()) {
             let found = match pair.by_answers() {
                 true => difference::of_answers(cursors, &pair.ledgers),
                 false => difference::of_events(cursors, &mut pair.same),

@@ -52,6 +52,7 @@ impl Model {
             inspected: side,
             setup: Shared::default(),
             difference: None,
+            too_long: false,
             tallies: Default::default(),
             scenarios: Default::default(),
             ledgers: Default::default(),
