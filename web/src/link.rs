@@ -92,7 +92,7 @@ fn read(link: Link) -> Result<Opened, String> {
 /// The first built-in scenario of a rule's protocol, with that rule off.
 fn without(name: &str) -> Option<Opened> {
     let rule = quorumscope_core::rules::Rule::named(name)?;
-    let mut all = crate::scenarios::all().map(Opened::of).filter(|opened| opened.scenario.off().is_empty());
+    let mut all = scenarios::all().map(Opened::of).filter(|opened| opened.scenario.off().is_empty());
     all.find_map(|opened| Some(Opened { scenario: opened.scenario.with_rule(rule, false)?, ..opened }))
 }
 

@@ -128,6 +128,9 @@ pub fn parting(props: &PartingProps) -> Html {
     }
 }
 
+/// A figure: its value, its text, and a note.
+type Figure = (u64, String, String);
+
 /// The figures of both runs. The bars of a row share one scale, and grow outward from its name.
 pub fn figures(tallies: &[Tally; 2]) -> Html {
     let rows = [
@@ -138,7 +141,7 @@ pub fn figures(tallies: &[Tally; 2]) -> Html {
             (tally.latency.unwrap_or_default().0, median, behind)
         }),
     ];
-    let row = |(cells, (name, meaning)): (&[(u64, String, String); 2], (&'static str, &'static str))| {
+    let row = |(cells, (name, meaning)): (&[Figure; 2], (&'static str, &'static str))| {
         let most = cells[0].0.max(cells[1].0).max(1);
         // A bar alone would compare with nothing.
         let is_pair = cells.iter().all(|cell| cell.0 > 0);
