@@ -1,11 +1,11 @@
 //! Connects the pictures and tables of a run to its model.
 
+use quorumscope_figure::Panel;
 use quorumscope_figure::draw::cluster::Details;
 use quorumscope_lab::trace::face;
 use yew::prelude::*;
 
 use super::App;
-use crate::lessons::Item;
 use crate::model::selection::Views;
 use crate::model::{Action, Model};
 use crate::parts::part::part;
@@ -16,24 +16,15 @@ use crate::scene::sides::is_weakened;
 impl App {
     /// What the picture of the cluster shows.
     fn details(&self) -> Details {
-        let Some(show) = self.model.learning.as_ref().map(|learning| &learning.slide().show) else {
+        let Some(learning) = &self.model.learning else {
             // Two small pictures need their room for the nodes.
             let roomy = self.model.pair.is_none() || self.model.has_two;
             return Details { legend: roomy, disks: roomy, ..Details::default() };
         };
-        Details {
-            terms: show.has(Item::Terms),
-            roles: show.has(Item::Roles),
-            timers: show.has(Item::Timers),
-            disks: show.has(Item::Disks),
-            clients: show.has(Item::Clients),
-            heartbeats: show.has(Item::Heartbeats),
-            values: show.has(Item::Values),
-            legend: show.has(Item::Legend),
-            actions: false,
-            controls: false,
-            ..Details::default()
-        }
+        let (show, room) = (&learning.slide().show, self.room());
+        // Above another panel in a small room, the nodes need all of the picture.
+        let is_roomy = show.below.is_none() || (room.has_two() && !room.is_phone());
+        Details { clients: show.details.clients && is_roomy, legend: show.details.legend && is_roomy, ..show.details }
     }
 
     /// The cluster or the lanes of a run.
@@ -73,9 +64,11 @@ impl App {
     pub(super) fn table_of(&self, run: &Model, on: &Callback<Action>) -> Html {
         let (view, shown, width) = (run.cursor.view.clone(), self.model.shown_views(), self.table_width());
         let (selection, on) = (run.selection, on.clone());
-        let wants_log = self.model.learning.as_ref().is_some_and(|learning| learning.slide().show.has(Item::Log));
+        let wants_log =
+            self.model.learning.as_ref().is_some_and(|learning| learning.slide().show.below == Some(Panel::Logs));
         if shown != Views::Log && !wants_log && face::board_kind(&view).is_some() {
-            part(board::Props { view, width, alone: shown == Views::Board, selection, on }, board::board)
+            let (alone, tall) = (shown == Views::Board, shown == Views::Board && self.room().has_two());
+            part(board::Props { view, width, alone, tall, selection, on }, board::board)
         } else {
             part(table::Props { view, time: run.cursor.time, pace: run.pace, width, selection, on }, table::log_table)
         }
