@@ -20,7 +20,11 @@ const SMALLEST: f64 = 0.65;
 impl App {
     /// What the picture of the cluster shows.
     fn details(&self) -> Details {
-        let Some(learning) = &self.model.learning else { return Details::default() };
+        let Some(learning) = &self.model.learning else {
+            // Two small pictures need their room for the nodes.
+            let roomy = self.model.pair.is_none() || self.model.has_two;
+            return Details { legend: roomy, disks: roomy, ..Details::default() };
+        };
         let (show, room) = (&learning.slide().show, self.room());
         // Above another panel in a small room, the nodes need all of the picture.
         let is_roomy = show.below.is_none() || (room.has_two() && !room.is_phone());
@@ -87,8 +91,8 @@ impl App {
             // A lesson cannot scroll to its evidence, so a phone shows the board smaller.
             return self.stage_width.max(FOUR_GRIDS);
         }
-        let is_large = self.model.lecture || !self.model.shown_views().has_picture() && self.model.pair.is_none();
-        let is_large = is_large && self.model.learning.is_none();
+        let is_large = self.model.lecture || !self.model.shown_views().has_picture();
+        let is_large = is_large && self.model.learning.is_none() && self.model.pair.is_none();
         let across = if self.model.pair.is_some() && !self.room().is_phone() { 2.0 } else { 1.0 };
         self.stage_width / across / if is_large && !self.room().is_phone() { ENLARGED } else { 1.0 }
     }

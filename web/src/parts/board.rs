@@ -34,7 +34,7 @@ pub fn board(props: &Props) -> Html {
     let Props { view, width, alone, tall, selection, on } = props;
     let Some((shapes, height)) = draw::board::draw(view, *width, *tall, *selection) else { return Html::default() };
     html! {
-        <div class={classes!("board", alone.then_some("alone"))} role="region" aria-label={regions::BOARD} tabindex="0" data-testid="board">
+        <div class={classes!("board", alone.then_some("alone"))} role="group" aria-label={regions::BOARD} tabindex="0" data-testid="board">
             <svg viewBox={view_box(Size { width: *width, height })} role="group">{ resting(shapes, on) }</svg>
         </div>
     }
