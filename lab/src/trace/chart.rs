@@ -152,6 +152,12 @@ macro_rules! dispatch {
 }
 quorumscope_core::with_protocols!(dispatch);
 
+/// The colour of a message's phase, as a term of that hue. `None` if the message alone names no phase.
+#[must_use]
+pub fn phase_hue(message: &AnyMessage, from: NodeId) -> Option<Term> {
+    if let Leg::Of(_, phase, _) = leg(message, from)? { Some(Step::Phase(phase).hue()) } else { None }
+}
+
 /// Finds the chart for a moving cursor. Make a new one when known records are replaced.
 #[derive(Debug, Default)]
 pub struct Charts {

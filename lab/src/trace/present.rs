@@ -63,6 +63,8 @@ pub struct Presentation {
     pub(crate) decided: &'static str,
     /// The line for that instant in the list of events, with `{index}`.
     pub(crate) decided_line: &'static str,
+    /// Names that instant in a picture, if the protocol has better words than that line.
+    pub(crate) flash: fn(&View, LogIndex) -> Option<String>,
     /// The name of its board, and the function that draws it.
     pub(crate) board: Option<(&'static str, DrawBoard)>,
     /// The configuration that a node uses.
@@ -119,6 +121,7 @@ impl Presentation {
         conflict: Basis("", ""),
         decided: "Entry {index} is committed.",
         decided_line: "entry {index} is committed",
+        flash: |_, _| None,
         board: None,
         members_at: View::members_in_log,
         refuses_log: |_, _| false,
@@ -143,7 +146,8 @@ impl View {
     /// The words for the instant of a commit: `entry 3 is committed`.
     #[must_use]
     pub fn decided_words(&self, index: LogIndex) -> String {
-        crate::text::text!(self.presentation().decided_line, index = index.0)
+        let shown = self.presentation();
+        (shown.flash)(self, index).unwrap_or_else(|| crate::text::text!(shown.decided_line, index = index.0))
     }
 
     /// The state that stands beside a node in a picture.

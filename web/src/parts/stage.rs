@@ -11,7 +11,7 @@ use quorumscope_core::record::Command;
 use quorumscope_core::types::NodeId;
 use quorumscope_figure::draw::cluster::{Cluster, Details, Pointed};
 use quorumscope_figure::draw::traffic::Instant;
-use quorumscope_figure::draw::{message, node};
+use quorumscope_figure::draw::{message, node, traffic};
 use quorumscope_figure::shape::ink::{BAD, MUTED};
 use quorumscope_figure::shape::{Shape, stroke};
 use quorumscope_lab::trace::face;
@@ -255,7 +255,12 @@ fn legend_of(LegendProps { view, losing, ring }: &LegendProps, details: Details)
         other => details.heartbeats || !other.look().1.is_empty(),
     };
     let kinds = face::legend(view).into_iter().filter(is_drawn);
-    let mut signs: Vec<_> = kinds.map(|kind| (message::sample(kind, Point::default(), 1.0), kind.words())).collect();
+    let sample = |kind| match ring {
+        true => traffic::sample(view, kind, Point::default(), 1.0),
+        false => message::sample(kind, Point::default(), 1.0),
+    };
+    let hue = |term| if *ring { ring::hue_in(view, term) } else { ring::hue(term) };
+    let mut signs: Vec<_> = kinds.map(|kind| (sample(kind), kind.words())).collect();
     if *ring && details.timers && view.nodes.values().any(|node| node.status.timer.is_some()) {
         signs.push((Shape::path("M0-10A10 10 0 1 1-8.700-5", stroke(MUTED, 4.5)), words::TIMER));
     }
@@ -267,7 +272,7 @@ fn legend_of(LegendProps { view, losing, ring }: &LegendProps, details: Details)
     html! {
         <ul class="legend" aria-label={words::LEGEND}>
             { for terms.iter().map(|term| html! {
-                <li class="term" data-hue={ring::hue(*term).to_string()}><i class="swatch"></i>{ words::term(view, *term) }</li>
+                <li class="term" data-hue={hue(*term).to_string()}><i class="swatch"></i>{ words::term(view, *term) }</li>
             }) }
             { for signs.into_iter().map(|(shape, words)| html! { <li>{ sign(&[shape]) }{ words }</li> }) }
         </ul>

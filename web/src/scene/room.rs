@@ -72,11 +72,14 @@ impl Room {
             (false, true) => 24.0,
             (false, false) => 0.0,
         };
-        let letters = match (self.is_phone(), self.lecture) {
+        let letters: f64 = match (self.is_phone(), self.lecture) {
             (true, _) => 11.5,
             (false, true) => 14.0,
             (false, false) => 13.0,
         };
+        // A picture without controls has the stage to itself, and grows with it.
+        let letters =
+            if details.controls { letters } else { (size.width / 46.0).min(size.height / 34.0).clamp(letters, 20.0) };
         Space { size, reserved: (head, 0.0), letters }
     }
 

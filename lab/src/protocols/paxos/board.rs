@@ -57,17 +57,26 @@ pub(super) fn notes(node: &NodeView) -> Vec<String> {
 }
 
 /// The acceptors whose disks hold the value of an instance: the votes of its strongest ballot, and those who know it.
-pub(super) fn support(view: &View, instance: LogIndex) -> Support {
+fn holders(view: &View, instance: LogIndex) -> Vec<NodeId> {
     let voters = view.members().voters;
     let ballot = |id: &NodeId| Some(stored(view.nodes.get(id)?, instance)?.ballot);
     let votes = |wanted: &_| voters.iter().filter(|id| ballot(id) == Some(*wanted)).count();
     let strongest = voters.iter().filter_map(ballot).max_by_key(|ballot| (votes(ballot), *ballot));
-    let holds = |id: &NodeId| {
-        (strongest.is_some() && ballot(id) == strongest)
-            || view.nodes.get(id).is_some_and(|node| node.durable >= instance)
-    };
-    let by: Vec<NodeId> = voters.iter().copied().filter(holds).collect();
-    Support { words: text!("on {have} of {of} disks", have = by.len(), of = voters.len()), by }
+    let has_learned = |id: &NodeId| view.nodes.get(id).is_some_and(|node| node.durable >= instance);
+    voters.iter().copied().filter(|id| (strongest.is_some() && ballot(id) == strongest) || has_learned(id)).collect()
+}
+
+pub(super) fn support(view: &View, instance: LogIndex) -> Support {
+    let known = view.nodes.values().filter(|node| knows(node, instance)).count();
+    let words = if known == 0 { "no node knows yet" } else { "known to {known} of {of}" };
+    Support { words: text!(words, known, of = view.nodes.len()), by: holders(view, instance) }
+}
+
+/// Names the value of a chosen instance.
+pub(super) fn chosen(view: &View, instance: LogIndex) -> Option<String> {
+    let voted = || Some(&stored(view.nodes.get(holders(view, instance).first()?)?, instance)?.value);
+    let entry = view.nodes.values().find_map(|node| node.entry(instance)).or_else(voted)?;
+    Some(text!("{value} is chosen", value = face::entry(entry).label))
 }
 
 fn hard(any: Option<&AnyHard>) -> Option<&HardState> {

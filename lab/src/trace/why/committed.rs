@@ -36,7 +36,8 @@ pub(crate) fn known_to(view: &View, index: LogIndex) -> Support {
     let voters = view.members().voters;
     let knows = |node: &NodeId| view.nodes.get(node).is_some_and(|node| node.status.commit >= index);
     let by: Vec<NodeId> = voters.iter().copied().filter(knows).collect();
-    Support { words: text!("committed at {have} of {of}", have = by.len(), of = voters.len()), by }
+    let words = if by.is_empty() { "no node knows yet" } else { "known to {have} of {of}" };
+    Support { words: text!(words, have = by.len(), of = voters.len()), by }
 }
 
 /// Why the entry that `node` holds at `index` is committed, or why not. `None` if the view does not know the node.

@@ -11,7 +11,7 @@ use super::{labels, node};
 use crate::scene::floor::{Floor, Wish};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
-use crate::scene::layout::{CLIENT, Cast, Layout, RIM, RING_LIMIT, Side};
+use crate::scene::layout::{Cast, Layout, RIM, RING_LIMIT, Side};
 use crate::scene::ring::{self, LaneShape, LaneState, NodeShape};
 use crate::scene::sides::{self, Verdict};
 use crate::shape::ink::{ACCENT, BACKGROUND, BAD, FAINT, GOOD, LINE, MUTED, SIDES, SOFT, SURFACE};
@@ -106,7 +106,7 @@ impl Cluster {
         for (shape, goal) in shapes.iter().filter_map(|shape| Some((shape, layout.goal(shape.id)?))) {
             floor.discs.extend(node::discs(shape, layout.radius).map(|(at, radius)| (goal.moved(at.x, at.y), radius)));
         }
-        floor.boxes.extend(layout.clients().map(|(_, at)| Bounds::new(at, 0.0, 0.0).grown(CLIENT)));
+        floor.boxes.extend(layout.clients().map(|(_, at)| Bounds::new(at, 0.0, 0.0).grown(layout.client)));
         let caption =
             |side: &Side| Bounds { to: Point::new(side.bounds.to.x, side.inside.from.y - 3.0), ..side.bounds };
         floor.boxes.extend(layout.sides.iter().map(caption));
@@ -157,8 +157,18 @@ impl Cluster {
             let (selection, name) = (Selection::Client(id), id.to_string());
             let selected = pointed.selection == Some(selection);
             let paint = fill(SURFACE).stroke(if selected { ACCENT } else { LINE }, 1.3);
-            let plate = Shape::rect(at.moved(-CLIENT, -CLIENT), (CLIENT * 2.0, CLIENT * 2.0), 5.0, paint);
-            let text = Shape::text(at.moved(0.0, 4.5), &name, font(SOFT, layout.space.letters).bold()).label();
+            let plate = Shape::rect(
+                at.moved(-layout.client, -layout.client),
+                (layout.client * 2.0, layout.client * 2.0),
+                5.0,
+                paint,
+            );
+            let text = Shape::text(
+                at.moved(0.0, layout.client * 0.34),
+                &name,
+                font(SOFT, (layout.client * 0.9).max(layout.space.letters)).bold(),
+            )
+            .label();
             let mut client = Shape::group(vec![plate, text]).class("client").test(format!("client-{id}"));
             if self.details.controls {
                 client = client.button(selection, format!("client {id}"), selected).selects(selection);

@@ -37,12 +37,16 @@ pub fn tag(subject: impl Into<String>) -> Shape {
 /// A kind of message as a legend shows it: without a term.
 #[must_use]
 pub fn sample(kind: MessageKind, at: Point, scale: f64) -> Shape {
+    sample_in(kind, MUTED, at, scale)
+}
+
+pub(super) fn sample_in(kind: MessageKind, ink: Ink, at: Point, scale: f64) -> Shape {
     let (shape, letter, filled) = kind.look();
     let letter = if kind.is_answer() && !letter.is_empty() { "±" } else { letter };
     Shape::placed(
         at,
         scale,
-        if kind == MessageKind::Snapshot { chunk(letter) } else { outline((shape, letter, filled), MUTED) },
+        if kind == MessageKind::Snapshot { chunk(letter) } else { outline((shape, letter, filled), ink) },
     )
 }
 

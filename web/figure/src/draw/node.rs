@@ -26,7 +26,7 @@ const SEAL: (f64, f64) = (-1.0, -1.0);
 pub(super) fn node(shape: &NodeShape, words: &[Shape], layout: &Layout, details: Details, pointed: &Pointed) -> Shape {
     let (id, full) = (shape.id, layout.radius);
     let ring = if details.roles || shape.look.ring == Ring::Crossed { shape.look.ring } else { Ring::Plain };
-    let ink = if details.terms { Ink::of(shape.term) } else { TERMS[1] };
+    let ink = TERMS[if details.terms { shape.hue as usize } else { 1 }];
     let radius = if ring == Ring::Small { full * 0.84 } else { full };
     let (selected, chosen) = (pointed.selection.and_then(Selection::node) == Some(id), pointed.chosen.contains(&id));
     let halo = match (chosen, selected) {

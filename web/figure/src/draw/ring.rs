@@ -6,12 +6,13 @@ use quorumscope_lab::view::View;
 
 use super::cluster::{Cluster, Details, Pointed};
 use super::traffic::Instant;
-use super::{Look, Moment, message};
+use super::{Look, Moment, traffic};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Anchor, Cast, Layout, Size, Space};
+use crate::scene::ring::hue_in;
 use crate::scene::table;
-use crate::shape::ink::{BAD, MUTED};
-use crate::shape::{Ink, Selection, Shape, fill, font};
+use crate::shape::ink::{BAD, MUTED, TERMS};
+use crate::shape::{Selection, Shape, fill, font};
 
 /// The height of the legend below the nodes, in pixels.
 const LEGEND: f64 = 22.0;
@@ -76,11 +77,11 @@ fn legend(view: &View, size: Size) -> Vec<Shape> {
     };
     let mut shapes = Vec::new();
     for term in table::legend_terms(view, (size.width / 200.0) as usize) {
-        let swatch = Shape::rect(Point::new(2.0, -8.5), (9.0, 9.0), 3.0, fill(Ink::of(term)));
+        let swatch = Shape::rect(Point::new(2.0, -8.5), (9.0, 9.0), 3.0, fill(TERMS[hue_in(view, term) as usize]));
         shapes.extend(item(swatch, &face::term(view.runs(), view.epoch_of(term), term)));
     }
     for kind in face::legend(view) {
-        shapes.extend(item(message::sample(kind, Point::new(6.0, -4.0), 0.58), kind.words()));
+        shapes.extend(item(traffic::sample(view, kind, Point::new(6.0, -4.0), 0.58), kind.words()));
     }
     shapes
 }

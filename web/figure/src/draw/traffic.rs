@@ -3,8 +3,9 @@
 use core::f64::consts::TAU;
 
 use quorumscope_core::record::{DropReason, Endpoint};
-use quorumscope_lab::trace::face::{self, Chunk, MessageFace, Subjects};
-use quorumscope_lab::view::View;
+use quorumscope_lab::trace::chart::phase_hue;
+use quorumscope_lab::trace::face::{self, Chunk, MessageFace, MessageKind, Subjects};
+use quorumscope_lab::view::{Content, MessageView, View};
 
 use super::cluster::Cluster;
 use super::message::{self, REACH};
@@ -12,7 +13,8 @@ use crate::scene::geometry::Point;
 use crate::scene::glyph;
 use crate::scene::layout::{Anchor, RING_LIMIT};
 use crate::scene::motion::{self, Loss, Micros, Pace, Travelling};
-use crate::shape::ink::{ACCENT, BAD, SOFT, TERMS, WARN};
+use crate::scene::ring::hue_in;
+use crate::shape::ink::{ACCENT, BAD, MUTED, SOFT, TERMS, WARN};
 use crate::shape::{Bounds, Ink, Layer, Motion, Paint, Selection, Shape, fill, font, stroke};
 
 /// More messages than these would only cover each other.
@@ -40,7 +42,11 @@ impl Cluster {
         let radius = self.layout.radius + 6.0;
         let length = TAU * radius;
         let timer = |(id, left): (_, f64)| {
-            let ink = if self.details.terms { Ink::of(view.nodes.get(&id)?.status.term) } else { TERMS[1] };
+            let ink = if self.details.terms {
+                TERMS[hue_in(view, view.nodes.get(&id)?.status.term) as usize]
+            } else {
+                TERMS[1]
+            };
             let paint = if left < 0.12 { stroke(ink, 4.2) } else { stroke(ink, 2.8).opacity(0.75) };
             let circle = Shape::circle(Point::default(), radius, paint.dashed(length, length + 8.0));
             let timer = Shape::turned(self.layout.node(id)?, -90.0, vec![circle]).class("timer");
@@ -53,16 +59,26 @@ impl Cluster {
     #[must_use]
     pub fn messages(&self, view: &View, now: Instant<'_>) -> Vec<Shape> {
         let (subjects, mut shapes) = (Subjects::at(view), Vec::new());
-        let scale = (self.layout.radius / 33.0).clamp(0.62, 1.0) * (self.layout.space.letters / 12.0).max(1.0);
-        for moving in motion::messages(view, &self.layout, now.time, now.pace).iter().take(MAX_MESSAGES) {
-            let face = face::message(&moving.message.content);
+        let scale = (self.layout.radius / 33.0).clamp(0.62, 1.0) * (self.layout.space.letters / 12.0).clamp(1.0, 1.35);
+        let travelling = motion::messages(view, &self.layout, now.time, now.pace);
+        let faces: Vec<_> =
+            travelling.iter().take(MAX_MESSAGES).map(|moving| face::message(&moving.message.content)).collect();
+        // A tag is news if another differs from it, or if its letter marks one of two proposals for a position.
+        let tags: Vec<_> = faces.iter().map(|face| subjects.tag(face)).collect();
+        let first = tags.iter().flatten().next().cloned();
+        let is_news = tags.iter().flatten().any(|tag| Some(tag) != first.as_ref() || tag.ends_with(char::is_uppercase));
+        for ((moving, face), tag) in travelling.iter().zip(faces).zip(tags) {
             if face.letter.is_empty() && !self.details.heartbeats {
                 continue;
             }
             let (id, copy) = moving.key;
             let (selection, key) = (Selection::Message(id, copy), format!("{id}/{copy}"));
             let selected = now.selection == Some(selection);
-            let ink = if self.details.terms || face.term.is_none() { message::ink(&face) } else { TERMS[1] };
+            let ink = match (phase(view, moving.message), face.term) {
+                (Some(ink), _) => ink,
+                (None, Some(term)) => TERMS[if self.details.terms { hue_in(view, term) as usize } else { 1 }],
+                (None, None) => SOFT,
+            };
             if selected || self.details.arrows {
                 let strength = if view.nodes.len() > RING_LIMIT { 0.15 } else { 0.5 };
                 let way = if selected { way(moving, ACCENT, 0.9) } else { way(moving, ink, strength) };
@@ -108,6 +124,22 @@ impl Cluster {
         };
         marks.iter().enumerate().map(mark).collect()
     }
+}
+
+/// The colour that a message's phase has in the picture of a round. Raft's messages keep the hue of their term, and so
+/// do those of Paxos from the second ballot on: there the hue tells rivals apart.
+fn phase(view: &View, message: &MessageView) -> Option<Ink> {
+    let (Content::Peer(content), Endpoint::Node(from)) = (&message.content, message.from) else { return None };
+    let has_one_ballot = || view.era() == "ballot" && view.nodes.values().all(|node| node.status.term.0 <= 1);
+    (view.may_lie() || has_one_ballot()).then(|| phase_hue(content, from)).flatten().map(Ink::of)
+}
+
+/// A kind of message in the cluster's legend: in the colour of its phase, or else grey.
+#[must_use]
+pub fn sample(view: &View, kind: MessageKind, at: Point, scale: f64) -> Shape {
+    let coloured =
+        |message: &MessageView| phase(view, message).filter(|_| face::message(&message.content).kind == kind);
+    message::sample_in(kind, view.messages.values().find_map(coloured).unwrap_or(MUTED), at, scale)
 }
 
 /// The lane of a message as an arrow. A client's is dashed.

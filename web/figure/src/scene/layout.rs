@@ -100,6 +100,8 @@ pub struct Layout {
     pub area: Bounds,
     /// A node's radius.
     pub radius: f64,
+    /// Half the side of a client's box.
+    pub client: f64,
     /// The sides of a partition; empty without one.
     pub sides: Vec<Side>,
     /// How far the nodes have glided to their places, from 0 to 1.
@@ -115,9 +117,6 @@ pub const RING_LIMIT: usize = 9;
 /// How long the nodes glide when the sides of a partition change, in milliseconds of real time.
 pub const GLIDE_MS: f64 = 600.0;
 
-/// Half the side of a client's box.
-pub const CLIENT: f64 = 13.0;
-
 /// How far a node's timer and halo reach beyond its circle.
 pub const RIM: f64 = 11.0;
 
@@ -132,15 +131,16 @@ impl Layout {
     #[must_use]
     pub fn new(space: Space, cast: &Cast) -> Self {
         let Space { size, reserved: (head, foot), letters } = space;
-        let floor = size.height - foot - MARGIN;
+        let (floor, half) = (size.height - foot - MARGIN, letters.max(letters * 2.4 - 18.0).max(13.0));
         let (edge, strip) = match cast.clients.len() {
             0 => (MARGIN, 0.0),
-            _ if size.width < NARROW => (MARGIN, 2.0 * CLIENT + 4.0),
-            _ => (2.0 * CLIENT + 24.0, 0.0),
+            _ if size.width < NARROW => (MARGIN, 2.0 * half + 4.0),
+            _ => (2.0 * half + 24.0, 0.0),
         };
         let area = Bounds { from: Point::new(edge, head + MARGIN), to: Point::new(size.width - edge, floor - strip) };
-        let radius = (size.width.min(size.height) * 0.088).max(letters * 2.5).min(50.0);
         let counts: Vec<usize> = cast.groups.iter().map(Vec::len).collect();
+        let share = if counts.iter().sum::<usize>() <= 3 { 0.11 } else { 0.088 };
+        let radius = (size.width.min(size.height) * share).clamp(letters * 2.5, letters * 3.9);
         let (radius, seats) = seating::seat(&counts, area, Need { radius, letters, lines: cast.lines });
         let (mut nodes, mut sides) = (Vec::new(), Vec::new());
         for (group, seats) in cast.groups.iter().zip(seats) {
@@ -149,10 +149,16 @@ impl Layout {
                 sides.push(Side { nodes: group.clone(), bounds: seats.bounds, inside: seats.inside });
             }
         }
-        let client =
-            |(index, client): (usize, &ClientId)| (*client, client_place(index, cast.clients.len(), size, floor));
+        // If each client has a side with room above it, it stands there.
+        let top = sides.iter().map(|side| side.bounds.from.y).fold(size.height, f64::min);
+        let is_one_row = sides.windows(2).all(|pair| pair[0].bounds.to.x < pair[1].bounds.from.x);
+        let is_above = cast.clients.len() <= sides.len() && is_one_row && top - area.from.y > 2.0 * half + 16.0;
+        let client = |(index, client): (usize, &ClientId)| match sides.get(index).filter(|_| is_above) {
+            Some(side) => (*client, Point::new(side.bounds.center().x, (top - 3.5 * half).max(area.from.y + half))),
+            None => (*client, client_place(index, cast.clients.len(), size, (floor, half))),
+        };
         let clients = few::map(cast.clients.iter().enumerate().map(client));
-        Self { space, area, radius, sides, settled: 1.0, nodes: few::map(nodes), clients }
+        Self { space, area, radius, client: half, sides, settled: 1.0, nodes: few::map(nodes), clients }
     }
 
     /// This layout, a share of the way from an earlier one. The nodes start and stop gently.
@@ -164,7 +170,11 @@ impl Layout {
             (*node, (earlier.node(*node).unwrap_or(*goal).towards(*goal, settled), *goal))
         };
         let radius = earlier.radius + (self.radius - earlier.radius) * settled;
-        Self { radius, settled, nodes: few::map(self.nodes.iter().map(glide)), ..self.clone() }
+        let follow = |(client, at): (ClientId, Point)| {
+            (client, earlier.clients.get(&client).unwrap_or(&at).towards(at, settled))
+        };
+        let clients = few::map(self.clients().map(follow));
+        Self { radius, settled, clients, nodes: few::map(self.nodes.iter().map(glide)), ..self.clone() }
     }
 
     /// A node's position.
@@ -210,7 +220,7 @@ impl Layout {
     pub fn lane(&self, from: Endpoint, to: Endpoint) -> Option<Lane> {
         let end = |endpoint| match endpoint {
             Endpoint::Node(node) => self.node(node).map(|place| (place, self.radius + 4.0)),
-            Endpoint::Client(client) => self.clients.get(&client).map(|place| (*place, CLIENT + 4.0)),
+            Endpoint::Client(client) => self.clients.get(&client).map(|place| (*place, self.client + 4.0)),
         };
         let ((a, a_radius), (b, b_radius)) = (end(from)?, end(to)?);
         Some(Lane::between(a, a_radius, b, b_radius))
@@ -218,13 +228,13 @@ impl Layout {
 }
 
 /// Places clients in the two lower corners, and further ones beside or above them.
-fn client_place(index: usize, count: usize, size: Size, floor: f64) -> Point {
+fn client_place(index: usize, count: usize, size: Size, (floor, half): (f64, f64)) -> Point {
     let narrow = size.width < NARROW;
-    let room = if narrow { size.width / 2.0 - 4.0 * CLIENT } else { size.height * 0.7 };
-    let along = (index / 2) as f64 * (room / (count.div_ceil(2).max(2) - 1) as f64).min(2.0 * CLIENT + 14.0);
+    let room = if narrow { size.width / 2.0 - 4.0 * half } else { size.height * 0.7 };
+    let along = (index / 2) as f64 * (room / (count.div_ceil(2).max(2) - 1) as f64).min(2.0 * half + 14.0);
     let (inset, rise) = if narrow { (MARGIN + 4.0 + along, 0.0) } else { (12.0, 6.0 + along) };
-    let x = if index.is_multiple_of(2) { inset + CLIENT } else { size.width - inset - CLIENT };
-    Point::new(x, floor - CLIENT - rise)
+    let x = if index.is_multiple_of(2) { inset + half } else { size.width - inset - half };
+    Point::new(x, floor - half - rise)
 }
 
 #[cfg(test)]
@@ -249,7 +259,10 @@ pub(super) mod tests {
                     );
                     let mut others = layout.nodes().filter(|(other, _)| *other != node);
                     assert!(others.all(|(_, other)| at.distance(other) > layout.radius * 3.0), "{case}");
-                    assert!(layout.clients().all(|(_, client)| at.distance(client) > layout.radius + CLIENT), "{case}");
+                    assert!(
+                        layout.clients().all(|(_, client)| at.distance(client) > layout.radius + layout.client),
+                        "{case}"
+                    );
                 }
             }
         }

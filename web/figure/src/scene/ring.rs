@@ -29,6 +29,15 @@ pub fn hue(term: Term) -> u64 {
     if turn == 0 { 0 } else { (turn - 1) % HUES + 1 }
 }
 
+/// The hue of a term in the cluster. A Byzantine protocol does its work in view 0, so that view is not grey.
+#[must_use]
+pub fn hue_in(view: &View, term: Term) -> u64 {
+    match hue(term) {
+        0 if view.may_lie() => HUES,
+        hue => hue,
+    }
+}
+
 /// The static shape of a node.
 #[derive(Clone, Debug, PartialEq)]
 pub struct NodeShape {
@@ -54,6 +63,8 @@ pub struct NodeShape {
     pub threat: Option<ThreatFace>,
     /// Its term; the durable one while it is down.
     pub term: Term,
+    /// The hue of that term.
+    pub hue: u64,
     /// The term as text: `term 3`, `epoch 1, view 0`.
     pub when: String,
     /// What its protocol shows of its state: an acceptor's promise and vote.
@@ -127,6 +138,7 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
                 .and_then(|conflict| Some(format!("≠ entry {}: {}", conflict.index.0, conflict.at(*id)?.label))),
             threat: face::threat(view, node),
             term: node.status.term,
+            hue: hue_in(view, node.status.term),
             when: face::term(view.runs(), node.epoch(), node.status.term),
             notes: view.notes(node),
             votes: vote_dots(view, *id, node),

@@ -34,6 +34,31 @@ pub(super) struct Seats {
     ease: f64,
 }
 
+impl Seats {
+    /// Shrinks a box that is far larger than its nodes and their words need.
+    fn hugged(self, need: Need) -> Self {
+        let Some(nodes) = self.places.iter().map(|at| Bounds::new(*at, 0.0, 0.0)).reduce(Bounds::with) else {
+            return self;
+        };
+        let (reach, (wide, tall)) = (need.radius + RIM + need.letters, need.words());
+        let caption = self.inside.from.y - self.bounds.from.y;
+        let is_alone = self.places.len() == 1;
+        let side = (if is_alone { reach.max(wide * 0.7) } else { reach + wide }).max(need.letters * 8.0);
+        let above = if nodes.to.y - nodes.from.y < 1.0 { 0.0 } else { tall };
+        let (from, to) = (nodes.from.moved(-side, -reach - above - caption), nodes.to.moved(side, reach + tall));
+        let from = Point::new(from.x.max(self.bounds.from.x), from.y.max(self.bounds.from.y));
+        let bounds = Bounds { from, to: Point::new(to.x.min(self.bounds.to.x), to.y.min(self.bounds.to.y)) };
+        Self { bounds, inside: Bounds { from: from.moved(0.0, caption - 3.0), ..bounds }.grown(-3.0), ..self }
+    }
+}
+
+impl Need {
+    /// The usual width and height of its words.
+    fn words(self) -> (f64, f64) {
+        (self.letters * [0.0, 8.0, 11.5][self.lines.min(2)], self.lines as f64 * self.letters * 1.25 + 2.0)
+    }
+}
+
 /// The radius of the nodes, and the seats of groups of these sizes.
 pub(super) fn seat(counts: &[usize], area: Bounds, mut need: Need) -> (f64, Vec<Seats>) {
     let ease = |all: &[Seats]| all.iter().map(|seats| seats.ease).fold(f64::INFINITY, f64::min);
@@ -48,7 +73,8 @@ pub(super) fn seat(counts: &[usize], area: Bounds, mut need: Need) -> (f64, Vec<
         }
         if ease(&best) >= 1.0 || need.radius <= SMALLEST {
             let nearest = best.iter().map(|seats| closest(&seats.places)).fold(f64::INFINITY, f64::min);
-            return (need.radius.min(nearest / 2.4), best);
+            let hugged = |seats: Seats| if counts.len() > 1 { seats.hugged(need) } else { seats };
+            return (need.radius.min(nearest / 2.4), best.into_iter().map(hugged).collect());
         }
         need.radius = (need.radius * 0.93).max(SMALLEST);
     }
@@ -93,8 +119,7 @@ fn in_box(count: usize, bounds: Bounds, caption: Option<f64>, need: Need) -> Sea
     let padded = |length: f64| length - if caption.is_some() { ((length - 280.0) * 0.3).clamp(0.0, 70.0) } else { 0.0 };
     let (width, height) = (padded(inside.to.x - inside.from.x), padded(inside.to.y - inside.from.y));
     let reach = need.radius + RIM + 2.0;
-    let tall = need.lines as f64 * need.letters * 1.25 + 2.0;
-    let wide = need.letters * [0.0, 8.0, 11.5][need.lines.min(2)];
+    let (wide, tall) = need.words();
     // The first node of a whole cluster is at the top. The ring of a side may turn.
     let turns = [0.0, -PI / count.max(1) as f64, -FRAC_PI_2];
     let mut best = Seats { bounds, inside, places: Vec::new(), ease: f64::NEG_INFINITY };
@@ -105,7 +130,10 @@ fn in_box(count: usize, bounds: Bounds, caption: Option<f64>, need: Need) -> Sea
         let above = if is_row || count > RING_LIMIT { 0.0 } else { tall };
         let beside = (reach + wide, reach.max(tall / 2.0), reach.max(tall / 2.0));
         let stacked = (reach.max(wide * 0.42), reach + above, reach + tall);
-        for (side, top, bottom) in [beside, stacked].into_iter().skip(usize::from(count > RING_LIMIT)) {
+        for (side, top, bottom) in [beside, stacked]
+            .into_iter()
+            .skip(usize::from(count > RING_LIMIT || (count == 1 && stacked.1 + stacked.2 <= height)))
+        {
             let (free_x, free_y) = (width - 2.0 * side, height - top - bottom);
             let (mut x, mut y) = (free_x.max(0.0), free_y.max(0.0));
             if count <= 2 {
