@@ -154,8 +154,16 @@ quorumscope_core::with_protocols!(dispatch);
 
 /// The colour of a message's phase, as a term of that hue. `None` if the message alone names no phase.
 #[must_use]
-pub fn phase_hue(message: &AnyMessage, from: NodeId) -> Option<Term> {
-    if let Leg::Of(_, phase, _) = leg(message, from)? { Some(Step::Phase(phase).hue()) } else { None }
+pub fn phase_hue(protocol: protocols::ProtocolName, message: &AnyMessage, from: NodeId) -> Option<Term> {
+    let phase = match leg(message, from)? {
+        Leg::Of(_, phase, _) => phase,
+        Leg::Answer => {
+            let kind = face::peer(message).kind.words();
+            protocol.presentation().phases.iter().position(|phase| *phase == kind)?
+        }
+        Leg::Forward(_) => return None,
+    };
+    Some(Step::Phase(phase).hue())
 }
 
 /// Finds the chart for a moving cursor. Make a new one when known records are replaced.

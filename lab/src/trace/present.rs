@@ -65,6 +65,8 @@ pub struct Presentation {
     pub(crate) decided_line: &'static str,
     /// Names that instant in a picture, if the protocol has better words than that line.
     pub(crate) flash: fn(&View, LogIndex) -> Option<String>,
+    /// The phases of its rounds, if the kind of an answer has the name of its phase.
+    pub(crate) phases: &'static [&'static str],
     /// The name of its board, and the function that draws it.
     pub(crate) board: Option<(&'static str, DrawBoard)>,
     /// The configuration that a node uses.
@@ -122,6 +124,7 @@ impl Presentation {
         decided: "Entry {index} is committed.",
         decided_line: "entry {index} is committed",
         flash: |_, _| None,
+        phases: &[],
         board: None,
         members_at: View::members_in_log,
         refuses_log: |_, _| false,

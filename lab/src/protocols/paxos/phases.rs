@@ -6,13 +6,10 @@ use quorumscope_core::types::NodeId;
 use crate::trace::chart::{Leg, Route, request_of};
 
 /// Both routes have all phases, so that each phase keeps its colour.
-const BALLOT: Route = Route {
-    title: "Ballot {term}.{owner}",
-    label: "{term}.{owner}",
-    phases: &["prepare", "promise", "accept", "accepted", "chosen"],
-    chained: true,
-    counted: &[],
-};
+pub(super) const PHASES: &[&str] = &["prepare", "promise", "accept", "accepted", "chosen"];
+
+const BALLOT: Route =
+    Route { title: "Ballot {term}.{owner}", label: "{term}.{owner}", phases: PHASES, chained: true, counted: &[] };
 
 const INSTANCE: Route = Route { title: "Ballot {term}.{owner}, instance {number}", ..BALLOT };
 

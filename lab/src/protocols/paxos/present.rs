@@ -37,6 +37,7 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     members_at: |view, node| replica(node).map_or_else(|| view.members_in_log(node), |replica| replica.members.clone()),
     support: |_, view, instance, _| board::support(view, instance),
     flash: board::chosen,
+    phases: super::phases::PHASES,
     why_committed: |_, _, _, _, out| _ = out.says(PRESENTATION.decided).because(CHOSEN),
     ..Presentation::BASE
 };

@@ -94,8 +94,7 @@ impl Cluster {
                 message::symbol(&face, ink, Point::default(), scale),
             ];
             parts.extend(
-                subjects
-                    .tag(&face)
+                tag.filter(|_| is_news)
                     .map(message::tag)
                     .or_else(|| part_of_snapshot(&face, scale, self.layout.space.letters)),
             );
@@ -131,7 +130,7 @@ impl Cluster {
 fn phase(view: &View, message: &MessageView) -> Option<Ink> {
     let (Content::Peer(content), Endpoint::Node(from)) = (&message.content, message.from) else { return None };
     let has_one_ballot = || view.era() == "ballot" && view.nodes.values().all(|node| node.status.term.0 <= 1);
-    (view.may_lie() || has_one_ballot()).then(|| phase_hue(content, from)).flatten().map(Ink::of)
+    (view.may_lie() || has_one_ballot()).then(|| phase_hue(view.runs(), content, from)).flatten().map(Ink::of)
 }
 
 /// A kind of message in the cluster's legend: in the colour of its phase, or else grey.
