@@ -32,6 +32,9 @@ fn spaces() -> impl Iterator<Item = Space> {
     })
 }
 
+/// The picture of a lesson in the same three windows.
+const LESSONS: [(f64, f64); 3] = [(795.0, 638.0), (488.0, 368.0), (390.0, 354.0)];
+
 fn figure(source: &str) -> Figure {
     Figure::new(Script::read(source, &Options::default()).expect(source)).expect(source)
 }
@@ -45,8 +48,7 @@ fn count(shapes: &[Shape], class: &str) -> usize {
 }
 
 /// All that is wrong with the picture of a view.
-fn flaws(view: &View, time: Time, space: Space) -> Vec<String> {
-    let details = Details::default();
+fn flaws(view: &View, time: Time, space: Space, details: Details) -> Vec<String> {
     let cluster = Cluster::new(view, Layout::new(space, &details.cast(view)), details, false);
     let (layout, time) = (&cluster.layout, time.0 as f64);
     let mut shapes = cluster.ground(view, None);
@@ -59,7 +61,7 @@ fn flaws(view: &View, time: Time, space: Space) -> Vec<String> {
     let mut flaws = faults(&shapes, space.size, &[legend]);
     let mut demand = |holds: bool, flaw: String| flaws.extend((!holds).then_some(flaw));
     demand(count(&shapes, "name") == view.nodes.len(), "a name is missing".into());
-    demand(count(&shapes, "role") >= view.nodes.len(), "a role is missing".into());
+    demand(!details.roles || count(&shapes, "role") >= view.nodes.len(), "a role is missing".into());
     let notes: usize = view.nodes.values().map(|node| view.notes(node).len()).sum();
     demand(count(&shapes, "role note") >= notes || !layout.sides.is_empty(), "a note is missing".into());
     demand(layout.radius >= 15.0, format!("the radius is {:.0}", layout.radius));
@@ -80,7 +82,7 @@ fn flaws(view: &View, time: Time, space: Space) -> Vec<String> {
             menu.is_within(space.size) && layout.nodes().all(|(_, at)| menu.distance(at) >= layout.radius)
         };
         demand(
-            cluster.menu(node, &menu::sizes(4, space.letters)).is_some_and(is_clear),
+            !details.actions || cluster.menu(node, &menu::sizes(4, space.letters)).is_some_and(is_clear),
             format!("{node} has no room for its menu"),
         );
     }
@@ -89,7 +91,9 @@ fn flaws(view: &View, time: Time, space: Space) -> Vec<String> {
 
 fn flaws_in_all_windows(case: &str, view: &View, time: Time) -> impl Iterator<Item = String> {
     spaces().flat_map(move |space| {
-        flaws(view, time, space).into_iter().map(move |flaw| format!("{case}, {} wide: {flaw}", space.size.width))
+        flaws(view, time, space, Details::default())
+            .into_iter()
+            .map(move |flaw| format!("{case}, {} wide: {flaw}", space.size.width))
     })
 }
 
@@ -98,7 +102,7 @@ fn no_name_is_covered_or_cut_off_at_any_key_moment() {
     let mut flaws = Vec::new();
     for name in names().map(String::from).chain(pages()).step_by(sweep::stride()) {
         let mut figure = figure(&name);
-        let Script { scenario, captions, start, end, .. } = figure.script().clone();
+        let Script { scenario, captions, start, end, details, .. } = figure.script().clone();
         while !figure.prepare(end) {}
         let steps = scenario.steps.iter().map(|step| step.at);
         let events = figure.events().iter().map(|event| event.at);
@@ -109,6 +113,12 @@ fn no_name_is_covered_or_cut_off_at_any_key_moment() {
         moments.dedup();
         for at in moments {
             flaws.extend(flaws_in_all_windows(&format!("{name} at {}us", at.0), figure.view(at), at));
+            for ((window, lecture, _), picture) in STAGES.into_iter().zip(LESSONS).filter(|_| name.contains('/')) {
+                let size = |(width, height)| Size { width, height };
+                let space = Room::new(size(window), lecture).space(size(picture), details);
+                let found = self::flaws(figure.view(at), at, space, details).into_iter();
+                flaws.extend(found.map(|flaw| format!("{name} at {}us, lesson {} wide: {flaw}", at.0, picture.0)));
+            }
         }
     }
     assert!(flaws.is_empty(), "{} flaws:\n{}", flaws.len(), flaws.join("\n"));

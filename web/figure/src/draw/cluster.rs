@@ -145,12 +145,22 @@ impl Cluster {
         let Layout { sides, settled, .. } = &self.layout;
         let side = |(index, (side, verdict)): (usize, (&Side, &Verdict))| {
             let (Bounds { from, to }, ink) = (side.bounds, [SIDES[0], SIDES[1], MUTED][index % 3]);
+            let from = if self.captioned { from } else { Point::new(from.x, side.inside.from.y - 6.0) };
             // A side that can decide has a solid outline.
             let paint = tint(ink, 0.07).stroke(ink, 1.4);
             let paint = if verdict.enough { paint } else { paint.dashed(5.0, 6.0) };
             Shape::rect(from, (to.x - from.x, to.y - from.y), 16.0, paint).class("hull")
         };
-        let sides = Shape::group(sides.iter().zip(&self.verdicts).enumerate().map(side).collect());
+        let mut boxes: Vec<Shape> = sides.iter().zip(&self.verdicts).enumerate().map(side).collect();
+        // Without captions, a cross in the gap says why the two sides stand apart.
+        if let ([left, right], false) = (&sides[..], self.captioned)
+            && left.bounds.to.x < right.bounds.from.x
+        {
+            let at = Point::new(left.bounds.to.x.midpoint(right.bounds.from.x), left.inside.center().y);
+            let half = ((right.bounds.from.x - left.bounds.to.x) * 0.22).min(12.0);
+            boxes.push(Shape::path(glyph::cross(at, half), stroke(BAD, 3.0)));
+        }
+        let sides = Shape::group(boxes);
         // The links of a larger cluster would fill the picture. The gap between two sides stands for those across it.
         let is_drawn = |link: &LaneShape| match link.state {
             LaneState::Open | LaneState::Idle => view.nodes.len() <= RING_LIMIT,

@@ -65,7 +65,10 @@ pub(super) fn seat(counts: &[usize], area: Bounds, mut need: Need) -> (f64, Vec<
     let wanted = need.radius;
     loop {
         let tried = (1..=counts.len().min(7)).map(|rows| in_rows(counts, rows, area, need));
-        let best = tried.reduce(|best, next| if ease(&next) > ease(&best) * 1.05 { next } else { best });
+        // Sides read best beside each other. Large nodes rather shrink a little than move into rows.
+        let enough = if need.radius > 2.0 * SMALLEST { 0.8 } else { 1.0 };
+        let is_better = |next: &[Seats], best: &[Seats]| ease(best) < enough && ease(next) > ease(best) * 1.05;
+        let best = tried.reduce(|best, next| if is_better(&next, &best) { next } else { best });
         let best = best.unwrap_or_default();
         if need.radius <= SMALLEST && need.lines > 1 && ease(&best) < 1.0 && counts.len() > 1 {
             need = Need { radius: wanted, lines: 1, ..need };
