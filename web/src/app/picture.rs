@@ -2,6 +2,7 @@
 
 use quorumscope_figure::Panel;
 use quorumscope_figure::draw::cluster::Details;
+use quorumscope_figure::scene::board::width_of_row;
 use quorumscope_lab::trace::face;
 use yew::prelude::*;
 
@@ -12,6 +13,9 @@ use crate::parts::part::part;
 use crate::parts::stage::Stage;
 use crate::parts::{board, lanes, table};
 use crate::scene::sides::is_weakened;
+
+/// The least scale of the board of one of two runs.
+const SMALLEST: f64 = 0.65;
 
 impl App {
     /// What the picture of the cluster shows.
@@ -64,6 +68,9 @@ impl App {
             self.model.learning.as_ref().is_some_and(|learning| learning.slide().show.below == Some(Panel::Logs));
         if shown != Views::Log && !wants_log && face::board_kind(&view).is_some() {
             let (alone, tall) = (shown == Views::Board, shown == Views::Board && self.room().has_two());
+            // Half a stage has no room for two rows of grids, so one row is drawn smaller.
+            let one_row = width_of_row(view.nodes.len()).min(width / SMALLEST);
+            let width = if self.model.pair.is_some() { width.max(one_row) } else { width };
             part(board::Props { view, width, alone, tall, selection, on }, board::board)
         } else {
             part(table::Props { view, time: run.cursor.time, pace: run.pace, width, selection, on }, table::log_table)
@@ -73,6 +80,13 @@ impl App {
     /// The width for logs and grids, in their own pixels. They are enlarged in lecture mode, and if they fill the stage.
     fn table_width(&self) -> f64 {
         const ENLARGED: f64 = 1.45;
+        /// The grids of four replicas stand in one row at this width.
+        const FOUR_GRIDS: f64 = 488.0;
+        let below = self.model.learning.as_ref().and_then(|learning| learning.slide().show.below);
+        if below == Some(Panel::Board) {
+            // A lesson cannot scroll to its evidence, so a phone shows the board smaller.
+            return self.stage_width.max(FOUR_GRIDS);
+        }
         let is_large = self.model.lecture || !self.model.shown_views().has_picture() && self.model.pair.is_none();
         let is_large = is_large && self.model.learning.is_none();
         let across = if self.model.pair.is_some() && !self.room().is_phone() { 2.0 } else { 1.0 };
