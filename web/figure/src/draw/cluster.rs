@@ -130,9 +130,11 @@ impl Cluster {
             let words: Vec<Vec<Shape>> = shapes.iter().map(words).collect();
             (words, floor)
         };
+        let is_note = |line: &&Shape| line.hooks.as_ref().is_some_and(|hooks| hooks.class.ends_with("note"));
         // If the notes of one node have no room, no node shows them.
-        let lacks =
-            |words: &[Vec<Shape>]| shapes.iter().zip(words).any(|(shape, words)| words.len() < shape.notes.len());
+        let lacks = |words: &[Vec<Shape>]| {
+            shapes.iter().zip(words).any(|(shape, words)| words.iter().filter(is_note).count() < shape.notes.len())
+        };
         let (words, floor) = Some(worded(true)).filter(|(words, _)| !lacks(words)).unwrap_or_else(|| worded(false));
         let nodes = shapes.into_iter().zip(words).collect();
         let verdicts = layout.sides.iter().map(|side| sides::verdict(view, &side.nodes, weakened)).collect();

@@ -1,7 +1,7 @@
 //! Where do the words beside a node stand, and the caption of a side?
 //!
-//! Words take the first free place outside the ring. If there is none, they wrap, and then they shrink. In a crowd they
-//! are left out: the outline and the accessible name say the same.
+//! Words take the first free place outside the ring. If there is none, they wrap, and then they shrink. In a crowd the
+//! last lines are left out: the outline and the accessible name say the same.
 
 use quorumscope_lab::trace::face::Ring;
 use quorumscope_lab::trace::state::state_of;
@@ -43,8 +43,9 @@ pub(super) fn of_node(
     let (within, middle) = layout.home(shape.id);
     let forms = [(false, 1.0), (true, 1.0), (false, 0.9), (true, 0.9)].map(|(wrap, scale)| (false, wrap, scale));
     let inward = [(true, false, 1.0), (true, false, 0.9), (true, true, 0.9), (true, false, 0.78), (true, true, 0.78)];
-    let found = forms.into_iter().chain(inward).find_map(|(inward, wrap, scale)| {
-        let lines: Vec<Line> = lines.iter().flat_map(|line| line.set(wrap, scale)).collect();
+    let tried = |count| forms.into_iter().chain(inward).map(move |form| (count, form));
+    let found = (1..=lines.len()).rev().flat_map(tried).find_map(|(count, (inward, wrap, scale))| {
+        let lines: Vec<Line> = lines[..count].iter().flat_map(|line| line.set(wrap, scale)).collect();
         let width = lines.iter().map(|line| line.font.width(&line.text)).fold(0.0, f64::max);
         let height = lines.iter().map(|line| line.font.size * LEADING).sum();
         let wish = Wish { at, reach: layout.radius + RIM + 1.0, middle, within, inward };
