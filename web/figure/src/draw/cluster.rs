@@ -11,7 +11,7 @@ use super::{labels, node};
 use crate::scene::floor::{Floor, Wish};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
-use crate::scene::layout::{CLIENT, Cast, Layout, RIM, RING_LIMIT, Side};
+use crate::scene::layout::{Cast, Layout, RIM, RING_LIMIT, Side};
 use crate::scene::ring::{self, LaneShape, LaneState, NodeShape};
 use crate::scene::sides::{self, Verdict};
 use crate::shape::ink::{ACCENT, BACKGROUND, BAD, FAINT, GOOD, LINE, MUTED, SIDES, SOFT, SURFACE};
@@ -120,7 +120,7 @@ impl Cluster {
         for (shape, goal) in shapes.iter().filter_map(|shape| Some((shape, layout.goal(shape.id)?))) {
             floor.discs.extend(node::discs(shape, layout.radius).map(|(at, radius)| (goal.moved(at.x, at.y), radius)));
         }
-        floor.boxes.extend(layout.clients().map(|(_, at)| Bounds::new(at, 0.0, 0.0).grown(CLIENT)));
+        floor.boxes.extend(layout.clients().map(|(_, at)| Bounds::new(at, 0.0, 0.0).grown(layout.client)));
         let caption =
             |side: &Side| Bounds { to: Point::new(side.bounds.to.x, side.inside.from.y - 3.0), ..side.bounds };
         floor.boxes.extend(layout.sides.iter().map(caption));
@@ -130,9 +130,11 @@ impl Cluster {
             let words: Vec<Vec<Shape>> = shapes.iter().map(words).collect();
             (words, floor)
         };
+        let is_note = |line: &&Shape| line.hooks.as_ref().is_some_and(|hooks| hooks.class.ends_with("note"));
         // If the notes of one node have no room, no node shows them.
-        let lacks =
-            |words: &[Vec<Shape>]| shapes.iter().zip(words).any(|(shape, words)| words.len() < shape.notes.len());
+        let lacks = |words: &[Vec<Shape>]| {
+            shapes.iter().zip(words).any(|(shape, words)| words.iter().filter(is_note).count() < shape.notes.len())
+        };
         let (words, floor) = Some(worded(true)).filter(|(words, _)| !lacks(words)).unwrap_or_else(|| worded(false));
         let nodes = shapes.into_iter().zip(words).collect();
         let verdicts = layout.sides.iter().map(|side| sides::verdict(view, &side.nodes, weakened)).collect();
@@ -145,12 +147,22 @@ impl Cluster {
         let Layout { sides, settled, .. } = &self.layout;
         let side = |(index, (side, verdict)): (usize, (&Side, &Verdict))| {
             let (Bounds { from, to }, ink) = (side.bounds, [SIDES[0], SIDES[1], MUTED][index % 3]);
+            let from = if self.captioned { from } else { Point::new(from.x, side.inside.from.y - 6.0) };
             // A side that can decide has a solid outline.
             let paint = tint(ink, 0.07).stroke(ink, 1.4);
             let paint = if verdict.enough { paint } else { paint.dashed(5.0, 6.0) };
             Shape::rect(from, (to.x - from.x, to.y - from.y), 16.0, paint).class("hull")
         };
-        let sides = Shape::group(sides.iter().zip(&self.verdicts).enumerate().map(side).collect());
+        let mut boxes: Vec<Shape> = sides.iter().zip(&self.verdicts).enumerate().map(side).collect();
+        // Without captions, a cross in the gap says why the two sides stand apart.
+        if let ([left, right], false) = (&sides[..], self.captioned)
+            && left.bounds.to.x < right.bounds.from.x
+        {
+            let at = Point::new(left.bounds.to.x.midpoint(right.bounds.from.x), left.inside.center().y);
+            let half = ((right.bounds.from.x - left.bounds.to.x) * 0.22).min(12.0);
+            boxes.push(Shape::path(glyph::cross(at, half), stroke(BAD, 3.0)));
+        }
+        let sides = Shape::group(boxes);
         // The links of a larger cluster would fill the picture. The gap between two sides stands for those across it.
         let is_drawn = |link: &LaneShape| match link.state {
             LaneState::Open | LaneState::Idle => view.nodes.len() <= RING_LIMIT,
@@ -171,8 +183,18 @@ impl Cluster {
             let (selection, name) = (Selection::Client(id), id.to_string());
             let selected = pointed.selection == Some(selection);
             let paint = fill(SURFACE).stroke(if selected { ACCENT } else { LINE }, 1.3);
-            let plate = Shape::rect(at.moved(-CLIENT, -CLIENT), (CLIENT * 2.0, CLIENT * 2.0), 5.0, paint);
-            let text = Shape::text(at.moved(0.0, 4.5), &name, font(SOFT, layout.space.letters).bold()).label();
+            let plate = Shape::rect(
+                at.moved(-layout.client, -layout.client),
+                (layout.client * 2.0, layout.client * 2.0),
+                5.0,
+                paint,
+            );
+            let text = Shape::text(
+                at.moved(0.0, layout.client * 0.34),
+                &name,
+                font(SOFT, (layout.client * 0.9).max(layout.space.letters)).bold(),
+            )
+            .label();
             let mut client = Shape::group(vec![plate, text]).class("client").test(format!("client-{id}"));
             if self.details.controls {
                 client = client.button(selection, format!("client {id}"), selected).selects(selection);
