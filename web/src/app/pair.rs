@@ -47,9 +47,14 @@ impl App {
     pub(super) fn pair_stage(&self, pair: &Pair) -> Html {
         let runs = pair.inspected.order(&self.model, &pair.other);
         let (by_answers, known) = (pair.by_answers(), runs[0].cursor.known.min(runs[1].cursor.known));
-        let difference =
-            pair.difference.clone().ok_or_else(|| words::no_difference(by_answers, pair.has_answers(), known));
-        let changes = words::changes(pair.setup.count(), runs.iter().map(|run| run.skipped().len()).sum());
+        let difference = pair.difference.clone().ok_or_else(|| {
+            if pair.too_long {
+                words::TOO_LONG.into()
+            } else {
+                words::no_difference(by_answers, pair.has_answers(), known)
+            }
+        });
+        let changes = words::changes(pair.setup.count(), by_answers, runs.iter().map(|run| run.skipped().len()).sum());
         let on = self.on.clone();
         let list = Callback::from(move |_| {
             [Action::Select(None), Action::Sheet(Some(Sheet::Inspector))].into_iter().for_each(|action| on.emit(action))
@@ -81,8 +86,8 @@ impl App {
             <div class={classes!("side", inspected.then_some("inspected"), has_table.then_some("with-table"))} role="group"
                 aria-label={words::side(side, &pair.setup.titles[side.index()])} data-testid="side">
                 { part(title, pair::title) }
-                // Both pictures have one size, so the page measures the first.
-                if shown.has_picture() { <div class="picture" ref={if side == Side::A { self.ring.clone() } else { NodeRef::default() }}>{ self.picture_of(run, on) }</div> }
+                // Both pictures have one size, so the page measures one. The inspected side is always visible.
+                if shown.has_picture() { <div class="picture" ref={if inspected { self.ring.clone() } else { NodeRef::default() }}>{ self.picture_of(run, on) }</div> }
                 if has_table || !shown.has_picture() { { self.table_of(run, on) } }
             </div>
         }
