@@ -20,7 +20,7 @@ fn a_figure_is_a_moment_a_diagram_or_an_animation() {
     assert!(figure("leader-crash --from 600ms --to 700ms").contains("<animateTransform"));
     let diagram = figure("leader-crash --from 600ms --to 700ms --lanes --theme light");
     assert!(diagram.contains(">640 ms<"));
-    assert!(["<animate", "data-node", "<style"].iter().all(|part| !diagram.contains(part)));
+    assert!(["<animate", ">follower<", "<style"].iter().all(|part| !diagram.contains(part)));
 }
 
 #[test]

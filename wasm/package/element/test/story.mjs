@@ -183,10 +183,8 @@ inTab("the laboratory hands over a folder of logs, keeps a trace, and continues 
   await page.locator(".notice.bad", { hasText: "run.jsonl, line 1" }).waitFor();
   await drop(page, [join(scratch, "cluster")]);
   assert.deepEqual(await leaders(page), LEADERS);
-  await page.evaluate(async () => {
-    const { handed } = await import("./story-files.js");
-    while (await handed());
-  });
+  await page.reload();
+  assert.deepEqual(await leaders(page), LEADERS);
 
   await page.getByRole("button", { name: /^term 4 n1/ }).click();
   const [laboratory] = await Promise.all([page.context().waitForEvent("page"), page.getByTestId("continue").click()]);
