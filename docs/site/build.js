@@ -81,6 +81,7 @@ function config(eleventy) {
       next: position < 0 ? undefined : order[position + 1],
       source,
       title,
+      explains: url.startsWith("explained/"),
     });
   }
 }

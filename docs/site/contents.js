@@ -18,7 +18,8 @@ function named(...names) {
 }
 
 const sections = {
-  "Learn and teach": [...named("index", "teaching", "picture", "comparing", "map", "misconceptions"), generated.glossary()],
+  "How it works": named("index", ...["raft", "paxos", "pbft", "hotstuff", "hybrid"].map((name) => `explained/${name}`)),
+  "Learn and teach": [...named("teaching", "picture", "comparing", "map", "misconceptions"), generated.glossary()],
   Lessons: generated.lessons(),
   "Test and debug": named("logs", "debugging", "watching", "command-line", "exploring", "exhaustive", "rules"),
   "Run a cluster": named(

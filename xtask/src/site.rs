@@ -24,7 +24,7 @@ pub fn build_with_page() -> Result<()> {
 pub fn test() -> Result<()> {
     build()?;
     tools::npm()?;
-    let files = ["docs/site/test/examples.test.js", "docs/site/test/pages.test.js", "docs/site/test/shell.test.js"];
+    let files = ["examples", "figures", "pages", "shell"].map(|name| format!("docs/site/test/{name}.test.js"));
     place::run(node().args(["--test", "--test-reporter=spec", "--test-concurrency=2"]).args(files))
 }
 

@@ -95,7 +95,7 @@ const RUNNERS = {
   toml({ code, file }) {
     writeFileSync(join(cwd, file ?? "example.toml"), code);
     const command = ["federation.toml", "range.toml"].includes(file) ? "federation run" : "run";
-    // pages.test.js starts the figures.
+    // pages.test.js starts the figures, and figures.test.js checks their captions.
     if (!code.startsWith("#: quorum-scope")) quorumscope(`${command} ${file ?? "example.toml"}`);
   },
 };

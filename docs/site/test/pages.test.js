@@ -16,7 +16,7 @@ const WIDE = { viewport: { width: 1440, height: 900 }, colorScheme: "light" };
 const PHONE = { viewport: { width: 390, height: 844 }, colorScheme: "dark" };
 
 /** One page of each kind. With ALL_PAGES=1 the tests open every page. */
-const SAMPLES = ["index", "teaching", "embedding", "lessons/snapshot", "rules/raft.majority-quorum", "reference/commands"];
+const SAMPLES = ["index", "explained/hotstuff", "teaching", "embedding", "lessons/snapshot", "rules/raft.majority-quorum", "reference/commands"];
 const opened = process.env.ALL_PAGES ? [...pages.keys()] : SAMPLES.map((name) => `/docs/${name}.html`);
 
 /** Runs a check in a tab, which must stay silent and ask no other host. */

@@ -1,0 +1,57 @@
+// Holds the figures of the documentation against their runs. docs/decisions/site.md describes the lines `#: >`.
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import test from "node:test";
+import { binary, blocks, list, read, root } from "../sources.js";
+
+const cwd = join(root, "target/site-figures");
+mkdirSync(cwd, { recursive: true });
+
+function quorumscope(...words) {
+  const { status, stdout, stderr } = spawnSync(binary, words, { cwd, encoding: "utf8" });
+  assert.equal(status, 0, `${stdout}${stderr}`);
+  return stdout;
+}
+
+const quotes = (text) => [...text.matchAll(/^#: > (.+)/gm)].map(([, quote]) => quote);
+
+/** The lessons' own test checks their captions. This one notices when a page tells another story. */
+function checkLessonPage(code, lesson, number) {
+  const page = read(`web/figure/lessons/${lesson}.toml`).split("\n[[page]]\n")[number];
+  const captions = [...page.matchAll(/\{ at = "\w+", say = "(.+?)"/g)].map(([, caption]) => caption);
+  assert.deepEqual(quotes(code), captions);
+}
+
+/** The expectations hold, and each quoted event happens between the caption above it and the one before. */
+function checkScenario(code) {
+  writeFileSync(join(cwd, "figure.toml"), code);
+  quorumscope("run", "figure.toml", "--trace", "figure.trace");
+  let from = "0ms";
+  for (const [, until, below] of code.matchAll(/^#: (\d\S*) .*\n((?:#: > .*\n)*)/gm)) {
+    const events = quorumscope("trace", "show", "figure.trace", "--from", from, "--until", until);
+    for (const quote of quotes(below)) assert.ok(events.includes(quote), `no "${quote}" from ${from} to ${until}:\n${events}`);
+    from = until;
+  }
+}
+
+for (const path of list("docs", ".md")) {
+  const isChecked = ({ code }) => code.startsWith("#: quorum-scope") && (path.includes("/explained/") || quotes(code).length > 0);
+  for (const { section, code } of blocks(read(path)).filter(isChecked)) {
+    test(`the figure of "${section}" in ${path} shows what it says`, () => {
+      assert.notDeepEqual(quotes(code), [], "it quotes no event");
+      const [, lesson, number] = code.match(/^.* scenario=([\w-]+)\/(\d+)/) ?? [];
+      if (lesson) checkLessonPage(code, lesson, number);
+      else checkScenario(code);
+    });
+  }
+}
+
+test("the links into the laboratory name lessons and rules that exist", () => {
+  const { lessons, rules } = JSON.parse(quorumscope("reference"));
+  const known = [...lessons.map(({ id }) => `learn=${id}`), ...rules.map((rule) => `without=${rule}`)];
+  const named = list("docs", ".md").flatMap((path) => read(path).match(/(?<=index\.html#)(learn|without)=[\w.-]+/g) ?? []);
+  assert.ok(named.length > 0);
+  assert.deepEqual(named.filter((name) => !known.includes(name)), []);
+});
