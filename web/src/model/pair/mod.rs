@@ -98,6 +98,8 @@ pub struct Pair {
     pub setup: Shared<Setup>,
     /// The first difference, if the known records have one.
     pub difference: Option<Shared<Difference>>,
+    /// Whether a run has dropped its oldest records before they were compared.
+    pub too_long: bool,
     /// The totals of both runs at the cursor.
     pub tallies: [Tally; 2],
     /// The scenarios of A and B that `setup` describes.
@@ -372,7 +374,8 @@ impl Model {
             pair.setup = Shared::new(Setup::of([a, b]));
             pair.scenarios = scenarios;
         }
-        if pair.difference.is_none() && cursors.iter().all(|cursor| !cursor.timeline.is_empty()) {
+        pair.too_long = !pair.by_answers() && cursors.iter().any(|cursor| cursor.timeline.dropped() > pair.same);
+        if pair.difference.is_none() && !pair.too_long && cursors.iter().all(|cursor| !cursor.timeline.is_empty()) {
             let found = match pair.by_answers() {
                 true => difference::of_answers(cursors, &pair.ledgers),
                 false => difference::of_events(cursors, &mut pair.same),
@@ -403,7 +406,10 @@ impl Model {
             pair.tallies = [0, 1].map(|side| pair.ledgers[side].at(position(side)));
         }
         let mut until = self.asked.max(pair.other.asked);
-        if pair.difference.is_none() && difference::known(cursors) >= instant(until) {
+        if pair.difference.is_none()
+            && self.awaited + pair.other.awaited == 0
+            && difference::known(cursors) >= instant(until)
+        {
             let steps = pair.scenarios.iter().filter_map(|scenario| scenario.steps().last());
             let last = steps.map(|step| step.at.0 as f64).fold(0.0, f64::max);
             until = until.max((until + AHEAD).min(last + SEARCHED.0).min(SEARCHED.1));
