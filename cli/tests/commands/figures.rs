@@ -62,7 +62,7 @@ fn the_documented_commands_draw_the_documented_figures() {
             compared += 1;
         }
     }
-    assert_eq!(compared, 3);
+    assert_eq!(compared, 4);
 }
 
 #[test]
