@@ -132,7 +132,13 @@ function openShare() {
 
 // Input
 
-function onClick({ target, detail }) {
+function onClick(event) {
+  const { target, detail } = event;
+  // In the laboratory, its own link would replace the open run.
+  const isPlain = !(event.ctrlKey || event.metaKey || event.shiftKey);
+  if (isPlain && target.matches?.('.places [data-page="laboratory"][aria-current]')) event.preventDefault();
+  // A link that kept the focus would hold the links open in a lecture.
+  if (detail > 0) target.closest?.(".places a")?.blur();
   const button = target.closest?.("[data-command]");
   if (!button) return;
   button.closest("dialog")?.close();

@@ -130,3 +130,16 @@ test("without scripts, the documentation has its links and no dead button", asyn
   assert.equal(tab.url(), `${HOME}story.html`);
   await tab.close();
 });
+
+test("the laboratory's own link keeps the run, and in a lecture the logo shows the links", async () => {
+  const tab = await newTab(browser, { viewport: { width: 1280, height: 720 } });
+  await tab.goto(`${HOME}#without=raft.up-to-date-check`);
+  await tab.getByTestId("rule-off").waitFor();
+  await link(tab, "Laboratory").click();
+  assert.notEqual(new URL(tab.url()).hash, "#laboratory");
+  await tab.keyboard.press("l");
+  await link(tab, "Map").waitFor({ state: "hidden" });
+  await tab.locator(".app.lecture .brand").hover();
+  await reachesAll(tab);
+  await tab.close();
+});

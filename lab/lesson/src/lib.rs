@@ -114,10 +114,11 @@ impl fmt::Display for Error {
 impl core::error::Error for Error {}
 
 impl Lesson {
-    /// Whether a file is meant as a lesson, and not as a plain scenario.
+    /// Whether a file is meant as a lesson, and not as a plain scenario. A misspelt `[[page]]` counts.
     #[must_use]
     pub fn is_meant(text: &str) -> bool {
-        text.lines().any(|line| line.trim_start().starts_with("[[page]]"))
+        let mut headers = text.lines().filter_map(|line| line.trim_start().strip_prefix('[')?.split_once(']'));
+        headers.any(|(name, _)| matches!(name.trim_start_matches('[').trim(), "page" | "pages"))
     }
 
     /// An error at a place in this file.

@@ -97,3 +97,11 @@ fn a_name_or_a_number_needs_an_event_or_the_answer_behind_it() {
     assert_eq!(unbacked(0), ["n2", "7"]);
     assert_eq!(unbacked(1), ["n2", "n3", "7"]);
 }
+
+#[test]
+fn a_misspelt_page_header_is_meant_as_a_lesson() {
+    for header in ["[[page]]", "[[ page ]]", "[page]", "[[pages]]"] {
+        assert!(Lesson::is_meant(&FILE.replace("[[page]]", header)), "{header}");
+    }
+    assert!(!Lesson::is_meant("name = \"[[page]]\"\n[[step]]\n"));
+}

@@ -5,6 +5,7 @@
 //! opens shortly before its violation, plays, and pauses there.
 
 use quorumscope_core::rules::{Rule, RuleKind};
+use quorumscope_lab::scenario::{Fact, When};
 
 use super::cursor::Place;
 use super::playing::Goal;
@@ -133,6 +134,8 @@ pub enum Origin {
         /// The seeds that the search tried in vain.
         runs: usize,
     },
+    /// The scenario expects the violation: it is a found run that came back from a link or a file.
+    Expected,
 }
 
 impl Pin {
@@ -162,7 +165,7 @@ impl Model {
         self.breaking.search.as_ref()
     }
 
-    /// The violation of the open run, if the search opened that run.
+    /// The violation of the open run, if a search has found that run.
     #[must_use]
     pub fn pin(&self) -> Option<&Pin> {
         self.breaking.pin.as_ref().filter(|pin| self.file.is_none() && pin.scenario == self.scenario)
@@ -296,11 +299,29 @@ impl Model {
         self.seek(at.0 as f64)
     }
 
+    /// The pin of a found run that came back without one. It is known once the cursor has reached the violation.
+    fn expected_pin(&self) -> Option<Pin> {
+        let (blamed, [expect]) = (self.scenario.off(), &self.scenario.parsed()?.expect[..]) else { return None };
+        let (When::At(at), [Fact::Violation(Some(property))]) = (&expect.when, &expect.facts[..]) else { return None };
+        let seen = self.cursor.view.violations.iter().find(|seen| seen.at == *at && seen.property == *property)?;
+        let (scenario, property, detail) = (self.scenario.text().into(), property.clone(), seen.detail.clone());
+        let found = Counterexample { scenario, property, detail, node: seen.node, at: *at, decisive: *at };
+        Some(Pin { scenario: self.scenario.clone(), found, blamed: blamed.to_vec(), origin: Origin::Expected })
+    }
+
     /// Follows an action that moved the cursor from `before`: ends a search whose run is gone, starts a pinned run that
     /// has opened, and pauses it at its violation.
     pub(super) fn follow_breaking(&mut self, before: Micros, is_frame: bool) -> Vec<Effect> {
         let (run, off) = (self.run, self.scenario.off());
         self.breaking.search.take_if(|search| search.beside != run || search.off != off);
+        if self.goal.is_none()
+            && self.has_switches()
+            && self.pair.is_none()
+            && self.pin().is_none()
+            && let Some(pin) = self.expected_pin()
+        {
+            self.breaking.pin = Some(pin);
+        }
         let at = self.pin().map(|pin| pin.found.at.0 as f64);
         if self.goal.is_none() && core::mem::take(&mut self.breaking.starts) {
             self.playing |= at.is_some();

@@ -211,4 +211,25 @@ fn a_link_opens_the_protocol_of_its_rule_and_refuses_an_unknown_one() {
     assert_eq!(without(Rule::PaxosPersistPromise).model.cursor.view.runs(), ProtocolName::Paxos);
     let refused = link::open("#without=raft.nothing").expect("a link").expect_err("there is no such rule");
     assert!(refused.contains("no rule “raft.nothing”"), "{refused}");
+    for (reason, told) in [("no rule", "No rule. Go."), ("No rule.", "No rule. Go."), ("this one?", "This one? Go.")] {
+        assert_eq!(words::notice::and(reason, "Go."), told);
+    }
+}
+
+#[test]
+fn a_found_run_from_a_link_pauses_at_its_violation_and_pins_it() {
+    let mut page = without(Rule::OneVotePerTerm);
+    run(&mut page, Breaking::Witness(Rule::OneVotePerTerm), PATIENT);
+    let found = page.model.pin().expect("a run").found.clone();
+    let link = link::open(&link::make(&page.model, false).expect("a link")).expect("a link").expect("it opens");
+
+    let mut page = Page::open();
+    page.run(Action::Return { scenario: link.scenario, place: link.place.expect("a place") });
+    page.run(Action::TogglePlay);
+    for _ in 0..200 {
+        page.run(Action::Frame(100.0));
+    }
+    let pin = page.model.pin().expect("a pin");
+    assert_eq!((pin.origin, &pin.found.detail, pin.found.node), (Origin::Expected, &found.detail, found.node));
+    assert_eq!((page.model.playing, page.model.cursor.time), (false, found.at.0 as f64));
 }

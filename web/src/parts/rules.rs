@@ -155,6 +155,7 @@ fn pinned(pin: &Pin) -> Html {
     let origin = match pin.origin {
         Origin::Search { .. } => "search",
         Origin::Witness { .. } => "witness",
+        Origin::Expected => "expected",
     };
     html! {
         <div data-testid="pin" data-origin={origin}>

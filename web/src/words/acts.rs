@@ -95,7 +95,7 @@ pub mod act {
     /// Split the cluster.
     pub const PARTITION: &str = "Partition";
     /// The hint while the user chooses a side.
-    pub const PARTITION_HINT: &str = "Choose the nodes of one side: click them, or draw round them.";
+    pub const PARTITION_HINT: &str = "Choose the nodes of one side: click them, or draw a loop around them.";
     /// Applies the partition.
     pub const SPLIT: &str = "Partition off";
     /// Cancels the partition.

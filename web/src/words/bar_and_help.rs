@@ -118,7 +118,8 @@ pub mod notice {
     pub fn and(reason: &str, instead: &str) -> String {
         let mut letters = reason.chars();
         let first = letters.next().map(|first| first.to_ascii_uppercase());
-        format!("{}{}. {instead}", first.map(String::from).unwrap_or_default(), letters.as_str())
+        let stop = if reason.ends_with(['.', '?']) { "" } else { "." };
+        format!("{}{}{stop} {instead}", first.map(String::from).unwrap_or_default(), letters.as_str())
     }
 
     /// A step of the scenario was skipped.

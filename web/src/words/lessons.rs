@@ -48,8 +48,7 @@ pub mod lesson {
         "Set a key, then read it back through another node.",
     ];
     /// A scenario from a link or a file.
-    pub const OWN: &str =
-        "This run came with a link. Its scenario lists every action. Step through it, or change it from any moment on.";
+    pub const OWN: &str = "This run came with a link or a file. Step through it, or change it from any moment on.";
     /// Suggestions for such a scenario.
     pub const OWN_TRIES: [&str; 2] =
         ["Jump from mark to mark with Shift → and Shift ←.", "Select a node or a message to see its explanation."];

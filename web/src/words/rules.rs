@@ -162,6 +162,7 @@ pub fn origin(pin: &Pin) -> String {
                 if left < from { format!(", and shrank it from {from} steps to {left}") } else { String::new() };
             format!("The search found this run on try {runs}{shrunk}.")
         }
+        Origin::Expected => "The scenario of this run expects this violation.".into(),
         Origin::Witness { runs: 0 } => "This is the rule's witness, a scenario from the tests.".into(),
         Origin::Witness { runs } => {
             format!("The search found none in {}, so the page plays the rule's witness.", counted(runs, "run"))
