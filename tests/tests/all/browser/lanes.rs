@@ -123,11 +123,14 @@ fn lanes_are_reached_zoomed_and_walked_through_by_keys_and_kept_in_a_link() {
         page.wait_for(&format!("return document.querySelector('.flight.selected title').textContent === {first:?}"))
             .await;
         let before = see(page).await.flights;
-        page.press('[').await;
-        page.press('[').await;
+        // Three steps reach the second request, at half a second.
+        for _ in 0..3 {
+            page.press('[').await;
+        }
         page.wait_for(&format!("return document.querySelectorAll('[data-testid=flight]').length > {before}")).await;
-        page.press(']').await;
-        page.press(']').await;
+        for _ in 0..3 {
+            page.press(']').await;
+        }
         page.wait_for(&format!("return document.querySelectorAll('[data-testid=flight]').length === {before}")).await;
 
         page.share().await;

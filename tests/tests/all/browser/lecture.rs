@@ -14,10 +14,15 @@ const SMALL: &str = r#"
     const own = (element) => [...element.childNodes].some(node => node.nodeType === 3 && node.textContent.trim());
     const box = (element) => element.getBoundingClientRect();
     const inside = ({ left, top, right, bottom }) => right > left && bottom > top && left < innerWidth && top < innerHeight && right > 0 && bottom > 0;
+    // Lanes, logs and boards are enlarged by their view box.
+    const scale = (element) => {
+        const picture = element.closest('.lanes, :is(.log, .board) > svg');
+        return picture ? box(picture).width / picture.viewBox.baseVal.width : element.currentCSSZoom ?? 1;
+    };
     return [...document.querySelectorAll('body *')]
         .filter(element => own(element) && inside(box(element)) && element.checkVisibility({ visibilityProperty: true, opacityProperty: true }))
         .filter(element => !element.closest('.aloud, title, option, optgroup'))
-        .map(element => [parseFloat(getComputedStyle(element).fontSize) * (element.currentCSSZoom ?? 1), element])
+        .map(element => [parseFloat(getComputedStyle(element).fontSize) * scale(element), element])
         .filter(([size]) => size < 19.9)
         .map(([size, element]) => `${size.toFixed(1)}: ${element.className.baseVal ?? element.className} ${element.textContent.slice(0, 30)}`);
 "#;
@@ -56,7 +61,8 @@ async fn lecture(page: &Page, server: &Server) {
         page.wait_for("return document.querySelector('.board-only') !== null").await;
         is_large(page, "the grids").await;
         page.screenshot(&format!("lecture-{theme}-{scenario}")).await;
-        let beside = "const tops = [...document.querySelectorAll('.grid')].map(grid => grid.offsetTop); return tops[0] === tops[1]";
+        let beside = "const [a, b] = [...document.querySelectorAll('.grid')].map(grid => grid.getCTM());
+            return a.f === b.f && a.e < b.e";
         assert!(page.read::<bool>(beside).await, "{scenario}: grids stand beside each other");
     }
 }

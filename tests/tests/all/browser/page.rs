@@ -46,7 +46,7 @@ const SEE: &str = r#"
         notices: all('[data-testid="notice"]').map(notice => ({ text: notice.textContent, bad: notice.classList.contains('bad') })),
         leak: document.querySelector('.app')?.outerHTML.match(/\[\[(?!(?:step|expect|client)\]\])[^\]]*\]\]/)?.[0] ?? null,
         help: document.querySelector('[data-testid="help"]') !== null,
-        theme: document.documentElement.dataset.theme,
+        theme: document.documentElement.dataset.theme ?? "",
         focus: document.activeElement?.dataset.testid ?? document.activeElement?.id ?? "",
     };
 "#;
