@@ -6,7 +6,9 @@ use super::process::Server;
 use super::shape::fits_sideways;
 use super::{Look, browse};
 
-const STATE: &str = ".board .state";
+/// The state of the last instance, which may take two lines.
+const STATE: &str = "const state = [...document.querySelectorAll('.board .state')].at(-1);
+    return [...state.querySelectorAll('text')].map(line => line.textContent).join(' ')";
 
 async fn last_cell(page: &Page, node: &str) -> String {
     text(page, &format!("[data-testid=board-{node}] .cell:last-child text")).await
@@ -14,14 +16,14 @@ async fn last_cell(page: &Page, node: &str) -> String {
 
 async fn recover(page: &Page, server: &Server) {
     open_at(page, server, "paxos-chosen-unknown", 0.14).await;
-    assert_eq!(text(page, STATE).await, "chosen, nobody knows");
+    assert_eq!(page.read::<String>(STATE).await, "chosen, nobody knows");
     assert_eq!(last_cell(page, "n2").await, "x=1 @1.n1");
     assert_eq!(last_cell(page, "n5").await, "");
     page.screenshot(&format!("{}-paxos-chosen", page.look.name())).await;
     fits_sideways(page).await;
 
     go_to(page, 0.3).await;
-    assert_eq!(text(page, STATE).await, "executed");
+    assert_eq!(page.read::<String>(STATE).await, "executed");
     assert_eq!(last_cell(page, "n5").await, "x=1");
 }
 
