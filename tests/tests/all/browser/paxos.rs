@@ -6,9 +6,8 @@ use super::process::Server;
 use super::shape::fits_sideways;
 use super::{Look, browse};
 
-/// The state of the last instance, which may take two lines.
-const STATE: &str = "const state = [...document.querySelectorAll('.board .state')].at(-1);
-    return [...state.querySelectorAll('text')].map(line => line.textContent).join(' ')";
+/// The state of the last instance.
+const STATE: &str = "return [...document.querySelectorAll('.board .state')].at(-1).textContent";
 
 async fn last_cell(page: &Page, node: &str) -> String {
     text(page, &format!("[data-testid=board-{node}] .cell:last-child text")).await

@@ -120,7 +120,9 @@ fn the_menu_at_a_node_partitions_and_crashes_it_and_pictures_are_as_large_as_the
         page.until("the crash", |seen| seen.node("n3").status == "crashed").await;
         sees_all(page, "a partition").await;
         page.resize((390, 844)).await;
+        page.wait_for("return document.querySelector('.app.phone') !== null").await;
         is_at_least(page, (390.0, 260.0), "a phone").await;
+        page.screenshot("room-phone-partition").await;
         page.resize((1280, 720)).await;
         page.click("lecture").await;
         page.wait_for("return document.querySelector('.app.lecture') !== null").await;
