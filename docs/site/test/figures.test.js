@@ -28,12 +28,15 @@ function checkLessonPage(code, lesson, number) {
 function checkScenario(code) {
   writeFileSync(join(cwd, "figure.toml"), code);
   quorumscope("run", "figure.toml", "--trace", "figure.trace");
-  let from = "0ms";
-  for (const [, until, below] of code.matchAll(/^#: (\d\S*) .*\n((?:#: > .*\n)*)/gm)) {
-    const events = quorumscope("trace", "show", "figure.trace", "--from", from, "--until", until);
-    for (const quote of quotes(below)) assert.ok(events.includes(quote), `no "${quote}" from ${from} to ${until}:\n${events}`);
-    from = until;
+  const lines = quorumscope("trace", "show", "figure.trace").split("\n");
+  const found = [];
+  let from = 0;
+  for (const [, until, below] of code.matchAll(/^#: (\d+)ms .*\n((?:#: > .*\n)*)/gm)) {
+    const events = lines.filter((line) => from <= parseFloat(line) && parseFloat(line) <= Number(until)).join("\n");
+    found.push(...quotes(below).filter((quote) => events.includes(quote)));
+    from = Number(until);
   }
+  assert.deepEqual(found, quotes(code));
 }
 
 for (const path of list("docs", ".md")) {
