@@ -40,7 +40,9 @@ pub fn draw(view: &View, width: f64, tall: bool, selection: Option<Selection>) -
 #[must_use]
 pub fn within(view: &View, size: Size) -> Vec<Shape> {
     let mut drawn = (Vec::new(), 1.0);
-    for scale in [1.0, 0.85, 0.7, 0.55, 0.4] {
+    // A phone shrinks the board a little, so that two instances of Paxos fit.
+    let is_narrow = size.width < 2.0 * MARGIN + 3.0 * TABLE_COLUMN;
+    for scale in [1.0, 0.85, 0.7, 0.55, 0.4].into_iter().skip(is_narrow.into()) {
         let Some((shapes, height)) = draw(view, size.width / scale, false, None) else {
             return logs::draw(view, size, None);
         };

@@ -61,7 +61,7 @@ pub fn still(lanes: &Lanes, frame: &Frame, selection: Option<Selection>) -> Vec<
         if let Some(at) = places.find(|at| wanted && is_free(at)) {
             // Only conflicting votes say what they are for.
             let tag = subjects.tag(face).filter(|tag| tag.ends_with(char::is_uppercase));
-            let tag = tag.map(|tag| Shape::placed(at.moved(4.0, 0.0), 1.0, vec![message::tag(tag)]));
+            let tag = tag.map(|tag| Shape::placed(at.moved(-4.0, -2.0), 1.0, vec![message::tag(tag)]));
             let symbol = Shape::group([message::symbol(face, ink, at, 0.6)].into_iter().chain(tag).collect());
             symbols.push(symbol.class("letter").selects(Selection::Message(flight.key.0, flight.key.1)));
             taken.push(at);

@@ -4,6 +4,7 @@ use quorumscope_lab::trace::face::{self, MessageFace, MessageKind};
 
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
+use crate::scene::layout::Anchor;
 use crate::shape::ink::{BACKGROUND, INK, MUTED, SOFT};
 use crate::shape::{Ink, Shape, fill, font, stroke};
 
@@ -31,7 +32,8 @@ pub fn symbol(face: &MessageFace, ink: Ink, at: Point, scale: f64) -> Shape {
 /// The subject of a vote, beside a symbol at the origin.
 #[must_use]
 pub fn tag(subject: impl Into<String>) -> Shape {
-    Shape::text(Point::new(13.0, 12.0), subject, font(INK, 10.5).bold().mono().halo()).class("tag")
+    Shape::text(Point::new(11.0, 14.0), subject, font(INK, 10.5).bold().mono().halo().anchor(Anchor::Start))
+        .class("tag")
 }
 
 /// A kind of message as a legend shows it: without a term.
