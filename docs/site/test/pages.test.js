@@ -97,6 +97,7 @@ test("the laboratory links to the site, and the menu works on a phone", () =>
     await tab.goto("/");
     await tab.getByRole("link", { name: "Docs", exact: true }).click();
     await tab.getByRole("button", { name: "Chapters" }).click();
+    await tab.getByText("Learn and teach").click();
     await tab.getByRole("link", { name: "Glossary", exact: true }).click();
     await tab.getByRole("heading", { name: "quorum", exact: true }).waitFor();
   }));
