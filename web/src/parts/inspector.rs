@@ -23,7 +23,7 @@ use crate::model::Action;
 use crate::model::insight::{Insight, Lies, Line, Unsent, Why};
 use crate::model::selection::Selection;
 use crate::parts::emits;
-use crate::scene::ring::{self, hue, is_cut};
+use crate::scene::ring::{self, hue_in, is_cut};
 use crate::shared::Shared;
 use crate::source::Offers;
 use crate::words::{self, insight as texts, inspect};
@@ -144,7 +144,7 @@ fn of_node(id: NodeId, props: &Props) -> Html {
             <dl class="values">
                 { row(inspect::ROLE, face::marked(look.words, node.lies, verdict.is_some())) }
                 if up {
-                    { row(&words::inspector::era(props.view.era()), html! { <b class="hued" data-hue={hue(status.term).to_string()}>{ status.term.within_instance().0 }</b> }) }
+                    { row(&words::inspector::era(props.view.era()), html! { <b class="hued" data-hue={hue_in(&props.view, status.term).to_string()}>{ status.term.within_instance().0 }</b> }) }
                     if props.view.runs().supports(Feature::Votes) { { row(inspect::VOTED_FOR, nobody(status.voted_for)) } }
                     { row(inspect::LEADER, status.leader.map_or_else(|| inspect::UNKNOWN.to_owned(), |leader| leader.to_string())) }
                 }
@@ -366,7 +366,7 @@ fn of_entry(node: NodeId, index: LogIndex, props: &Props) -> Html {
             <h2>{ words::inspector::entry(index, node) }{ close(props) }</h2>{ why(props) }
             <p class="title">{ face::entry(entry).text }</p>
             <dl class="values">
-                { row(&words::inspector::era(props.view.era()), html! { <b class="hued" data-hue={hue(entry.term).to_string()}>{ entry.term.within_instance().0 }</b> }) }
+                { row(&words::inspector::era(props.view.era()), html! { <b class="hued" data-hue={hue_in(&props.view, entry.term).to_string()}>{ entry.term.within_instance().0 }</b> }) }
                 { row(inspect::ON, holds(&|_| true)) }
                 { row(inspect::DURABLE_ON, holds(&|other| other.durable >= index)) }
                 { row(inspect::COMMITTED_ON, holds(&|other| other.status.commit >= index)) }

@@ -259,7 +259,6 @@ fn legend_of(LegendProps { view, losing, ring }: &LegendProps, details: Details)
         true => traffic::sample(view, kind, Point::default(), 1.0),
         false => message::sample(kind, Point::default(), 1.0),
     };
-    let hue = |term| if *ring { ring::hue_in(view, term) } else { ring::hue(term) };
     let mut signs: Vec<_> = kinds.map(|kind| (sample(kind), kind.words())).collect();
     if *ring && details.timers && view.nodes.values().any(|node| node.status.timer.is_some()) {
         signs.push((Shape::path("M0-10A10 10 0 1 1-8.700-5", stroke(MUTED, 4.5)), words::TIMER));
@@ -272,7 +271,7 @@ fn legend_of(LegendProps { view, losing, ring }: &LegendProps, details: Details)
     html! {
         <ul class="legend" aria-label={words::LEGEND}>
             { for terms.iter().map(|term| html! {
-                <li class="term" data-hue={hue(*term).to_string()}><i class="swatch"></i>{ words::term(view, *term) }</li>
+                <li class="term" data-hue={ring::hue_in(view, *term).to_string()}><i class="swatch"></i>{ words::term(view, *term) }</li>
             }) }
             { for signs.into_iter().map(|(shape, words)| html! { <li>{ sign(&[shape]) }{ words }</li> }) }
         </ul>

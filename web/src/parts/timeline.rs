@@ -19,7 +19,7 @@ use crate::model::search::Hit;
 use crate::model::speed::Speed;
 use crate::parts::emits;
 use crate::scene::motion::Micros;
-use crate::scene::ring::hue;
+use crate::scene::ring::working_hue;
 use crate::scene::ruler::{Ruler, label};
 use crate::shared::Shared;
 use crate::words::{marks as texts, time as words};
@@ -229,15 +229,19 @@ fn found(hits: &[Hit], ruler: &Ruler) -> Vec<i64> {
     places
 }
 
+/// The room that a letter of a band's text takes, in pixels.
+const LETTER: f64 = 7.5;
+
 fn band_of(band: &TermBand, protocol: ProtocolName, begun: bool, height: f64, ruler: &Ruler) -> Option<Html> {
     let to = band.to.map_or(ruler.to, |to| to.0 as f64);
     let (x, width) = ruler.span(band.from.0 as f64, to)?;
     let text = texts::band(protocol, band);
     let short = texts::short_band(band.term);
-    let (text, fits) = if width > 130.0 { (text, true) } else { (short, width > 24.0) };
+    let (text, fits) =
+        if width > (text.chars().count() as f64 * LETTER).max(130.0) { (text, true) } else { (short, width > 24.0) };
     let class = classes!("band", band.term.0.is_multiple_of(2).then_some("even"));
     Some(html! {
-        <g {class} data-hue={hue(band.term).to_string()} key={format!("{}-{}", band.term.0, band.from.0)}>
+        <g {class} data-hue={working_hue(band.term).to_string()} key={format!("{}-{}", band.term.0, band.from.0)}>
             <rect x={px(x)} y={px(BAND.0)} width={px((width - 1.5).max(1.0))} height={px(height)} rx="4" />
             if fits && begun { <text x={px(x + 9.0)} y={px(BAND.0 + height / 2.0 + 4.0)}>{ text }</text> }
         </g>
@@ -326,5 +330,14 @@ mod tests {
         let kinds: Vec<MarkKind> = shown.iter().map(|(kind, _)| *kind).collect();
         assert_eq!(kinds, [Return, Epoch]);
         assert!(shown[1].1 - shown[0].1 >= 13, "{shown:?}");
+    }
+
+    #[test]
+    fn a_band_of_paxos_names_no_leader_and_view_zero_is_not_grey() {
+        use quorumscope_core::types::{NodeId, Term};
+        let band = TermBand { term: Term(1), epoch: 0, leader: NodeId(1), from: Time(0), to: None };
+        assert_eq!(texts::band(ProtocolName::Paxos, &band), "ballot 1 · n1 proposes");
+        assert_eq!(texts::band(ProtocolName::Raft, &band), "term 1 · n1 leads");
+        assert!(![0, working_hue(Term(1))].contains(&working_hue(Term(0))));
     }
 }

@@ -17,6 +17,7 @@ pub mod time {
 /// The timeline's texts.
 pub mod marks {
     use quorumscope_core::types::Term;
+    use quorumscope_lab::scenario::ProtocolName;
     use quorumscope_lab::trace::face;
     use quorumscope_lab::trace::timeline::TermBand;
 
@@ -36,10 +37,11 @@ pub mod marks {
         format!("record {position} of {records}")
     }
 
-    /// A band.
+    /// A band. Paxos may run without a leader, but the owner of a ballot always proposes.
     #[must_use]
-    pub fn band(protocol: quorumscope_lab::scenario::ProtocolName, band: &TermBand) -> String {
-        format!("{} · {} leads", face::term(protocol, band.epoch, band.term), band.leader)
+    pub fn band(protocol: ProtocolName, band: &TermBand) -> String {
+        let does = if protocol == ProtocolName::Paxos { "proposes" } else { "leads" };
+        format!("{} · {} {does}", face::term(protocol, band.epoch, band.term), band.leader)
     }
 
     /// A narrow band.

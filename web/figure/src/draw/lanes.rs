@@ -15,9 +15,9 @@ use crate::scene::geometry::Point;
 use crate::scene::lanes::{Frame, Line, ROW};
 use crate::scene::layout::Anchor;
 use crate::scene::motion::Micros;
-use crate::scene::ring::hue;
+use crate::scene::ring::working_hue;
 use crate::scene::{glyph, ruler};
-use crate::shape::ink::{ACCENT, BACKGROUND, BAD, FAINT, GOOD, INK, LINE, MUTED, SIDES, SOFT, SURFACE};
+use crate::shape::ink::{ACCENT, BACKGROUND, BAD, FAINT, GOOD, INK, LINE, MUTED, SOFT, SURFACE, TERMS};
 use crate::shape::{Ink, Layer, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
 
 /// More messages than these are drawn as lines alone.
@@ -36,7 +36,7 @@ pub fn draw(view: &View, lanes: &Lanes, frame: &Frame, time: Option<Micros>) -> 
 
 /// The hue of a term. The first term has one too, because here every line would be grey.
 pub(super) fn ink(term: Term) -> Ink {
-    if hue(term) == 0 { SIDES[0] } else { Ink::of(term) }
+    TERMS[working_hue(term) as usize]
 }
 
 /// All that does not move with the cursor.

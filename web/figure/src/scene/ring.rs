@@ -32,8 +32,14 @@ pub fn hue(term: Term) -> u64 {
 /// The hue of a term in the cluster. A Byzantine protocol does its work in view 0, so that view is not grey.
 #[must_use]
 pub fn hue_in(view: &View, term: Term) -> u64 {
+    if view.may_lie() { working_hue(term) } else { hue(term) }
+}
+
+/// The hue of a term in which something happens: a node leads, sends or appends. It is never grey.
+#[must_use]
+pub fn working_hue(term: Term) -> u64 {
     match hue(term) {
-        0 if view.may_lie() => HUES,
+        0 => HUES,
         hue => hue,
     }
 }

@@ -13,7 +13,7 @@ use quorumscope_lab::trace::face::Ring;
 use quorumscope_lab::trace::members::Part;
 use quorumscope_lab::view::{Liveness, NodeView, View};
 
-use super::ring::{broken, hue};
+use super::ring::{broken, hue_in};
 
 /// The whole table.
 #[derive(Clone, Debug, PartialEq)]
@@ -145,7 +145,7 @@ fn was_committed(view: &View, node: &NodeView, index: LogIndex) -> bool {
 pub fn terms(view: &View) -> Vec<Term> {
     let of_nodes =
         view.nodes.values().flat_map(|node| node.log.iter().map(|entry| entry.term).chain([node.status.term]));
-    few::distinct(of_nodes.filter(|term| *term > Term(0)))
+    few::distinct(of_nodes.filter(|term| hue_in(view, *term) > 0))
 }
 
 /// The newest terms with distinct hues. Hues repeat, so an older term is identified by its number alone.
@@ -153,7 +153,7 @@ pub fn terms(view: &View) -> Vec<Term> {
 pub fn legend_terms(view: &View, most: usize) -> Vec<Term> {
     let mut shown: Vec<Term> = Vec::new();
     for term in terms(view).into_iter().rev() {
-        if shown.len() < most && !shown.iter().any(|other| hue(*other) == hue(term)) {
+        if shown.len() < most && !shown.iter().any(|other| hue_in(view, *other) == hue_in(view, term)) {
             shown.push(term);
         }
     }
