@@ -410,8 +410,10 @@ impl App {
 
     /// The button that closes a sheet. It is visible only if panels are sheets.
     fn sheet_close(&self) -> Html {
-        html! {
-            <button class="square sheet-close" aria-label={inspect::CLOSE} onclick={emits(&self.on, Action::Sheet(None))}>{ glyph(Icon::Close) }</button>
-        }
+        part(self.on.clone(), |on| {
+            html! {
+                <button class="square sheet-close" aria-label={inspect::CLOSE} onclick={emits(on, Action::Sheet(None))}>{ glyph(Icon::Close) }</button>
+            }
+        })
     }
 }

@@ -32,7 +32,7 @@ impl App {
         html! {
             <div class="top" inert={model.blank}>
                 <shell-header {page} {link} {offers} note={model.note.clone()} lecture={model.lecture.to_string()} blank={model.blank.to_string()} />
-                if has_tools { <section class="bar" aria-label={regions::BAR}>{ self.tool_bar() }{ self.tools() }{ bar::panels(&self.on) }</section> }
+                if has_tools { <section class="bar" aria-label={regions::BAR}>{ self.tool_bar() }{ self.tools() }{ part(self.on.clone(), bar::panels) }</section> }
                 if let Some(place) = &self.help { { create_portal(part((), |()| help::signs()), place.clone()) } }
             </div>
         }

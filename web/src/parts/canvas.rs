@@ -6,12 +6,12 @@
 use std::rc::Rc;
 
 use quorumscope_figure::shape::ink::BACKGROUND;
-use quorumscope_figure::shape::{Form, Selection, Shape};
+use quorumscope_figure::shape::{Form, Motion, Selection, Shape};
 use yew::html::{onclick, onkeydown};
 use yew::prelude::*;
 use yew::virtual_dom::{AttributeOrProperty, Attributes, VTag};
 
-use super::part::part;
+use super::part::{keyed_part, part};
 use crate::model::Action;
 use crate::scene::geometry::Fixed;
 
@@ -46,7 +46,11 @@ static COMMON: [&str; 25] = [
 
 /// A group of these shapes, for the inside of an `svg`. `on` receives what a click or a key selects.
 pub fn canvas(shapes: &[Shape], on: &Callback<Selection>) -> Html {
-    html! { <g fill="none" stroke-linecap="round" stroke-linejoin="round">{ list(shapes, on) }</g> }
+    group(list(shapes, on))
+}
+
+fn group(elements: Html) -> Html {
+    html! { <g fill="none" stroke-linecap="round" stroke-linejoin="round">{ elements }</g> }
 }
 
 /// The usual receiver: it selects.
@@ -91,7 +95,11 @@ fn element(shape: &Shape, on: &Callback<Selection>) -> Html {
         }
     }
     match &shape.form {
-        Form::Group { shapes, .. } => tag.add_child(list(shapes, on)),
+        Form::Group { shapes, .. } if shape.motion == Motion::Rest => tag.add_child(list(shapes, on)),
+        // A frame moves the group, and seldom changes its members.
+        Form::Group { shapes, .. } => {
+            tag.add_child(part((shapes.clone(), on.clone()), |(shapes, on)| list(shapes, on)))
+        }
         Form::Text(_, text, font) => {
             if font.halo {
                 set("stroke", BACKGROUND.token().into());
@@ -135,6 +143,21 @@ pub fn px(value: f64) -> String {
 
 /// Like [`canvas`], but a shape of the list that has not changed is not built again.
 pub fn resting(shapes: Vec<Shape>, on: &Callback<Action>) -> Html {
-    let one = |shape| part((shape, on.clone()), |(shape, on)| canvas(core::slice::from_ref(shape), &selects(on)));
-    shapes.into_iter().map(one).collect()
+    group(shapes.into_iter().map(|shape| kept(shape, on, false)).collect())
+}
+
+/// The same, while a click on a node chooses it for a side of a partition.
+pub fn choosing(shapes: Vec<Shape>, on: &Callback<Action>) -> Html {
+    group(shapes.into_iter().map(|shape| kept(shape, on, true)).collect())
+}
+
+fn kept(shape: Shape, on: &Callback<Action>, chooses: bool) -> Html {
+    let key = shape.hooks.as_ref().and_then(|hooks| hooks.key.as_deref()).map(Into::into);
+    keyed_part(key, (shape, on.clone(), chooses), |&(ref shape, ref on, chooses)| {
+        let on = on.reform(move |selection| match selection {
+            Selection::Node(node) if chooses => Action::Choose(node),
+            other => Action::Select(Some(other)),
+        });
+        element(shape, &on)
+    })
 }

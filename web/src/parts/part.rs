@@ -8,10 +8,16 @@ use core::any::Any;
 use std::rc::Rc;
 
 use yew::prelude::*;
+use yew::virtual_dom::{Key, VChild};
 
 /// Draws `props` with `draw`. Redraws only if they differ from the last props at this place.
 pub fn part<P: PartialEq + 'static>(props: P, draw: fn(&P) -> Html) -> Html {
-    html! { <Part part={Drawn(Rc::new((props, draw)))} /> }
+    keyed_part(None, props, draw)
+}
+
+/// A [`part`] that keeps its elements when it changes its place in a list.
+pub fn keyed_part<P: PartialEq + 'static>(key: Option<Key>, props: P, draw: fn(&P) -> Html) -> Html {
+    VChild::<Part>::new(Props { part: Drawn(Rc::new((props, draw))) }, key).into()
 }
 
 trait Draw {

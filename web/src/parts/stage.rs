@@ -18,7 +18,7 @@ use quorumscope_lab::trace::face;
 use quorumscope_lab::view::View;
 use yew::prelude::*;
 
-use super::canvas::{canvas, px, selects, sign};
+use super::canvas::{canvas, choosing, px, resting, selects, sign};
 use super::glossary::{self, explained};
 use super::icons::{Icon, glyph};
 use super::menu;
@@ -89,10 +89,15 @@ pub fn Stage(props: &Props) -> Html {
             redraw.force_update();
         });
     }
-    let on = if details.controls { props.on.clone() } else { Callback::noop() };
+    // Equal callbacks let the parts below rest.
+    let callbacks = use_memo((props.on.clone(), details.controls), |(on, controls)| {
+        let on = if *controls { on.clone() } else { Callback::noop() };
+        (selects(&on), on)
+    });
+    let (select, on) = (&callbacks.0, &callbacks.1);
     let choosing = matches!(tool, Tool::Partition(_));
-    let (down, moved, up) = lasso_handlers(&lasso, choosing, &cluster, &on);
-    let background = (!choosing).then(|| emits(&on, Action::Select(None)));
+    let (down, moved, up) = lasso_handlers(&lasso, choosing, &cluster, on);
+    let background = (!choosing).then(|| emits(on, Action::Select(None)));
     let rest = || RestProps {
         view: view.clone(),
         cluster: cluster.clone(),
@@ -122,9 +127,9 @@ pub fn Stage(props: &Props) -> Html {
                 data-testid="ring" onpointerdown={down} onpointermove={moved} onpointerup={up}>
                 <rect class="ground" width={px(size.width)} height={px(size.height)} onclick={background} />
                 { part(rest(), ground) }
-                { traffic(props, &cluster, &selects(&on)) }
+                { traffic(props, &cluster, select) }
                 { part(rest(), nodes) }
-                { canvas(&flashes(props, &cluster), &Callback::noop()) }
+                { canvas(&flashes(props, &cluster), select) }
                 if !lasso.is_empty() {
                     <polygon class="lasso" points={lasso.iter().map(|p| format!("{:.0},{:.0} ", p.x, p.y)).collect::<String>()} />
                 }
@@ -133,7 +138,7 @@ pub fn Stage(props: &Props) -> Html {
                 { part(menu::Props { view: view.clone(), cluster: cluster.clone(), node, offers: *offers, on: on.clone() }, menu::menu) }
             }
             if details.legend { { part((view.clone(), !props.recent.losses.is_empty(), *details), ring_legend) } }
-            if details.controls { { tools(props) } }
+            if details.controls { { part(tools_props(props), tools) } }
         </div>
     }
 }
@@ -193,19 +198,16 @@ struct RestProps {
 }
 
 fn ground(props: &RestProps) -> Html {
-    canvas(&props.cluster.ground(&props.view, props.selection), &selects(&props.on))
+    resting(props.cluster.ground(&props.view, props.selection), &props.on)
 }
 
 fn nodes(RestProps { cluster, view, selection, tool, on, .. }: &RestProps) -> Html {
-    let (choosing, chosen) = match tool {
-        Tool::Partition(chosen) => (true, chosen.iter().copied().collect()),
-        Tool::Select => (false, Vec::new()),
-    };
-    let on = on.reform(move |selection| match selection {
-        Selection::Node(node) if choosing => Action::Choose(node),
-        other => Action::Select(Some(other)),
-    });
-    canvas(&cluster.nodes(&Pointed { selection: *selection, chosen, term: Some(glossary::number(view.era())) }), &on)
+    let shapes =
+        |chosen| cluster.nodes(&Pointed { selection: *selection, chosen, term: Some(glossary::number(view.era())) });
+    match tool {
+        Tool::Partition(chosen) => choosing(shapes(chosen.iter().copied().collect()), on),
+        Tool::Select => resting(shapes(Vec::new()), on),
+    }
 }
 
 /// What changes with every frame, below the nodes. Each kind has its own group, so that messages keep their elements.
@@ -279,13 +281,28 @@ fn legend_of(LegendProps { view, losing, ring }: &LegendProps, details: Details)
     }
 }
 
+#[derive(PartialEq)]
+struct ToolsProps {
+    tool: Tool,
+    nodes: usize,
+    is_cut: bool,
+    offers: Offers,
+    history: (bool, bool),
+    on: Callback<Action>,
+}
+
+fn tools_props(Props { view, tool, offers, history, on, .. }: &Props) -> ToolsProps {
+    let (nodes, is_cut) = (view.nodes.len(), !view.cut.is_empty());
+    ToolsProps { tool: tool.clone(), nodes, is_cut, offers: *offers, history: *history, on: on.clone() }
+}
+
 /// The tools that act on the whole stage.
-fn tools(props: &Props) -> Html {
+fn tools(props: &ToolsProps) -> Html {
     let send = |action: Action| emits(&props.on, action);
     if let Tool::Partition(chosen) = &props.tool {
         return html! {
             <div class="tools deciding">
-                <button class="primary" data-testid="split" disabled={chosen.is_empty() || chosen.len() >= props.view.nodes.len()} onclick={send(Action::Split)}>
+                <button class="primary" data-testid="split" disabled={chosen.is_empty() || chosen.len() >= props.nodes} onclick={send(Action::Split)}>
                     { words::split(chosen) }
                 </button>
                 <button data-testid="cancel" onclick={send(Action::Tool(Tool::Select))}>{ act::CANCEL }</button>
@@ -301,7 +318,7 @@ fn tools(props: &Props) -> Html {
             }
             if props.offers.network {
                 <button title={act::PARTITION} data-testid="partition" onclick={send(Action::Tool(Tool::Partition(BTreeSet::new())))}>{ glyph(Icon::Split) }<span>{ act::PARTITION }</span></button>
-                if !props.view.cut.is_empty() {
+                if props.is_cut {
                     <button title={act::HEAL} data-testid="heal" onclick={send(Action::Act(Command::Heal))}>{ glyph(Icon::Heal) }<span>{ act::HEAL }</span></button>
                 }
             }
