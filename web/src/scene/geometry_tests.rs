@@ -18,8 +18,11 @@ use super::room::Room;
 use crate::parts::menu;
 use crate::sweep;
 
+/// A width and a height.
+type Pixels = (f64, f64);
+
 /// Each window, whether it is in lecture mode, and the smallest picture that it has with the panels beside and below.
-const STAGES: [((f64, f64), bool, (f64, f64)); 3] = [
+const STAGES: [(Pixels, bool, Pixels); 3] = [
     ((1440.0, 900.0), false, (860.0, 400.0)),
     ((1280.0, 720.0), true, (800.0, 280.0)),
     ((390.0, 844.0), false, (390.0, 260.0)),
