@@ -53,6 +53,8 @@ const SLOW: [(&str, &[&str]); 5] = [
             "exhaust::tests::worlds_that_keep_idle_messages",
             "explore::shrink::tests::a_shrunken_run_without_progress",
             "fold::",
+            "model::breaking::tests::with_any_rule_off",
+            "model::tests::no_seed_and_no_crash_by_hand",
             "scenario::vocabulary::tests::no_run_raises_a_counter",
         ],
     ),
