@@ -217,7 +217,7 @@ impl Component for App {
         let live = !model.offers.past;
         let sheet = |which: Sheet| (model.sheet == Some(which)).then_some("open");
         let shown = model.shown_views();
-        let has_two = shown.has_two() && model.has_two;
+        let has_two = shown == Views::Both || shown.has_two() && model.has_two;
         let views = match shown {
             Views::Both | Views::Lanes if has_two => "both",
             Views::Both | Views::Ring | Views::Lanes | Views::Round => "ring-only",

@@ -82,7 +82,7 @@ fn meaning(name: &str, value: &str, model: &Model) -> Option<Command> {
         "search" if model.search.is_some() => return Some(Command::Focus(search::FIELD, None)),
         "search" => Action::Search(Some(String::new())),
         "propose" => return Some(Command::Focus("#propose-key", Some(Sheet::Inspector))),
-        "views" => Action::Views(model.shown_views().next(model.board_kind().is_some(), model.has_two)),
+        "views" => Action::Views(model.shown_views().next(model.board_kind().is_some(), model.has_both())),
         "phases" => Action::Views(model.shown_views().other_axis()),
         "more-time" => Action::Span(2.0),
         "less-time" => Action::Span(0.5),

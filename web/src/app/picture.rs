@@ -21,14 +21,11 @@ impl App {
     /// What the picture of the cluster shows.
     fn details(&self) -> Details {
         let Some(learning) = &self.model.learning else {
-            // Two small pictures need their room for the nodes.
-            let roomy = self.model.pair.is_none() || self.model.has_two;
+            // A small picture needs its room for the nodes.
+            let roomy = self.model.has_two || self.model.pair.is_none() && self.model.shown_views() != Views::Both;
             return Details { legend: roomy, disks: roomy, ..Details::default() };
         };
-        let (show, room) = (&learning.slide().show, self.room());
-        // Above another panel in a small room, the nodes need all of the picture.
-        let is_roomy = show.below.is_none() || (room.has_two() && !room.is_phone());
-        Details { clients: show.details.clients && is_roomy, legend: show.details.legend && is_roomy, ..show.details }
+        self.room().details(&learning.slide().show)
     }
 
     /// The cluster or the lanes of a run.
@@ -84,14 +81,11 @@ impl App {
     /// The width for logs and grids, in their own pixels. They are enlarged in lecture mode, and if they fill the stage.
     fn table_width(&self) -> f64 {
         const ENLARGED: f64 = 1.45;
-        /// The grids of four replicas stand in one row at this width.
-        const FOUR_GRIDS: f64 = 488.0;
         let below = self.model.learning.as_ref().and_then(|learning| learning.slide().show.below);
         if below == Some(Panel::Board) {
-            // A lesson cannot scroll to its evidence, so a phone shows the board smaller.
-            return self.stage_width.max(FOUR_GRIDS);
+            return self.room().board_width(self.stage_width, self.model.cursor.view.runs());
         }
-        let is_large = self.model.lecture || !self.model.shown_views().has_picture();
+        let is_large = self.model.lecture && self.model.has_two || !self.model.shown_views().has_picture();
         let is_large = is_large && self.model.learning.is_none() && self.model.pair.is_none();
         let across = if self.model.pair.is_some() && !self.room().is_phone() { 2.0 } else { 1.0 };
         self.stage_width / across / if is_large && !self.room().is_phone() { ENLARGED } else { 1.0 }

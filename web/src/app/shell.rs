@@ -46,7 +46,7 @@ impl App {
             live: !model.offers.past,
             gone: model.gone,
             views: model.shown_views(),
-            has_two: model.has_two,
+            has_two: model.has_both(),
             board: model.board_kind(),
             list: model.list.clone(),
             reseed: self.reseed.clone(),

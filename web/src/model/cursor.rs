@@ -8,7 +8,9 @@ use std::sync::Arc;
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::record::{Began, Body, Record};
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
+use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::trace::chart::{Chart, Charts};
+use quorumscope_lab::trace::face::Ring;
 use quorumscope_lab::trace::lanes::Lanes;
 use quorumscope_lab::trace::timeline::{Mark, MarkKind, TermBand, Timeline};
 use quorumscope_lab::trace::why::committed::{Support, support};
@@ -77,6 +79,8 @@ pub struct Marks {
     pub records: u64,
     /// Descriptions of some marks, by position.
     pub words: Vec<(u64, String)>,
+    /// Whether the winner of a ballot leads nobody, as in single-decree Paxos.
+    pub leaderless: bool,
 }
 
 /// Recent events that are still drawn.
@@ -158,13 +162,22 @@ impl Cursor {
             Some((mark.position, insight::line(&self.timeline, record)?.text))
         };
         let words = told.filter_map(said).collect();
+        let leaderless = self.timeline.protocol() == ProtocolName::Paxos && self.first_winner_is_uncrowned();
         self.marks = Shared::new(Marks {
             words,
+            leaderless,
             marks: self.timeline.marks().to_vec(),
             terms: self.timeline.terms().to_vec(),
             gaps: super::live::gaps(&self.timeline),
             records: self.timeline.len(),
         });
+    }
+
+    fn first_winner_is_uncrowned(&mut self) -> bool {
+        let first = self.timeline.marks().iter().find(|mark| mark.kind == MarkKind::Leader);
+        let Some((position, Some(winner))) = first.map(|mark| (mark.position, mark.node)) else { return false };
+        let view = self.timeline.view_at(position);
+        view.nodes.get(&winner).is_some_and(|node| view.role_face(node).ring != Ring::Crowned)
     }
 
     /// Lays out the lanes for a time window, if the window or the records have changed.

@@ -225,3 +225,29 @@ fn pbft_opens_with_its_round_unless_the_user_has_chosen_other_views() {
     assert_eq!(after(None, "leader-lost"), Views::Both);
     assert_eq!(after(Some(Views::Log), "pbft-normal-case"), Views::Log);
 }
+
+fn played(id: &str) -> Page {
+    let mut page = Page::open();
+    page.run(Action::Open { scenario: scenarios::by_id(id).expect(id).toml.into(), at: Some(300_000.0) });
+    page
+}
+
+#[test]
+fn the_timeline_crowns_nobody_in_single_decree_paxos() {
+    for (id, leaderless) in [("paxos-single-decree", true), ("paxos-stable-leader", false)] {
+        let marks = played(id).model.cursor.marks.clone();
+        assert!(marks.marks.iter().any(|mark| mark.kind == MarkKind::Leader), "{id}");
+        assert_eq!(marks.leaderless, leaderless, "{id}");
+    }
+}
+
+#[test]
+fn a_lecture_keeps_the_chain_of_blocks_below_the_ring() {
+    for (id, shown) in [("hotstuff-chain", Views::Both), ("paxos-single-decree", Views::Ring)] {
+        let mut model = played(id).model;
+        model.has_two = false;
+        assert_eq!(model.shown_views(), Views::Ring, "{id}");
+        model.update(Action::Lecture(true));
+        assert_eq!(model.shown_views(), shown, "{id}");
+    }
+}

@@ -3,6 +3,7 @@
 //! They derive their results from the model and change nothing.
 
 use quorumscope_core::types::Time;
+use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::trace::face;
 
 use super::selection::Views;
@@ -21,11 +22,17 @@ impl Model {
         face::board_kind(&self.cursor.view).or_else(|| self.pair.as_ref()?.other.board_kind())
     }
 
+    /// Whether the ring has room for a board or a log below it. A chain of blocks is low enough for a lecture.
+    #[must_use]
+    pub fn has_both(&self) -> bool {
+        self.has_two || self.lecture && self.pair.is_none() && self.cursor.view.runs() == ProtocolName::HotStuff
+    }
+
     /// The views that the stage shows for this run.
     #[must_use]
     pub fn shown_views(&self) -> Views {
         match self.views.shown(self.board_kind().is_some()) {
-            Views::Both if !self.has_two => Views::Ring,
+            Views::Both if !self.has_both() => Views::Ring,
             shown => shown,
         }
     }

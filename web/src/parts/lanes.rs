@@ -81,18 +81,25 @@ impl Props {
     }
 }
 
+/// The size of the drawing on a stage, in its own pixels, and the width of the buttons beside a round's title.
+pub fn drawing(stage: Size, by_phase: bool, large: bool) -> (Size, f64) {
+    let has_room = by_phase && stage.width >= LARGE.width && stage.height >= LARGE.height;
+    let scale = if has_room || large && stage.width >= 560.0 { ENLARGED } else { 1.0 };
+    let size = Size { width: stage.width / scale, height: stage.height / scale };
+    // On a phone the buttons stand above the picture.
+    (size, if size.width < 420.0 { 0.0 } else { TOOLS / scale })
+}
+
 /// The whole diagram.
 pub fn lanes(props: &Props) -> Html {
     let Props { chart, size, on, .. } = props;
-    let has_room = chart.is_some() && size.width >= LARGE.width && size.height >= LARGE.height;
-    let scale = if has_room || props.large && size.width >= 560.0 { ENLARGED } else { 1.0 };
-    let size = Size { width: size.width / scale, height: size.height / scale };
+    let (size, reserved) = drawing(*size, chart.is_some(), props.large);
     let keys = {
         let props = props.clone();
         Callback::from(move |event: KeyboardEvent| props.key(&event))
     };
     let (picture, other, text, title) = match chart {
-        Some(chart) => (by_phase(props, chart, size, scale), Views::Lanes, words::REAL_TIME, words::REAL_TIME_MEANS),
+        Some(chart) => (by_phase(props, chart, size, reserved), Views::Lanes, words::REAL_TIME, words::REAL_TIME_MEANS),
         None => (in_real_time(props, size), Views::Round, words::BY_PHASE, words::BY_PHASE_MEANS),
     };
     html! {
@@ -132,10 +139,9 @@ fn by_phase(
     Props { view, time, pace, selection, on, .. }: &Props,
     chart: &Shared<Chart>,
     size: Size,
-    scale: f64,
+    reserved: f64,
 ) -> Html {
-    // On a phone the buttons stand above the picture.
-    let steps = Steps::new(size, if size.width < 420.0 { 0.0 } else { TOOLS / scale }, view, chart, *time);
+    let steps = Steps::new(size, reserved, view, chart, *time);
     let filled = canvas(&round::filled(chart, &steps, *time, *pace), &Callback::noop());
     let still = part((chart.clone(), steps.clone(), *selection, on.clone()), |(chart, steps, selection, on)| {
         canvas(&round::still(chart, steps, *selection), &selects(on))

@@ -11,7 +11,7 @@ use quorumscope_core::record::Command;
 use quorumscope_core::types::NodeId;
 use quorumscope_figure::draw::cluster::{Cluster, Details, Pointed};
 use quorumscope_figure::draw::traffic::Instant;
-use quorumscope_figure::draw::{message, node, traffic};
+use quorumscope_figure::draw::{message, node, traffic, wording};
 use quorumscope_figure::shape::ink::{BAD, MUTED};
 use quorumscope_figure::shape::{Shape, stroke};
 use quorumscope_lab::trace::face;
@@ -261,7 +261,7 @@ fn legend_of(LegendProps { view, losing, ring }: &LegendProps, details: Details)
         true => traffic::sample(view, kind, Point::default(), 1.0),
         false => message::sample(kind, Point::default(), 1.0),
     };
-    let mut signs: Vec<_> = kinds.map(|kind| (sample(kind), kind.words())).collect();
+    let mut signs: Vec<_> = kinds.map(|kind| (sample(kind), wording::kind(view, kind))).collect();
     if *ring && details.timers && view.nodes.values().any(|node| node.status.timer.is_some()) {
         signs.push((Shape::path("M0-10A10 10 0 1 1-8.700-5", stroke(MUTED, 4.5)), words::TIMER));
     }

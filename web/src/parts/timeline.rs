@@ -202,7 +202,7 @@ fn strip(props: &StripProps) -> Html {
             { for props.marks.gaps.iter().filter_map(|(from, to)| ruler.span(from.0 as f64, to.0 as f64)).map(|(x, width)| html! {
                 <path class="missing" d={format!("M{x:.1} {:.1}h{width:.1}", BAND.0 + props.band - 2.0)} />
             }) }
-            { for thinned(&props.marks.marks, &ruler).into_iter().map(|(mark, x)| mark_of(mark, x, &props.marks.words)) }
+            { for thinned(&props.marks.marks, &ruler).into_iter().map(|(mark, x)| mark_of(mark, x, &props.marks)) }
             { for props.hits.iter().flat_map(|hits| found(hits, &ruler)).map(|x| html! { <path class="hit" data-testid="hit" d={format!("M{x} 1v7")} /> }) }
         </g>
     }
@@ -285,10 +285,11 @@ fn weight(mark: &Mark) -> u8 {
     }
 }
 
-fn mark_of(mark: &Mark, x: f64, words: &[(u64, String)]) -> Html {
+fn mark_of(mark: &Mark, x: f64, Marks { words, leaderless, .. }: &Marks) -> Html {
     let told = words.iter().find(|(position, _)| *position == mark.position).map(|(_, text)| text.clone());
     let (class, path) = match mark.kind {
         MarkKind::Election => ("election", "M0-5.500 5.500 4.500H-5.500Z"),
+        MarkKind::Leader if *leaderless => ("leader", "M0-5.500 5.500 0 0 5.500-5.500 0Z"),
         MarkKind::Leader => ("leader", "M-5 4.500-6-3.500-2.500-.8 0-5 2.500-.8 6-3.500 5 4.500Z"),
         MarkKind::Gap => ("gap", "M-4-4.500v9M4-4.500v9"),
         MarkKind::Commit => ("commit", "M0-3.800a3.800 3.800 0 1 1 0 7.600a3.800 3.800 0 1 1 0-7.600Z"),

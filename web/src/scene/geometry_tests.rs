@@ -1,4 +1,4 @@
-//! Is the cluster legible at every key moment, and in every partition?
+//! Are the cluster, the round and the lanes legible at every key moment, and the cluster in every partition?
 //!
 //! The tests measure the list of shapes that the page draws. A browser test checks that the pictures of the three
 //! windows are at least as large as these.
@@ -7,14 +7,22 @@ use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_figure::draw::cluster::{Cluster, Details, Pointed};
 use quorumscope_figure::draw::traffic::Instant;
+use quorumscope_figure::draw::{board, lanes, logs, round};
+use quorumscope_figure::lessons::{self, Show};
 use quorumscope_figure::shape::{Bounds, Form, Shape, faults};
-use quorumscope_figure::{Figure, Options, Script, names, pages};
+use quorumscope_figure::{Figure, Options, Panel, Script, names, pages};
+use quorumscope_lab::scenario::Run;
+use quorumscope_lab::trace::chart::{Chart, Charts};
+use quorumscope_lab::trace::lanes::Lanes;
+use quorumscope_lab::trace::timeline::Timeline;
 use quorumscope_lab::view::View;
 
 use super::geometry::Point;
+use super::lanes::{Frame, window};
 use super::layout::{Layout, RIM, Size, Space};
 use super::motion::Pace;
 use super::room::Room;
+use crate::parts::lanes::drawing;
 use crate::parts::menu;
 use crate::sweep;
 
@@ -100,31 +108,127 @@ fn flaws_in_all_windows(case: &str, view: &View, time: Time) -> impl Iterator<It
     })
 }
 
+/// What the page of a lesson with this name shows.
+fn show(name: &str) -> Option<Show> {
+    let (id, page) = name.split_once('/')?;
+    let page: usize = page.parse().expect(name);
+    Some(lessons::by_id(id).expect(name).slides[page - 1].show.clone())
+}
+
+/// What a lesson's picture keeps of its size above the log or the board.
+fn above(below: Option<Panel>, room: Room, view: &View, (width, height): Pixels) -> Size {
+    let wide = room.board_width(width, view.runs());
+    let board = board::draw(view, wide, false, None).filter(|_| below == Some(Panel::Board));
+    let taken = board.map(|(_, high)| high * width / wide).or(below.map(|_| logs::height(view, width)));
+    Size { width, height: height - taken.unwrap_or(0.0) }
+}
+
+/// The times of a script's captions and steps, its start and its end, and those of these events.
+fn key_moments(script: &Script, events: impl Iterator<Item = Time>) -> Vec<Time> {
+    let Script { scenario, captions, start, end, .. } = script;
+    let steps = scenario.steps.iter().map(|step| step.at);
+    let mut moments: Vec<Time> =
+        captions.iter().map(|(at, _)| *at).chain(steps).chain(events).chain([*start, *end]).collect();
+    moments.retain(|at| at <= end);
+    moments.sort_unstable();
+    moments.dedup();
+    moments
+}
+
+/// The names, titles and heads of phases that end in an ellipsis.
+fn shortened(shapes: &[Shape], within: bool) -> Vec<String> {
+    let of = |shape: &Shape| {
+        let is_head = shape.hooks.as_ref().is_some_and(|hooks| {
+            hooks.class == "name" || matches!(hooks.test.as_deref(), Some("phase" | "step" | "round-title"))
+        });
+        match &shape.form {
+            Form::Text(_, text, _) if (within || is_head) && text.ends_with('…') => {
+                vec![format!("{text:?} is cut short")]
+            }
+            _ => shortened(shape.children(), within || is_head),
+        }
+    };
+    shapes.iter().flat_map(of).collect()
+}
+
+/// All that is wrong with a round and with the lanes in real time, on the three stages and in a phone's figure.
+fn flaws_of_lanes(view: &View, chart: &Chart, (in_time, span): (&Lanes, (f64, f64)), time: f64) -> Vec<String> {
+    let size = |(width, height)| Size { width, height };
+    let stages = STAGES.map(|(_, lecture, picture)| (size(picture), lecture));
+    let of_lessons = STAGES.into_iter().zip(LESSONS).map(|((_, lecture, _), picture)| (size(picture), lecture));
+    let rounds = stages.into_iter().chain(of_lessons).map(|(stage, lecture)| drawing(stage, true, lecture));
+    let rounds = rounds.chain([(size((390.0, 340.0)), 0.0)]);
+    let rounds =
+        rounds.map(|(size, reserved)| ("round", size, round::draw(view, chart, size, reserved, time, Pace::Smooth)));
+    let frames = stages.map(|(stage, lecture)| Frame::new(drawing(stage, false, lecture).0, view, span));
+    let frames = frames.into_iter().chain([Frame::compact(size((390.0, 220.0)), view, span)]);
+    let diagrams = frames.map(|frame| ("lanes", frame.size, lanes::draw(view, in_time, &frame, Some(time))));
+    let found = |(name, size, shapes): (&str, Size, Vec<Shape>)| {
+        let all = [faults(&shapes, size, &[]), shortened(&shapes, false)].concat();
+        all.iter().map(|flaw| format!("{name} in {:.0}x{:.0}: {flaw}", size.width, size.height)).collect::<Vec<_>>()
+    };
+    rounds.chain(diagrams).flat_map(found).collect()
+}
+
+#[test]
+fn no_name_or_phase_of_a_round_or_of_the_lanes_is_covered_or_cut_at_any_key_moment() {
+    let mut flaws = Vec::new();
+    for name in names().map(String::from).chain(pages()).step_by(sweep::stride()) {
+        let script = Script::read(&name, &Options::default()).expect(&name);
+        let (mut run, mut timeline) = (Run::new(&script.scenario).expect(&name), Timeline::new());
+        run.set_forgiving(true);
+        run.run_until(Time(script.end.0 + 200_000));
+        timeline.push(run.take_records());
+        let (mut charts, mut chart) = (Charts::default(), Chart::default());
+        for at in key_moments(&script, timeline.marks().iter().map(|mark| mark.at)) {
+            let (time, span) = (at.0 as f64, window(at.0 as f64, 120_000.0, 0.0));
+            chart = charts.follow(&timeline, at).unwrap_or(chart);
+            let in_time = timeline.lanes(Time(span.0 as u64), Time(span.1 as u64));
+            let found = flaws_of_lanes(timeline.view_at(timeline.position_at(at)), &chart, (&in_time, span), time);
+            flaws.extend(found.iter().map(|flaw| format!("{name} at {}us, {flaw}", at.0)));
+        }
+    }
+    assert!(flaws.is_empty(), "{} flaws:\n{}", flaws.len(), flaws.join("\n"));
+}
+
 #[test]
 fn no_name_is_covered_or_cut_off_at_any_key_moment() {
     let mut flaws = Vec::new();
     for name in names().map(String::from).chain(pages()).step_by(sweep::stride()) {
         let mut figure = figure(&name);
-        let Script { scenario, captions, start, end, details, .. } = figure.script().clone();
-        while !figure.prepare(end) {}
-        let steps = scenario.steps.iter().map(|step| step.at);
-        let events = figure.events().iter().map(|event| event.at);
-        let mut moments: Vec<Time> =
-            captions.iter().map(|(at, _)| *at).chain(steps).chain(events).chain([start, end]).collect();
-        moments.retain(|at| *at <= end);
-        moments.sort_unstable();
-        moments.dedup();
-        for at in moments {
+        let (script, show) = (figure.script().clone(), show(&name));
+        while !figure.prepare(script.end) {}
+        for at in key_moments(&script, figure.events().iter().map(|event| event.at)) {
             flaws.extend(flaws_in_all_windows(&format!("{name} at {}us", at.0), figure.view(at), at));
-            for ((window, lecture, _), picture) in STAGES.into_iter().zip(LESSONS).filter(|_| name.contains('/')) {
-                let size = |(width, height)| Size { width, height };
-                let space = Room::new(size(window), lecture).space(size(picture), details);
+            for ((window, lecture, _), picture) in STAGES.into_iter().zip(LESSONS) {
+                let Some(show) = &show else { continue };
+                let room = Room::new(Size { width: window.0, height: window.1 }, lecture);
+                let details = room.details(show);
+                let space = room.space(above(show.below, room, figure.view(at), picture), details);
                 let found = self::flaws(figure.view(at), at, space, details).into_iter();
                 flaws.extend(found.map(|flaw| format!("{name} at {}us, lesson {} wide: {flaw}", at.0, picture.0)));
             }
         }
     }
     assert!(flaws.is_empty(), "{} flaws:\n{}", flaws.len(), flaws.join("\n"));
+}
+
+#[test]
+fn the_words_of_a_commit_lie_on_a_plate() {
+    let (mut figure, at) = (figure("nodes = 5\nuntil = '1s'"), Time(500_000));
+    while !figure.prepare(at) {}
+    let view = figure.view(at);
+    for space in spaces() {
+        let cluster = Cluster::new(view, Layout::new(space, &Details::default().cast(view)), Details::default(), false);
+        let flash =
+            cluster.commit(["entry 12 is committed", "on 3 of 5 disks"], &[NodeId(1)], 1.0).expect("it has room");
+        let Form::Rect(corner, (width, height), _) = flash.children()[0].form else { panic!("no plate: {flash:?}") };
+        let plate = Bounds::new(corner, width, height);
+        for shape in flash.children() {
+            let Form::Text(at, text, font) = &shape.form else { continue };
+            assert_eq!(plate.with(Bounds::of_text(*at, text, *font)), plate, "{text}");
+        }
+    }
 }
 
 #[test]

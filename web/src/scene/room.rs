@@ -4,6 +4,8 @@
 //! class names from here and no widths. Lecture mode lays out a small window and enlarges it to fill the real one.
 
 use quorumscope_figure::draw::cluster::Details;
+use quorumscope_figure::lessons::Show;
+use quorumscope_lab::protocols::ProtocolName;
 
 use super::layout::{Size, Space};
 
@@ -60,6 +62,23 @@ impl Room {
     #[must_use]
     pub fn has_two(self) -> bool {
         self.size.height > SHORT
+    }
+
+    /// The details of a lesson's cluster. Above another panel in a small room, the nodes need all of the picture.
+    #[must_use]
+    pub fn details(self, show: &Show) -> Details {
+        let is_roomy = show.below.is_none() || (self.has_two() && !self.is_phone());
+        Details { clients: show.details.clients && is_roomy, legend: show.details.legend && is_roomy, ..show.details }
+    }
+
+    /// The width of a lesson's board on a stage of this width, in its own pixels. A lesson cannot scroll to its
+    /// evidence, so a phone shows the board smaller. A chain of blocks is low, so a large room shows it larger.
+    #[must_use]
+    pub fn board_width(self, stage: f64, protocol: ProtocolName) -> f64 {
+        /// The grids of four replicas stand in one row at this width.
+        const FOUR_GRIDS: f64 = 488.0;
+        let scale = if protocol == ProtocolName::HotStuff && self.size.height > LOW { 1.6 } else { 1.0 };
+        (stage / scale).max(FOUR_GRIDS)
     }
 
     /// The room for the cluster in a picture of this size. Legend and tools have a row at its top. On a phone that row

@@ -228,13 +228,16 @@ impl Cluster {
     pub fn commit(&self, [what, how]: [&str; 2], by: &[NodeId], strength: f64) -> Option<Shape> {
         let Layout { area, space, .. } = self.layout;
         let middle = by.first().map_or(area.center(), |node| self.layout.home(*node).1);
-        let plain = font(GOOD, space.letters * 0.95).bold().halo();
+        let plain = font(GOOD, space.letters * 0.95).bold();
         let (width, height) = (plain.width(what).max(plain.width(how)), plain.size * 2.5);
         let with_tick = Bounds::new(middle.moved(-width / 2.0, -24.0 - height / 2.0), width, height + 48.0);
         let has_tick = self.floor.is_free(with_tick, area);
         let bounds = if has_tick { with_tick } else { self.floor.near(middle, (width, height), area)? };
         let last = Point::new(bounds.center().x, bounds.to.y - plain.size * 0.3);
+        // Messages pass beneath the plate.
+        let corner = Point::new(bounds.from.x - 3.0, bounds.to.y - height);
         let mut shapes = vec![
+            Shape::rect(corner, (width + 6.0, height + 1.0), 6.0, fill(BACKGROUND)).class("plate"),
             Shape::text(last.moved(0.0, -plain.size * 1.25), what, plain).class("index").label(),
             Shape::text(last, how, plain).class("index").test("support").label(),
         ];

@@ -9,7 +9,7 @@ use quorumscope_lab::trace::face::Subjects;
 use quorumscope_lab::trace::lanes::{End, Flight, Lanes, Round, Stretch};
 use quorumscope_lab::view::{Liveness, View};
 
-use super::note::{SMALL, label, small};
+use super::note::{SMALL, label, shrunk, small};
 use super::{message, names, wording};
 use crate::scene::geometry::Point;
 use crate::scene::lanes::{Frame, Line, ROW};
@@ -24,6 +24,8 @@ use crate::shape::{Ink, Layer, Motion, Paint, Selection, Shape, fill, font, stro
 const WITH_SYMBOLS: usize = 260;
 /// The least distance between two symbols, in pixels.
 const APART: f64 = 24.0;
+/// A narrower phase has no name above it.
+const LEAST_NAMED: f64 = 12.0;
 
 /// The whole diagram. With a time, it has a cursor.
 #[must_use]
@@ -43,8 +45,16 @@ pub(super) fn ink(term: Term) -> Ink {
 #[must_use]
 pub fn still(lanes: &Lanes, frame: &Frame, selection: Option<Selection>) -> Vec<Shape> {
     let mut ground: Vec<Shape> = Vec::new();
-    for (row, round) in frame.rows(&lanes.rounds) {
-        ground.extend(phases(row, round, frame));
+    let rows = frame.rows(&lanes.rounds);
+    let ends = |round: &Round| (x(frame, Some(round.span().0)), x(frame, round.span().1));
+    for (index, (row, round)) in rows.iter().enumerate() {
+        // Two rounds of one row share the gap between them.
+        let beside = |(other, round): &(usize, &Round)| (other == row).then(|| ends(round));
+        let (from, to) = ends(round);
+        let edge = if *row == 0 { 0.0 } else { frame.gutter };
+        let left = rows[..index].iter().rev().find_map(beside).map_or(edge, |(_, end)| end.midpoint(from));
+        let right = rows[index + 1..].iter().find_map(beside).map_or(frame.size.width, |(next, _)| next.midpoint(to));
+        ground.extend(phases(*row, round, frame, (left, right)));
     }
     ground.extend(axis(frame));
     ground.extend(lanes.stretches.iter().filter_map(|part| stretch(part, frame)));
@@ -116,17 +126,25 @@ fn axis(frame: &Frame) -> Vec<Shape> {
 }
 
 /// A round's phases as a row of names. Those of the first row are also columns behind the lanes.
-fn phases(row: usize, round: &Round, frame: &Frame) -> Vec<Shape> {
+///
+/// The first and the last name may reach into the `free` pixels around the round. A name that still has no room is left
+/// to the tooltip.
+fn phases(row: usize, round: &Round, frame: &Frame, free: (f64, f64)) -> Vec<Shape> {
     let (top, font) = (frame.head + row as f64 * ROW, small(SOFT));
     let mut shapes = Vec::new();
     for (place, phase) in round.phases.iter().enumerate() {
         let left = x(frame, Some(phase.from));
         let (width, both) = (x(frame, phase.to) - left - 1.5, format!("{} {}", round.name, phase.name));
         let whole = (place == 0 && font.width(&both) <= width - 5.0).then(|| both.clone());
-        let text = whole.unwrap_or_else(|| font.fit(phase.name, width - 5.0));
+        let text = whole.unwrap_or_else(|| phase.name.into());
+        let from = if place == 0 { free.0 } else { left } + 1.5;
+        let to = if place + 1 == round.phases.len() { free.1 - 1.5 } else { left + width };
+        let font = shrunk(&text, font, to - from);
+        let start = (left + 3.0).min(to - font.width(&text));
+        let text = if start >= from && width >= LEAST_NAMED { text } else { String::new() };
         let mut step = vec![
             Shape::rect(Point::new(left, top), (width, ROW - 3.0), 3.0, fill(SURFACE)),
-            label(Point::new(left + 3.0, top + ROW / 2.0 - 1.5), text, font),
+            label(Point::new(start, top + ROW / 2.0 - 1.5), text, font),
         ];
         if row == 0 {
             let height = frame.ends.1 - frame.ends.0 + 7.0;

@@ -5,7 +5,7 @@ use quorumscope_core::types::NodeId;
 use quorumscope_lab::trace::face;
 use quorumscope_lab::view::{NodeView, View};
 
-use super::note::{SMALL, label};
+use super::note::{SMALL, label, shrunk};
 use crate::scene::geometry::Point;
 use crate::scene::lanes::Frame;
 use crate::scene::layout::Anchor;
@@ -53,12 +53,14 @@ fn node(view: &View, (id, node): (NodeId, &NodeView), frame: &Frame, at: Point, 
         (true, true) => {
             let short = face::short_role(view, id, node);
             let told = face::marked(&short, node.lies, false);
-            (seal, if node.lies && role.width(&told) > room { "lies".into() } else { role.fit(&told, room) })
+            (seal, if node.lies && role.width(&told) > room { "lies".into() } else { told })
         }
         (true, false) => (seal, String::new()),
         (false, true) => ("", seal.into()),
         (false, false) => ("", String::new()),
     };
+    let role = shrunk(&below, role, room);
+    let below = role.fit(&below, room);
     let rise = if below.is_empty() { 0.0 } else { 6.0 };
     let texts = vec![
         label(at.moved(0.0, -rise), format!("{before}{id}"), name).class("name"),

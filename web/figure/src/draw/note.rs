@@ -7,7 +7,9 @@ use crate::shape::{Font, Ink, Paint, Shape, font};
 
 /// The size of the smallest text that a reader needs, in pixels.
 pub(super) const SMALL: f64 = 10.5;
-/// The height of a line of it.
+/// A word that must stay whole may shrink to this size.
+const TINY: f64 = 8.5;
+/// The height of a line of small text.
 pub(super) const LEADING: f64 = 15.0;
 /// The free pixels at the sides of a picture.
 pub(super) const MARGIN: f64 = 12.0;
@@ -25,6 +27,12 @@ pub(super) fn label(at: Point, text: impl Into<String>, font: Font) -> Shape {
 /// The first text that fits, or none.
 pub(super) fn first_fit(texts: impl IntoIterator<Item = String>, font: Font, room: f64) -> String {
     texts.into_iter().find(|text| font.width(text) <= room).unwrap_or_default()
+}
+
+/// The font, made smaller if a text needs that to fit. It stays legible, so the text may still be too wide.
+pub(super) fn shrunk(text: &str, font: Font, room: f64) -> Font {
+    let fitting = font.size * (room - 0.01) / font.width(text).max(1.0);
+    Font { size: fitting.max(TINY).min(font.size), ..font }
 }
 
 /// A text in lines of this width. Each line but the last keeps its trailing space.

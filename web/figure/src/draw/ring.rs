@@ -6,7 +6,7 @@ use quorumscope_lab::view::View;
 
 use super::cluster::{Cluster, Details, Pointed};
 use super::traffic::Instant;
-use super::{Look, Moment, traffic};
+use super::{Look, Moment, traffic, wording};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Anchor, Cast, Layout, Size, Space};
 use crate::scene::ring::hue_in;
@@ -82,7 +82,7 @@ fn legend(view: &View, size: Size) -> Vec<Shape> {
         shapes.extend(item(swatch, &face::term(view.runs(), view.epoch_of(term), term)));
     }
     for kind in face::legend(view) {
-        shapes.extend(item(traffic::sample(view, kind, Point::new(6.0, -4.0), 0.58), kind.words()));
+        shapes.extend(item(traffic::sample(view, kind, Point::new(6.0, -4.0), 0.58), wording::kind(view, kind)));
     }
     shapes
 }

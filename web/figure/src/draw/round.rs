@@ -12,7 +12,7 @@ use quorumscope_lab::trace::lanes::{End, Flight};
 use quorumscope_lab::view::View;
 
 use super::lanes::selectable;
-use super::note::{MARGIN, SMALL, first_fit, label, lines};
+use super::note::{MARGIN, SMALL, first_fit, label, lines, shrunk};
 use super::{names, tally, wording};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
@@ -96,7 +96,15 @@ fn heading(column: &Column, steps: &Steps, place: usize) -> Shape {
     ];
     let (at, font) = (Point::new(middle, top + 13.0), font(ink, steps.letters));
     let font = if steps.bold { font.bold() } else { font };
-    shapes.extend(lines(at, name, font, width - 2.0, if column.round.is_empty() { 2 } else { 1 }));
+    if steps.staggered {
+        let font = shrunk(name, font, 2.0 * width - 6.0);
+        let x = middle.min(steps.frame.size.width - font.width(name) / 2.0 - 1.0);
+        shapes.push(label(Point::new(x, at.y + (place % 2) as f64 * 13.0), name, font));
+    } else {
+        // The columns are not measured for the word that replaces a phase's name.
+        let font = if refused { shrunk(name, font, width - 2.0) } else { font };
+        shapes.extend(lines(at, name, font, width - 2.0, if column.round.is_empty() { 2 } else { 1 }));
+    }
     let below = crate::shape::font(SOFT, SMALL);
     let forms = [Some(&*column.round), column.round.split(',').next(), column.round.rsplit(' ').next()];
     let round = first_fit(forms.into_iter().flatten().map(Into::into), below, width - 3.0);
@@ -236,8 +244,10 @@ pub fn filled(chart: &Chart, steps: &Steps, time: Micros, pace: Pace) -> Vec<Sha
         let font = font(INK, 12.0).bold().anchor(Anchor::Start);
         let name = column.title.split(':').next().unwrap_or_default();
         let told = has_rival.then(|| format!("{name} ({})", wording::TWO_BATCHES));
-        let title =
-            told.filter(|told| font.width(told) <= steps.title).unwrap_or_else(|| font.fit(&column.title, steps.title));
+        let mut forms = told.into_iter().chain([column.title.clone()]);
+        let title = forms.find(|form| font.width(form) <= steps.title).unwrap_or_else(|| name.into());
+        let font = shrunk(&title, font, steps.title);
+        let title = font.fit(&title, steps.title);
         shapes.push(
             label(Point::new(MARGIN, steps.frame.head), title, font)
                 .class_if(!steps.begun, "ahead")

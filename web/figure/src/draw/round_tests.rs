@@ -46,7 +46,7 @@ fn no_label_is_covered_or_cut_off() {
         ("pbft-silent-primary", &[0, 525, 560, 1_915, 1_960][..]),
         ("pbft-two-liars", &[1_030, 1_100]),
         ("hotstuff-silent-leader", &[0, 130, 300, 1_300]),
-        ("paxos-duelling-proposers", &[5, 112, 135, 170]),
+        ("paxos-duelling-proposers", &[5, 125, 145, 175, 230]),
         ("hybrid-under-attack", &[30, 70]),
         ("snapshot", &[200, 2_500, 4_030]),
         ("nodes = 1", &[400]),
@@ -83,6 +83,28 @@ fn arrows_and_votes_fill_as_the_cursor_moves() {
     assert_eq!([115, 126, 137, 170].map(|ms| count(ms, "9 sent")), [0, 1, 1, 1]);
     assert_eq!([115, 126, 137, 170].map(|ms| count(ms, "✓ prepared")), [0, 0, 4, 4]);
     assert_eq!([137, 170].map(|ms| count(ms, "✓ committed")), [0, 4]);
+}
+
+#[test]
+fn a_half_filled_cell_has_a_legend_while_it_is_shown() {
+    let mut timeline = played("pbft-normal-case", 250);
+    for size in SIZES.into_iter().take(3) {
+        let mut has = |ms| texts(&round_at(&mut timeline, ms, size)).iter().any(|text| text.ends_with("step before"));
+        assert_eq!([has(101), has(137)], [false, true], "{size:?}");
+    }
+}
+
+#[test]
+fn the_duel_begins_empty_and_its_legend_names_a_rejection() {
+    let mut figure =
+        Figure::new(Script::read("paxos-duelling-proposers", &Options::default()).expect("it is built in"))
+            .expect("it runs");
+    while !figure.prepare(Time(300_000)) {}
+    let mut frame = |ms: u64| figure.frame(Time(ms * 1_000), &Look { width: 900.0, ..Look::default() });
+    assert!(!frame(95).contains("learned"));
+    for (ms, legend) in [(115, ">promise<"), (134, ">+ promise, − rejection<"), (139, ">rejection<")] {
+        assert!(frame(ms).contains(legend), "{legend} at {ms} ms");
+    }
 }
 
 #[test]

@@ -33,8 +33,10 @@ pub(super) fn draw(view: &View, chart: &Chart, steps: &Steps) -> Vec<Shape> {
         Aside::Below(_) => half - NAME,
     };
     let line = if let Aside::Below(_) = steps.aside { 13.0 } else { (steps.frame.pitch() / 2.0).min(13.0) };
+    let mut key = None;
     let (heading, tallies): (Vec<Shape>, Vec<(NodeId, Vec<Shape>)>) = match face::board(view, POSITIONS) {
         Some(Board::Grids(grids)) => {
+            key = chart.votes.as_ref().and_then(|votes| half_cell(&grids, votes, width));
             let tallies = grids.iter().map(|grid| (grid.node, votes(view, chart, grid, (width, line))));
             (chart.votes.as_ref().map(|_| voters(&view.voters)).unwrap_or_default(), tallies.collect())
         }
@@ -55,6 +57,9 @@ pub(super) fn draw(view: &View, chart: &Chart, steps: &Steps) -> Vec<Shape> {
     let names = |node: NodeId| format!("tally-{node}");
     if let Aside::Below(top) = steps.aside {
         put(Point::new(MARGIN + NAME, top + 7.0), heading, "tallies");
+        if let Some(key) = key {
+            put(Point::new(MARGIN + NAME + half, top + 7.0), key, "half-cell");
+        }
         for (number, (node, mut parts)) in tallies.into_iter().enumerate() {
             let at = Point::new(MARGIN + NAME + (number % 2) as f64 * half, top + 14.0);
             parts.push(label(Point::new(-5.0, 0.0), node.to_string(), font(INK, 11.0).bold().anchor(Anchor::End)));
@@ -65,6 +70,9 @@ pub(super) fn draw(view: &View, chart: &Chart, steps: &Steps) -> Vec<Shape> {
     let left = steps.x(steps.shown.len().max(1)) + 8.0;
     let at = |lane: Endpoint| Point::new(left, steps.frame.y(lane).unwrap_or_default());
     put(Point::new(left, steps.top + 13.0), heading, "tallies");
+    if let Some(key) = key {
+        put(Point::new(left, steps.frame.ends.1 + 7.0), key, "half-cell");
+    }
     for (node, parts) in tallies {
         put(at(Endpoint::Node(node)), parts, &names(node));
     }
@@ -80,6 +88,18 @@ pub(super) fn draw(view: &View, chart: &Chart, steps: &Steps) -> Vec<Shape> {
         }
     }
     shapes
+}
+
+/// The legend of a half-filled cell, if a tally has one.
+fn half_cell(grids: &[Grid], votes: &Votes, width: f64) -> Option<Vec<Shape>> {
+    let groups = grids.iter().filter(|grid| grid.up && grid.votes).filter_map(|grid| group(grid, votes));
+    let mut columns = groups.flat_map(|group| group.columns.iter().rev().take(votes.phases.len()));
+    let text = first_fit([wording::COUNTS.into(), wording::COUNTS_SHORT.into()], small(MUTED), width - 14.0);
+    (!text.is_empty() && columns.any(|column| column.marks.contains(&Mark::Counts))).then(|| {
+        let mut shapes = board::mark(Mark::Counts, false, Point::new(0.0, -5.0), (10.0, 10.0), SOFT);
+        shapes.push(label(Point::new(14.0, 0.0), text, small(MUTED)));
+        shapes
+    })
 }
 
 /// The voters' numbers above their cells.

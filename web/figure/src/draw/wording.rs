@@ -2,15 +2,17 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{LogIndex, NodeId, Time};
-use quorumscope_lab::trace::face::Column;
+use quorumscope_lab::trace::face::{self, Column, MessageKind, Sign};
 use quorumscope_lab::trace::lanes::{End, Flight};
 use quorumscope_lab::trace::members::Part;
+use quorumscope_lab::view::View;
 
 use crate::scene::geometry::Fixed;
 
 pub(super) const NO_ROUND: &str = "No round near this moment";
 pub(super) const REFUSED: &str = "refused";
 pub(super) const VOTES_FROM: &str = "← voter";
+pub(super) const COUNTS_SHORT: &str = "from the step before";
 pub(super) const TWO_BATCHES: &str = "solid: batch A, dashed: batch B";
 
 pub(super) const INDEX: &str = "index";
@@ -40,6 +42,18 @@ pub(super) const QC_MEANS: &str = "QC: a quorum's votes for the parent";
 pub(super) const PROPOSED: &str = "proposed";
 pub(super) const PREPARED: &str = "prepared";
 pub(super) const LOCKED: &str = "locked";
+
+/// A kind of message in a legend. A rejection in Paxos has the outline of a promise, so its sign tells them apart.
+#[must_use]
+pub fn kind(view: &View, kind: MessageKind) -> &'static str {
+    let faces = || view.messages.values().map(|message| face::message(&message.content));
+    let travels = |sign| faces().any(|face| face.kind == kind && face.sign == Some(sign));
+    match kind.words() {
+        "promise" if !travels(Sign::Plus) => "rejection",
+        "promise" if travels(Sign::Minus) => "+ promise, − rejection",
+        words => words,
+    }
+}
 
 /// Describes a message and its fate.
 #[must_use]

@@ -363,10 +363,10 @@ pub static OTHERS: [Built; 36] = [
         "|dueling|livelock",
         100,
         &[
-            "n2 and n3 start ballots in turn. Watch the promises: why does no Accept succeed?",
+            "n1 and n3 start ballots in turn. Watch the promises: why does no Accept succeed?",
             "Select a rejection and read its reason.",
         ],
-        include_str!("../../../../tests/scenarios/paxos-duelling-proposers.toml"),
+        include_str!("../../scenarios/paxos-duel.toml"),
     ),
     shown(
         "paxos-chosen-unknown",

@@ -48,6 +48,8 @@ pub struct Steps {
     pub letters: f64,
     /// Whether those names have room to be bold.
     pub bold: bool,
+    /// Whether they are wider than their columns, and so take two rows in turn.
+    pub staggered: bool,
     /// The width that the title may take.
     pub title: f64,
     /// Where the nodes' counts go.
@@ -87,7 +89,9 @@ impl Steps {
         let (current, begun) = (newest.unwrap_or(0), newest.is_some());
         let rounds: Vec<&str> = chart.columns.iter().map(|column| &*column.round).collect();
         let is_chain = rounds.iter().any(|round| !round.is_empty());
-        let shown = if is_chain { page(&rounds, ((room / LEAST_COLUMN) as usize).max(2), current) } else { 0..all };
+        let plain = font(ink::INK, 10.5);
+        let least = chart.columns.iter().map(|column| plain.width(column.phase) + 4.0).fold(LEAST_COLUMN, f64::max);
+        let shown = if is_chain { page(&rounds, ((room / least) as usize).max(2), current) } else { 0..all };
         let width = if all == 0 { room } else { (room / shown.len() as f64).min(MOST_COLUMN) };
         let names = || chart.columns[shown.clone()].iter().map(|column| column.phase);
         let widest = |bold: bool| {
@@ -96,9 +100,12 @@ impl Steps {
         };
         let bold = widest(true) * 10.5 <= width - 4.0;
         let letters = if bold { ((width - 4.0) / widest(true)).min(13.5) } else { 10.5 };
+        let mut words = names().flat_map(|name| name.split_inclusive([' ', '-']));
+        let staggered = !is_chain && words.any(|word| plain.width(word) > width - 2.0);
         let first = top + if is_chain || widest(bold) * letters > width - 2.0 { 46.0 } else { 36.0 };
         (frame.head, frame.ends) = (15.0, (first, (bottom - 16.0).max(first + 20.0)));
-        Self { frame, shown, current, begun, width, top, letters, bold, title: size.width - 18.0 - reserved, aside }
+        let title = size.width - 18.0 - reserved;
+        Self { frame, shown, current, begun, width, top, letters, bold, staggered, title, aside }
     }
 
     /// The left edge of the column at a place of the page.
