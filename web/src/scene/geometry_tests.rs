@@ -81,12 +81,14 @@ fn flaws(view: &View, time: Time, space: Space, details: Details) -> Vec<String>
         demand(others.all(|other| !other.bounds.grown(20.0).overlaps(side.bounds)), "two sides have no gap".into());
         demand(side.bounds.is_within(space.size) && !side.bounds.overlaps(legend), "a side is cut off".into());
     }
+    // Without timers and selections, only the leader's thick outline reaches beyond a node.
+    let rim = if details.timers || details.controls { RIM } else { 2.5 };
     for (node, at) in layout.nodes() {
         let (home, disc) = (layout.home(node).0, Bounds::new(at, 0.0, 0.0).grown(layout.radius + RIM));
         demand(home.with(disc) == home, format!("{node} leaves its side"));
         let mut others = layout.nodes().filter(|(other, _)| *other != node);
         demand(
-            others.all(|(_, other)| other.distance(at) > 2.0 * (layout.radius + RIM)),
+            others.all(|(_, other)| other.distance(at) > 2.0 * (layout.radius + rim)),
             format!("{node} touches a node"),
         );
         let is_clear = |(_, menu): (usize, Bounds)| {
