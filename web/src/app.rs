@@ -308,6 +308,9 @@ impl App {
         {
             self.leave_in_history();
         }
+        if matches!(action, Action::Learn(Learn::Open(..) | Learn::Resume)) {
+            self.leave_for_lesson();
+        }
         // If the inspector is a sheet, a tap on a node or a log entry opens it. Lecture mode keeps the stage in view.
         let picture = self.model.shown_views().has_picture();
         let wanted = matches!(action, Action::Select(Some(Selection::Node(_)))) && picture

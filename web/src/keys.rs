@@ -58,6 +58,9 @@ fn in_lesson(name: &str, value: &str, learning: &Learning) -> Option<Learn> {
 }
 
 fn meaning(name: &str, value: &str, model: &Model) -> Option<Command> {
+    if !is_offered(name, model) {
+        return refusal(model).map(|text| Command::Do(said(text)));
+    }
     let action = match name {
         "lead-on" => Action::LeadOn,
         "lead-back" | "previous-mark" => Action::PreviousMark,
@@ -92,11 +95,11 @@ fn meaning(name: &str, value: &str, model: &Model) -> Option<Command> {
         "copy-lecture-link" => return Some(Command::Link { lecture: true }),
         "save-trace" => Action::SaveTrace,
         "embed" => return Some(Command::Embed),
-        "partition" if model.offers.network => match model.tool {
+        "partition" => match model.tool {
             Tool::Partition(_) => Action::Tool(Tool::Select),
             Tool::Select => Action::Tool(Tool::Partition(BTreeSet::new())),
         },
-        "heal" if model.offers.network => Action::Act(World::Heal),
+        "heal" => Action::Act(World::Heal),
         "crash" | "pause-node" | "time-out" => return on_selected(name, model).map(Command::Do),
         "number" if model.lecture && model.tool == Tool::Select => Action::Views(view(value, model)?),
         "number" => {
@@ -112,6 +115,32 @@ fn meaning(name: &str, value: &str, model: &Model) -> Option<Command> {
         _ => return None,
     };
     Some(Command::Do(action))
+}
+
+/// Whether the source can do what a command asks for.
+fn is_offered(name: &str, model: &Model) -> bool {
+    match name {
+        "crash" => model.offers.crash,
+        "pause-node" | "time-out" => model.offers.pause,
+        "partition" | "heal" => model.offers.network,
+        "propose" => model.offers.propose,
+        "rules" => model.offers.past && model.file.is_none(),
+        _ => true,
+    }
+}
+
+/// Why the source does not take a command. Outside a live cluster, the notice already says why.
+fn refusal(model: &Model) -> Option<&'static str> {
+    match model.file {
+        Some(_) => Some(words::ONLY_RECORDED),
+        None if model.is_outside() => None,
+        None if model.gone => Some(words::DISCONNECTED),
+        None => Some(words::NOT_OFFERED),
+    }
+}
+
+fn said(text: &str) -> Action {
+    Action::Notice(Some(Notice { text: text.into(), bad: false, undo: false }))
 }
 
 /// Opens a panel, or closes it.
@@ -149,20 +178,16 @@ fn escape(model: &Model) -> Action {
 
 /// Crashes or restarts the selected node, pauses or resumes it, or makes it time out.
 fn on_selected(name: &str, model: &Model) -> Option<Action> {
-    if !model.offers.crash {
-        return None;
-    }
     let Some(id) = model.selection.and_then(Selection::node) else {
-        let text = words::SELECT_FIRST.into();
-        return Some(Action::Notice(Some(Notice { text, bad: false, undo: false })));
+        return Some(said(words::SELECT_FIRST));
     };
     let liveness = model.cursor.view.nodes.get(&id)?.liveness;
     let command = match (name, liveness) {
         ("crash", Liveness::Up | Liveness::Paused) => World::Crash(id),
         ("crash", Liveness::Down | Liveness::Crashed | Liveness::Broken) => World::Restart(id),
-        ("pause-node", Liveness::Up) if model.offers.pause => World::Pause(id),
-        ("pause-node", Liveness::Paused) if model.offers.pause => World::Resume(id),
-        ("time-out", Liveness::Up) if model.offers.pause => World::Timeout(id),
+        ("pause-node", Liveness::Up) => World::Pause(id),
+        ("pause-node", Liveness::Paused) => World::Resume(id),
+        ("time-out", Liveness::Up) => World::Timeout(id),
         _ => return None,
     };
     Some(Action::Act(command))
@@ -179,10 +204,16 @@ mod tests {
     }
 
     #[test]
-    fn only_what_the_source_can_do_has_a_key() {
-        assert!(command("partition", "x", &model(Offers::SIMULATION)).is_some());
-        assert_eq!(command("partition", "x", &model(Offers::LIVE)), None);
-        assert_eq!(command("heal", "h", &model(Offers::LIVE)), None);
+    fn a_key_that_the_source_cannot_obey_says_why() {
+        let (mut file, mut outside) = (model(Offers::RECORDED), model(Offers::LIVE));
+        (file.file, outside.gone) = (Some("run.qs-trace".into()), true);
+        let told = |text| Some(Command::Do(said(text)));
+        for name in ["crash", "pause-node", "time-out", "partition", "heal", "propose", "rules"] {
+            assert!(is_offered(name, &model(Offers::SIMULATION)), "{name}");
+            assert_eq!(command(name, "", &file), told(words::ONLY_RECORDED), "{name}");
+            assert_eq!(command(name, "", &model(Offers::LIVE)), told(words::NOT_OFFERED), "{name}");
+            assert_eq!(command(name, "", &outside), None, "{name}");
+        }
     }
 
     #[test]

@@ -22,6 +22,9 @@ const LECTURE: &str = ", lecture";
 /// The end of a link that opens a lesson in lecture mode.
 pub const LESSON_LECTURE: &str = "&lecture";
 
+/// The address of the laboratory without a run of its own.
+pub const LABORATORY: &str = "#laboratory";
+
 /// The content of an opened link.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Opened {
@@ -63,7 +66,7 @@ pub fn open(fragment: &str) -> Option<Result<Opened, String>> {
     if fragment.len() < 2 {
         return None;
     }
-    if fragment == "#laboratory" {
+    if fragment == LABORATORY {
         return Some(Ok(Opened::of(scenarios::first())));
     }
     if let Some(name) = fragment.strip_prefix("#without=") {

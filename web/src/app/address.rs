@@ -3,8 +3,8 @@
 //! The page opens the link in the address at the start of a visit, and whenever the address changes: by pasting, by
 //! following a link or by going back. An invalid link shows a notice, and the current run continues.
 //!
-//! The address also follows the page, after a short delay. A reload therefore keeps the state, and Back returns to the
-//! previous run.
+//! The address also follows the page: an edit at once, and the cursor after a short delay. A reload therefore keeps the
+//! state, and Back returns to the previous run.
 
 use yew::prelude::*;
 
@@ -20,7 +20,7 @@ use crate::scenarios;
 use crate::source::live;
 use crate::words::notice;
 
-/// The delay before the address is updated, in milliseconds. Browsers refuse to update it on every frame.
+/// The delay before the address follows the cursor, in milliseconds. Browsers refuse to update it on every frame.
 const LATER_MS: i32 = 700;
 
 /// The state that the address holds, and its pending update.
@@ -31,6 +31,28 @@ pub(super) struct Address {
     opening: Option<Origin>,
     /// Whether an update is scheduled.
     waits: bool,
+    /// The link to the run that the user left for a lesson.
+    left: Option<String>,
+}
+
+impl Address {
+    /// Whether the address lacks more than a move of the cursor. An edit counts once its run has reached the cursor.
+    fn lacks_edit(&self, model: &Model) -> bool {
+        let differs = |said: &Said| *said != Said { place: said.place, ..Said::of(model) };
+        model.has_arrived() && self.said.as_ref().is_some_and(differs)
+    }
+
+    /// Remembers the laboratory's run before a lesson replaces it.
+    fn leave(&mut self, model: &Model) {
+        if model.learning.is_none() {
+            self.left = link::make(model, false);
+        }
+    }
+
+    /// The link to the run that was left, if this fragment leads from a lesson to the laboratory.
+    fn way_back(&self, fragment: &str, model: &Model) -> Option<String> {
+        self.left.clone().filter(|_| fragment == link::LABORATORY && model.learning.is_some())
+    }
 }
 
 #[derive(Clone, PartialEq)]
@@ -88,12 +110,16 @@ impl App {
 
     /// Opens the run in an address that changed while the page was open. Undo restores the previous run.
     pub(super) fn follow_the_address(&mut self, context: &Context<Self>) {
-        let fragment = js::fragment();
+        let mut fragment = js::fragment();
         let live = !self.model.offers.past || live::Attachment::from_fragment(&fragment).is_some();
         if live {
             // A live cluster needs another source, and the page chooses its source only when it loads.
             js::reload();
             return;
+        }
+        if let Some(left) = self.address.way_back(&fragment, &self.model) {
+            js::set_fragment(&left, false);
+            fragment = left;
         }
         self.model.notice = None;
         match link::open(&fragment).filter(|_| !learn::is_addressed(&fragment)) {
@@ -125,6 +151,13 @@ impl App {
         }
     }
 
+    /// Remembers the open run, so that the header's link returns to it from a lesson.
+    pub(super) fn leave_for_lesson(&mut self) {
+        if self.is_addressed() {
+            self.address.leave(&self.model);
+        }
+    }
+
     /// Updates the address, or schedules an update.
     pub(super) fn keep_address(&mut self, context: &Context<Self>) {
         if !self.is_addressed() {
@@ -133,6 +166,7 @@ impl App {
         match self.address.opening.take() {
             Some(Origin::Address) => self.address.said = Some(Said::of(&self.model)),
             Some(Origin::Page) => self.write_address(true),
+            None if self.address.lacks_edit(&self.model) => self.write_address(false),
             None if self.address.waits || self.address.said.as_ref() == Some(&Said::of(&self.model)) => {}
             None => {
                 self.address.waits = true;
@@ -182,5 +216,47 @@ impl App {
         if other_engine {
             self.say(notice::OTHER_ENGINE.into(), true);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_core::record::Command;
+    use quorumscope_core::types::NodeId;
+
+    use super::*;
+    use crate::model::lesson::Learn;
+    use crate::model::tests::Page;
+
+    const CRASH: Action = Action::Act(Command::Crash(NodeId(1)));
+
+    #[test]
+    fn an_edit_is_due_at_once_and_a_move_of_the_cursor_is_not() {
+        let mut page = Page::open();
+        let mut address = Address { said: Some(Said::of(&page.model)), ..Address::default() };
+        page.run(Action::Seek(400_000.0));
+        assert!(!address.lacks_edit(&page.model));
+        for edit in [CRASH, Action::Undo, Action::Views(Views::Log)] {
+            page.run(edit.clone());
+            assert!(address.lacks_edit(&page.model), "{edit:?}");
+            address.said = Some(Said::of(&page.model));
+        }
+    }
+
+    #[test]
+    fn the_way_from_a_lesson_to_the_laboratory_leads_to_the_run_that_was_left() {
+        let (mut page, mut address) = (Page::open(), Address::default());
+        page.run(CRASH);
+        let left = (page.model.scenario.clone(), Some(page.model.cursor.place()));
+        address.leave(&page.model);
+        assert_eq!(address.way_back(link::LABORATORY, &page.model), None, "Back to the first scenario opens that");
+        page.run(Action::Learn(Learn::Resume));
+        address.leave(&page.model);
+        assert_eq!(address.way_back("#learn", &page.model), None);
+        assert_eq!(Address::default().way_back(link::LABORATORY, &page.model), None);
+        let link = address.way_back(link::LABORATORY, &page.model).expect("a run was left");
+        let opened = link::open(&link).expect("a link").expect("it opens");
+        assert_eq!(opened.scenario, left.0);
+        assert_eq!(opened.place.map(|place| place.position), left.1.map(|place| place.position));
     }
 }

@@ -8,7 +8,7 @@ use super::{App, Message};
 use crate::js;
 use crate::model::{Action, Notice};
 use crate::source::file::{self, MOST_BYTES, MOST_RECORDS, Trace};
-use crate::words::notice;
+use crate::words::{learn, notice};
 
 fn said(text: String, bad: bool) -> Action {
     Action::Notice(Some(Notice { text, bad, undo: false }))
@@ -24,12 +24,18 @@ impl App {
             return self.say(notice::FILE_BESIDE_LIVE.into(), true);
         }
         if file.name().ends_with(".toml") {
-            let on = self.on.clone();
+            let (on, is_learning) = (self.on.clone(), self.model.learning.is_some());
             return spawn_local(async move {
-                on.emit(match js::files::text(&file, MOST_BYTES).await {
+                let action = match js::files::text(&file, MOST_BYTES).await {
                     Ok(text) => super::learn::opening(&file.name(), &text),
                     Err(reason) => said(notice::no_file(&file.name(), &reason), true),
-                });
+                };
+                // A lesson that has lost its pages may be a valid scenario.
+                let leaves_lesson = is_learning && matches!(action, Action::Open { .. });
+                on.emit(action);
+                if leaves_lesson {
+                    on.emit(said(learn::no_pages(&file.name()), false));
+                }
             });
         }
         self.say(notice::reading(&file.name()), false);

@@ -19,7 +19,9 @@ use crate::words::{learn as words, notice, regions};
 
 /// The action that opens a TOML file: a lesson on its stage, and a plain scenario in the laboratory.
 pub(super) fn opening(name: &str, text: &str) -> Action {
-    let action = if File::is_meant(text) {
+    // Only a lesson builds on a scenario, so that key marks one that has lost its pages.
+    let builds_on = text.lines().filter_map(|line| line.split_once('=')).any(|(key, _)| key.trim() == "scenario");
+    let action = if File::is_meant(text) || builds_on {
         let open = |lesson| Action::Learn(Learn::Open(Arc::new(lesson), 0));
         Lesson::read(text).map(open).map_err(|error| words::refused(name, &error))
     } else {
@@ -110,5 +112,20 @@ impl App {
                 <Glossary />
             </div>
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lesson_that_builds_on_a_scenario_and_has_lost_its_pages_is_refused_as_a_lesson() {
+        let whole = include_str!("../../figure/lessons/stale-read.toml");
+        assert!(matches!(opening("a.toml", whole), Action::Learn(_)));
+        let (head, _) = whole.split_once("[[page]]").expect("it has pages");
+        let Action::Notice(Some(notice)) = opening("a.toml", head) else { panic!("it opens") };
+        assert!(notice.text.ends_with("a lesson needs at least one [[page]]"), "{notice:?}");
+        assert!(matches!(opening("a.toml", crate::scenarios::first().toml), Action::Open { .. }));
     }
 }

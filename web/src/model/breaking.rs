@@ -5,6 +5,7 @@
 //! opens shortly before its violation, plays, and pauses there.
 
 use quorumscope_core::rules::{Rule, RuleKind};
+use quorumscope_lab::check::property::{LINEARIZABILITY, LIVENESS};
 use quorumscope_lab::scenario::{Fact, When};
 
 use super::cursor::Place;
@@ -303,9 +304,16 @@ impl Model {
     fn expected_pin(&self) -> Option<Pin> {
         let (blamed, [expect]) = (self.scenario.off(), &self.scenario.parsed()?.expect[..]) else { return None };
         let (When::At(at), [Fact::Violation(Some(property))]) = (&expect.when, &expect.facts[..]) else { return None };
-        let seen = self.cursor.view.violations.iter().find(|seen| seen.at == *at && seen.property == *property)?;
-        let (scenario, property, detail) = (self.scenario.text().into(), property.clone(), seen.detail.clone());
-        let found = Counterexample { scenario, property, detail, node: seen.node, at: *at, decisive: *at };
+        let seen = self.cursor.view.violations.iter().find(|seen| seen.at == *at && seen.property == *property);
+        // These two leave no record. Only the expectation tells of them, and it has no details.
+        let is_unrecorded = [LINEARIZABILITY, LIVENESS].contains(&property.as_str());
+        let (detail, node) = match seen {
+            Some(seen) => (seen.detail.clone(), seen.node),
+            None if is_unrecorded && self.verdicts().first() == Some(&Some(true)) => (String::new(), None),
+            None => return None,
+        };
+        let (scenario, property) = (self.scenario.text().into(), property.clone());
+        let found = Counterexample { scenario, property, detail, node, at: *at, decisive: *at };
         Some(Pin { scenario: self.scenario.clone(), found, blamed: blamed.to_vec(), origin: Origin::Expected })
     }
 

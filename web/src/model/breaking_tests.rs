@@ -233,3 +233,27 @@ fn a_found_run_from_a_link_pauses_at_its_violation_and_pins_it() {
     assert_eq!((pin.origin, &pin.found.detail, pin.found.node), (Origin::Expected, &found.detail, found.node));
     assert_eq!((page.model.playing, page.model.cursor.time), (false, found.at.0 as f64));
 }
+
+#[test]
+fn a_found_run_from_a_link_is_pinned_although_its_violation_leaves_no_record() {
+    for (name, broken) in
+        [("raft.read-index-confirms-leadership", property::LINEARIZABILITY), ("raft.check-quorum", property::LIVENESS)]
+    {
+        let rule = Rule::named(name).expect("a rule");
+        let mut page = without(rule);
+        run(&mut page, Breaking::Witness(rule), PATIENT);
+        let (scenario, at) = page.model.pin().map(|pin| (pin.scenario.clone(), pin.found.at)).expect("a run");
+
+        let mut page = Page::open();
+        page.run(Action::Return { scenario, place: Place { time: at.0 as f64 - 1_000.0, position: None } });
+        assert_eq!(page.model.pin(), None, "{name}");
+        page.run(Action::TogglePlay);
+        for _ in 0..20 {
+            page.run(Action::Frame(100.0));
+        }
+        let found = &page.model.pin().expect(name).found;
+        assert_eq!((found.property.as_str(), found.at), (broken, at));
+        assert_eq!(words::rules::detail(found, ProtocolName::Raft), "");
+        assert_eq!((page.model.playing, page.model.cursor.time), (false, at.0 as f64), "{name}");
+    }
+}

@@ -68,6 +68,7 @@ pub fn next(view: &View, playing: bool, offers: Offers, device: Device) -> Strin
             words::leader_paused(node)
         }
         (None, Some(_)) => words::NO_LEADER.into(),
+        (Some(leader), None) if members.voters == [leader] => words::only_voter(leader, device),
         (Some(winner), _)
             if view.nodes.get(&winner).is_some_and(|node| view.role_face(node).ring != face::Ring::Crowned) =>
         {
@@ -144,6 +145,15 @@ mod tests {
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").liveness = Liveness::Crashed;
         assert!(next(&view, true, Offers::SIMULATION, Device::Keyboard).contains("n1"));
         assert_eq!(next(&view, true, Offers::RECORDED, Device::Keyboard), words::leader_watched(NodeId(2)));
+    }
+
+    #[test]
+    fn the_only_voter_is_not_to_be_partitioned_or_replaced() {
+        let mut view = View { voters: vec![NodeId(1)], ..View::default() };
+        view.nodes.insert(NodeId(1), NodeView { liveness: Liveness::Up, ..NodeView::default() });
+        view.nodes.get_mut(&NodeId(1)).expect("n1 is there").status.role = Role::Leader;
+        let said = next(&view, true, Offers::SIMULATION, Device::Keyboard);
+        assert_eq!(said, words::only_voter(NodeId(1), Device::Keyboard));
     }
 
     #[test]

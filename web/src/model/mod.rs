@@ -35,7 +35,7 @@ pub mod search;
 pub mod selection;
 pub use quorumscope_figure::speed;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use cursor::{Cursor, Place};
 use edits::Past;

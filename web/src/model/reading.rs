@@ -51,6 +51,12 @@ impl Model {
         Some(Computing { name: name.clone(), known: self.cursor.known, until: *until })
     }
 
+    /// Whether the cursor has reached the place that it was sent to.
+    #[must_use]
+    pub fn has_arrived(&self) -> bool {
+        self.goal.is_none()
+    }
+
     /// The name of the shown run. Before the first is shown, the name of the run being computed.
     #[must_use]
     pub fn name(&self) -> String {

@@ -17,19 +17,19 @@ use crate::scenarios;
 use crate::source::simulation::Engine;
 
 /// A model with an engine that answers at once.
-pub(super) struct Page {
-    pub(super) model: Model,
+pub(crate) struct Page {
+    pub(crate) model: Model,
     pub(super) engine: Engine,
 }
 
 impl Page {
-    pub(super) fn open() -> Self {
+    pub(crate) fn open() -> Self {
         let mut page = Self { model: Model::new(Offers::SIMULATION, Pace::Smooth), engine: Engine::default() };
         page.run(Action::Open { scenario: scenarios::first().toml.into(), at: None });
         page
     }
 
-    pub(super) fn run(&mut self, action: Action) {
+    pub(crate) fn run(&mut self, action: Action) {
         // Answers arrive in the order in which they were given, as from a worker.
         let mut actions = VecDeque::from([action]);
         while let Some(action) = actions.pop_front() {

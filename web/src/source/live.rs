@@ -51,6 +51,15 @@ impl Attachment {
         let scheme = if encrypted { "wss" } else { "ws" };
         Some(Self { url: format!("{scheme}://{host}{PATH}"), room, token })
     }
+
+    /// Why there is no connection. Empty if the address names no cluster.
+    fn unconnected(&self) -> &'static str {
+        match (self.room.as_str(), self.token.as_str()) {
+            ("", "") => "",
+            (_, "") => words::NO_TOKEN,
+            _ => words::NO_ANSWER,
+        }
+    }
 }
 
 fn read(fragment: &str) -> Option<(String, String)> {
@@ -98,8 +107,7 @@ impl Live {
         let state = Rc::new(RefCell::new(State::default()));
         let has_token = !attachment.token.is_empty();
         let Some(socket) = has_token.then(|| WebSocket::new(&attachment.url).ok()).flatten() else {
-            let reason = if has_token { words::NO_ANSWER } else { "" };
-            answer.emit(Answer::Detached { reason: reason.into() });
+            answer.emit(Answer::Detached { reason: attachment.unconnected().into() });
             return Self { socket: None, state, _listeners: Vec::new() };
         };
         socket.set_binary_type(BinaryType::Arraybuffer);
@@ -261,5 +269,13 @@ mod tests {
         for text in ["", "abc", "http://127.0.0.1:8080/", "http://a/#live=main", "javascript:f()//#live=a&token=b"] {
             assert_eq!(pasted(text), None, "{text}");
         }
+    }
+
+    #[test]
+    fn a_link_without_its_token_gets_an_error_and_no_link_gets_none() {
+        let told = |(room, token)| Attachment { url: String::new(), room, token }.unconnected();
+        assert_eq!(read("#live=x&token=").map(told), Some(words::NO_TOKEN));
+        assert_eq!(read("#live=x&token=y").map(told), Some(words::NO_ANSWER));
+        assert_eq!(told((String::new(), String::new())), "");
     }
 }

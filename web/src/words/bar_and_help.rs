@@ -76,7 +76,7 @@ pub mod notice {
     /// The simulation's worker did not start, or has stopped.
     pub const NO_WORKER: &str = "The simulation has stopped: its program did not load, or ran out of memory. Load the page again; it comes back to this run.";
     /// A file beside a live cluster.
-    pub const FILE_BESIDE_LIVE: &str = "Go to the laboratory first: a trace cannot be shown beside a live cluster.";
+    pub const FILE_BESIDE_LIVE: &str = "Go to the laboratory first: a file cannot be opened beside a live cluster.";
     /// The module that reads and writes traces cannot be fetched.
     pub const NO_TRACES: &str =
         "The part of the page that reads and writes traces could not be loaded: check the connection, and try again.";
@@ -106,6 +106,10 @@ pub mod notice {
 
     /// A key that needs a node.
     pub const SELECT_FIRST: &str = "Select a node first: click it, or press its number.";
+    /// A key that would change a run from a file.
+    pub const ONLY_RECORDED: &str = "This run is recorded in a file, so nothing in it can be changed.";
+    /// A key for a command that a live cluster does not offer.
+    pub const NOT_OFFERED: &str = "This cluster does not take that command from the page.";
     /// The address names nothing that the page knows.
     pub const UNKNOWN_ADDRESS: &str = "the address names no run that this page knows";
     /// Follows the error about an invalid link at the start of a visit.

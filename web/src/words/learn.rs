@@ -65,3 +65,9 @@ pub fn run(lesson: &str, page: usize) -> String {
 pub fn refused(file: &str, error: &dyn core::fmt::Display) -> String {
     format!("{file} cannot be opened: {error}")
 }
+
+/// A file that came to the lesson stage and opens in the laboratory.
+#[must_use]
+pub fn no_pages(file: &str) -> String {
+    format!("{file} has no [[page]], so it is no lesson. It opens as a scenario.")
+}

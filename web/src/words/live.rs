@@ -24,6 +24,8 @@ pub const JOIN: &str = "Join";
 pub const TOKEN: &str = "The link holds a token that lets you crash nodes, so the server gives it to no page. This tab remembers it until you close the tab.";
 /// The text in the field is no such link.
 pub const NO_LINK: &str = "This is not the link of a live cluster. Copy all of it, from http to the end of the token.";
+/// The address names a cluster, and no token.
+pub const NO_TOKEN: &str = "The link lacks its token. Copy all of it, from http to the end of the token.";
 /// The link to the manual.
 pub const OWN_NODES: &str = "Watch nodes that you run yourself";
 /// The link to the laboratory.

@@ -146,6 +146,7 @@ pub fn detail(found: &Counterexample, protocol: ProtocolName) -> String {
     };
     match found.property.as_str() {
         INVARIANT => String::new(),
+        _ if found.detail.is_empty() => String::new(),
         // This one quotes the clients' keys and values.
         property::LINEARIZABILITY => format!("{}.", found.detail),
         _ => joined(found.detail.split(' ').map(written_out), " ") + ".",

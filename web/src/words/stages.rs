@@ -190,6 +190,14 @@ pub mod hints {
         format!("{node} leads. Crash it{k}, or draw a [[partition]]{x} that leaves it with a minority.")
     }
 
+    /// A cluster of one voter.
+    #[must_use]
+    pub fn only_voter(node: NodeId, device: Device) -> String {
+        let p = device.keys(" (P)");
+        let k = device.keys(" (K)");
+        format!("{node} is the only voter, a [[majority]] by itself. Send a request{p}, or select it and crash it{k}.")
+    }
+
     /// A proposer that has won its ballot in a Paxos without a leader.
     #[must_use]
     pub fn proposer(node: NodeId, device: Device) -> String {

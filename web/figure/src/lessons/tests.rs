@@ -42,6 +42,17 @@ fn each_event_that_a_lesson_names_occurs_in_its_run_before_its_page_stops() {
 }
 
 #[test]
+fn no_verdict_is_a_bare_value_or_a_second_no() {
+    for (lesson, explained) in all().zip(EXPLAINED) {
+        for (page, answer) in lesson.file.pages.iter().zip(explained) {
+            let say = page.choices[*answer].say.as_str();
+            let is_value = say.chars().all(|it| it.is_ascii_digit()) || say.chars().all(char::is_lowercase);
+            assert!(!is_value && !matches!(say, "Yes" | "No" | "Nothing" | "Nobody"), "{}: {say}", page.ask.text);
+        }
+    }
+}
+
+#[test]
 fn the_check_finds_what_a_page_says_and_its_run_does_not_show() {
     assert_eq!(problems(example()), [""; 0]);
     for (right, wrong, problem) in [
