@@ -5,7 +5,7 @@
 //! opens shortly before its violation, plays, and pauses there.
 
 use quorumscope_core::rules::{Rule, RuleKind};
-use quorumscope_lab::check::property::{LINEARIZABILITY, LIVENESS};
+use quorumscope_lab::check::property;
 use quorumscope_lab::scenario::{Fact, When};
 
 use super::cursor::Place;
@@ -306,7 +306,7 @@ impl Model {
         let (When::At(at), [Fact::Violation(Some(property))]) = (&expect.when, &expect.facts[..]) else { return None };
         let seen = self.cursor.view.violations.iter().find(|seen| seen.at == *at && seen.property == *property);
         // These two leave no record. Only the expectation tells of them, and it has no details.
-        let is_unrecorded = [LINEARIZABILITY, LIVENESS].contains(&property.as_str());
+        let is_unrecorded = [property::LINEARIZABILITY, property::LIVENESS].contains(&property.as_str());
         let (detail, node) = match seen {
             Some(seen) => (seen.detail.clone(), seen.node),
             None if is_unrecorded && self.verdicts().first() == Some(&Some(true)) => (String::new(), None),

@@ -3,7 +3,6 @@
 use std::collections::VecDeque;
 use std::path::Path;
 
-use quorumscope_lab::check::property;
 use quorumscope_lab::scenario::ProtocolName;
 
 use super::*;
