@@ -217,7 +217,7 @@ impl Component for App {
         let live = !model.offers.past;
         let sheet = |which: Sheet| (model.sheet == Some(which)).then_some("open");
         let shown = model.shown_views();
-        let has_two = shown.has_two() && model.has_two;
+        let has_two = shown == Views::Both || shown.has_two() && model.has_two;
         let views = match shown {
             Views::Both | Views::Lanes if has_two => "both",
             Views::Both | Views::Ring | Views::Lanes | Views::Round => "ring-only",
@@ -307,6 +307,9 @@ impl App {
         ) || pair::is_new_page(&action)
         {
             self.leave_in_history();
+        }
+        if matches!(action, Action::Learn(Learn::Open(..) | Learn::Resume)) {
+            self.leave_for_lesson();
         }
         // If the inspector is a sheet, a tap on a node or a log entry opens it. Lecture mode keeps the stage in view.
         let picture = self.model.shown_views().has_picture();
