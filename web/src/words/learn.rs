@@ -69,5 +69,5 @@ pub fn refused(file: &str, error: &dyn core::fmt::Display) -> String {
 /// A file that came to the lesson stage and opens in the laboratory.
 #[must_use]
 pub fn no_pages(file: &str) -> String {
-    format!("{file} has no [[page]], so it is no lesson. It opens as a scenario.")
+    format!("{file} has no pages, so it is no lesson. It opens as a scenario.")
 }
