@@ -94,7 +94,8 @@ const RUNNERS = {
   html: ({ code }) => inBrowser(`${code}<script src="quorum-scope.js"></script>`),
   toml({ code, file }) {
     writeFileSync(join(cwd, file ?? "example.toml"), code);
-    const command = ["federation.toml", "range.toml"].includes(file) ? "federation run" : "run";
+    const isLesson = /^\[\[page\]\]$/m.test(code);
+    const command = ["federation.toml", "range.toml"].includes(file) ? "federation run" : isLesson ? "lesson" : "run";
     // pages.test.js starts the figures, and figures.test.js checks their captions.
     if (!code.startsWith("#: quorum-scope")) quorumscope(`${command} ${file ?? "example.toml"}`);
   },
