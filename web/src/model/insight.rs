@@ -343,7 +343,7 @@ fn turn(timeline: &Timeline, mark: &Mark) -> Option<(u64, Line)> {
     told.find_map(|(at, record)| Some((at, line(timeline, record).filter(|line| line.headline)?)))
 }
 
-/// The line of the last leader that stepped down before a position. No mark stands there.
+/// The line of the last leader that stepped down before a position. The timeline does not mark it.
 fn stepped_down(timeline: &Timeline, position: u64) -> Option<(u64, Line)> {
     let now = timeline.record(position.checked_sub(1)?)?.at;
     let mut bands = timeline.terms().iter().rev().filter(|_| !timeline.protocol().presentation().rotates);

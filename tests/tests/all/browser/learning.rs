@@ -1,4 +1,4 @@
-//! Can somebody learn from the page alone, with a pointer, with a remote, or on a phone?
+//! Can a student learn from the page alone, with a pointer, with a remote, or on a phone?
 
 use fantoccini::key::Key;
 

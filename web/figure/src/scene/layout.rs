@@ -149,7 +149,7 @@ impl Layout {
                 sides.push(Side { nodes: group.clone(), bounds: seats.bounds, inside: seats.inside });
             }
         }
-        // If each client has a side with room above it, it stands there.
+        // Each client goes above its side, if all sides have room.
         let top = sides.iter().map(|side| side.bounds.from.y).fold(size.height, f64::min);
         let is_one_row = sides.windows(2).all(|pair| pair[0].bounds.to.x < pair[1].bounds.from.x);
         let is_above = cast.clients.len() <= sides.len() && is_one_row && top - area.from.y > 2.0 * half + 16.0;
