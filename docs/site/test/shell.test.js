@@ -15,7 +15,7 @@ const PAGES = [
   ["Laboratory", "#laboratory", "[data-node]"],
   ["Live", "#live", "main:not(#still, #not-there)"],
   ["Your logs", "story.html", "[data-testid=example]"],
-  ["Map", "map.html", "#picture .site"],
+  ["Map", "map.html", "[data-pace=paused] #picture .site"],
   ["Docs", "docs/", "article"],
 ];
 
@@ -38,6 +38,8 @@ async function arrive(tab, [name, , running]) {
   await link(tab, name).click();
   await tab.locator(".places [aria-current=page]", { hasText: name }).waitFor();
   await tab.locator(running).first().waitFor({ state: "attached" });
+  // A page dims its picture while it computes, and axe would measure that contrast.
+  await tab.locator(".computing").first().waitFor({ state: "detached" });
 }
 
 test("on a phone every page reaches every other, keeps the theme, and answers the same keys", async () => {
