@@ -13,7 +13,7 @@
 //!
 //! 1. `os`: clocks, random bytes and locks.
 //! 2. `storage`: the [`Store`], its files and its writer thread.
-//! 3. `setup`: [`config`], [`keys`], [`token`], [`tls`] and [`backup`].
+//! 3. `setup`: [`config`], [`keys`], [`token`], [`tls`], [`backup`] and [`advice`].
 //! 4. `net`: the links to the [`peers`] and to the relay.
 //! 5. `node`: the event loop of one key-value node.
 //! 6. [`groups`]: many Raft groups in one process, and the event loops of a federation and of shards.
@@ -40,6 +40,7 @@ pub use node::handle::{Commit, Commits, Compacted, Executed, FORMAT_KEY, Handle,
 pub use node::hooks::{Hooks, NoHooks};
 pub use node::observed::{Counters, LATENCY_BOUNDS_US, Observed, Span};
 pub use node::propose::{Placed, ProposeError};
+pub use node::replica::change::VoterChange;
 pub use node::settings::ROOM;
 pub use node::{DaemonError, Node, NodeSettings, StartError};
 pub use os::clock::{Clock, unix_now_us};
@@ -49,7 +50,8 @@ pub use server::daemon::{Daemon, Retired};
 pub use server::group_daemon::GroupDaemon;
 pub use server::host::{Host, HostError, HostSettings};
 pub use server::{api, telemetry};
-pub use setup::{backup, config, keys, tls, token};
+pub use setup::sort::Sort;
+pub use setup::{advice, backup, config, keys, tls, token};
 pub use storage::disk::{
     Damage, Disk, DiskFaults, DiskSettings, DiskStore, Durable, Identity, NEWEST_FORMAT, Refusal, Usage, repair,
 };

@@ -6,12 +6,14 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
+use quorumscope_core::quorum;
 use quorumscope_core::types::NodeId;
 use quorumscope_node::api::client::Client;
-use quorumscope_node::{NEWEST_FORMAT, backup};
+use quorumscope_node::{NEWEST_FORMAT, Sort, backup};
 use serde_json::{Value, json};
 
 use super::kv::Target;
+use super::voters;
 use crate::failure::Failure;
 use crate::report;
 
@@ -35,13 +37,18 @@ enum Command {
         #[arg(long)]
         json: bool,
     },
-    /// Add a node as a learner
+    /// Add a node: under raft and paxos as a learner, and otherwise as a voter
     Add {
         /// The node, such as n4
         node: NodeId,
         /// Add it as an observer, which never votes
         #[arg(long)]
         observer: bool,
+        /// Under pbft, hotstuff and hybrid: remove this voter in the same step
+        #[arg(long, value_name = "NODE", conflicts_with = "observer")]
+        replaces: Option<NodeId>,
+        #[command(flatten)]
+        key: Key,
     },
     /// Give a learner a vote, once it has caught up
     Promote {
@@ -52,6 +59,8 @@ enum Command {
     Remove {
         /// The member
         node: NodeId,
+        #[command(flatten)]
+        key: Key,
     },
     /// Make a voter the leader
     Transfer {
@@ -73,16 +82,31 @@ enum Command {
     },
 }
 
+#[derive(Debug, Args)]
+struct Key {
+    /// Under pbft, hotstuff and hybrid: the ca.key that signs the change [default: beside the cluster's ca.crt]
+    #[arg(long = "key", id = "key", value_name = "FILE")]
+    file: Option<PathBuf>,
+}
+
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     arguments.target.with_client(async |mut client| {
         let line = match &arguments.command {
             Command::Status { json } => return status(&client, *json).await,
-            Command::Add { node, observer } => {
-                change(&mut client, if *observer { "observe" } else { "add" }, *node).await?
+            Command::Add { node, observer: true, key: Key { file: None }, .. } => {
+                change(&mut client, "observe", *node).await?
             }
-            Command::Promote { node } => change(&mut client, "promote", *node).await?,
-            Command::Remove { node } => change(&mut client, "remove", *node).await?,
+            Command::Add { observer: true, .. } => return Err(Failure::input("an observer needs no --key")),
+            Command::Add { node, replaces, key, .. } => {
+                add_or_remove(&mut client, (Some(*node), *replaces), key).await?
+            }
+            Command::Promote { node } => match voters::status(&client).await {
+                Some(now) if voters::has_vote(&now, &node.to_string()) => members(&now),
+                Some(_) => return Err(Failure::input(format!("this cluster has no learners; use `admin add {node}`"))),
+                None => change(&mut client, "promote", *node).await?,
+            },
+            Command::Remove { node, key } => add_or_remove(&mut client, (None, Some(*node)), key).await?,
             Command::Transfer { node } => {
                 let answer = client.post("/raft/transfer", &json!({ "to": node.to_string() })).await?;
                 format!("{node} leads in term {}", answer["term"])
@@ -101,11 +125,38 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     })
 }
 
+/// `nodes` are the one to add and the one to remove.
+async fn add_or_remove(
+    client: &mut Client,
+    nodes: (Option<NodeId>, Option<NodeId>),
+    key: &Key,
+) -> Result<String, Failure> {
+    let Some(now) = voters::status(client).await else {
+        return match (nodes, &key.file) {
+            ((Some(node), None), None) => change(client, "add", node).await,
+            ((None, Some(node)), None) => change(client, "remove", node).await,
+            _ => Err(Failure::input(
+                "--replaces and --key need a running voter of pbft, hotstuff or hybrid; none answers",
+            )),
+        };
+    };
+    let beside = client.ca().map(|ca| ca.with_file_name("ca.key"));
+    let file = key.file.clone().or(beside).unwrap_or_else(|| "ca.key".into());
+    let answer = voters::change(client, now, nodes, &file).await?;
+    if quorum::faulty(names(&answer["voters"]).count() as u32) == 0 {
+        eprintln!("warning: fewer than four voters tolerate no liar");
+    }
+    Ok(members(&answer))
+}
+
 async fn change(client: &mut Client, how: &str, node: NodeId) -> Result<String, Failure> {
-    let answer = client.post("/raft/members", &json!({ how: [node.to_string()] })).await?;
+    Ok(members(&client.post("/raft/members", &json!({ how: [node.to_string()] })).await?))
+}
+
+fn members(answer: &Value) -> String {
     let groups = KINDS.iter().map(|kind| (kind, names(&answer[kind]).collect::<Vec<_>>().join(", ")));
     let groups = groups.filter(|(_, nodes)| !nodes.is_empty()).map(|(kind, nodes)| format!("{kind}: {nodes}"));
-    Ok(groups.collect::<Vec<_>>().join("; "))
+    groups.collect::<Vec<_>>().join("; ")
 }
 
 const KINDS: [&str; 3] = ["voters", "learners", "observers"];
@@ -120,8 +171,28 @@ async fn save(client: &mut Client, file: &Path) -> Result<String, Failure> {
     }
     let bytes = client.backup().await?;
     let (_, snapshot) = backup::decode(&bytes).map_err(|error| Failure::environment(error.to_string()))?;
+    verify(client, &bytes)?;
     write_durably(file, &bytes).map_err(|error| Failure::writing(file, &error))?;
     Ok(format!("{}: the state at index {}, {} bytes", file.display(), snapshot.meta.index, bytes.len()))
+}
+
+/// The replica that made a signed backup may lie. Say so now, and not on the day of the restore.
+fn verify(client: &Client, bytes: &[u8]) -> Result<(), Failure> {
+    if !backup::sort(bytes).is_ok_and(Sort::is_byzantine)
+        && trusted(client).is_none_or(|it| !it.cluster.sort().is_byzantine())
+    {
+        return Ok(());
+    }
+    let Some(trust) = trusted(client) else {
+        eprintln!("warning: the signatures are not verified, because no cluster.toml is beside the cluster's ca.crt");
+        return Ok(());
+    };
+    let forged = |error| Failure::environment(format!("{error}. Ask another replica with --endpoint"));
+    backup::verify(bytes, Some(&trust)).map(drop).map_err(forged)
+}
+
+fn trusted(client: &Client) -> Option<backup::Trust> {
+    backup::Trust::load(&client.ca()?.with_file_name("cluster.toml")).ok()
 }
 
 /// The name appears only once the content is on disk. Only the owner may read it, because it holds every value.

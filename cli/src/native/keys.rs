@@ -5,10 +5,12 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use quorumscope_node::backup;
+use quorumscope_core::types::NodeId;
+use quorumscope_node::backup::{self, Trust, Verified};
 use quorumscope_node::config::{Capacity, NodeConfig, ProtocolKind, Regions, parse_duration};
 use quorumscope_node::keys::{self, KeysError, Plan};
 use quorumscope_node::token::Operation;
+use quorumscope_node::{Sort, advice};
 
 use crate::failure::Failure;
 
@@ -94,6 +96,12 @@ pub struct Shape {
     /// Begin with the state of this backup
     #[arg(long, value_name = "FILE")]
     pub backup: Option<PathBuf>,
+    /// With a backup of pbft, hotstuff or hybrid: the old cluster's cluster.toml, whose keys verify the backup
+    #[arg(long, value_name = "FILE", requires = "backup")]
+    trust: Option<PathBuf>,
+    /// With --trust: accept only a backup of exactly these voters, such as n1,n2,n3,n5
+    #[arg(long, value_name = "NODES", value_delimiter = ',', requires = "trust")]
+    voters: Vec<NodeId>,
     /// Divide the keys among this many Raft groups, up to 64
     #[arg(long, value_name = "N")]
     shards: Option<u16>,
@@ -117,25 +125,37 @@ impl Shape {
         let Self { observers, latency, protocol, port, .. } = *self;
         // Four is the smallest cluster that tolerates one liar.
         let nodes = self.nodes.unwrap_or(if protocol.is_byzantine() { 4 } else { 3 });
-        let name = |file: &Path| {
-            let bytes = std::fs::read(file).map_err(|error| Failure::reading(file, &error))?;
-            backup::name(&bytes).map_err(|error| Failure::input(format!("{}: {error}", file.display())))
-        };
-        let backup = self.backup.as_deref().map(name).transpose()?;
         let agents = self.federation.then_some(Capacity { cpu_milli: self.cpu_milli, memory_mib: self.memory_mib });
-        Ok(Plan {
+        let plan = Plan {
             nodes,
             observers,
             zones: self.zones.clone(),
             protocol,
             port,
             latency,
-            backup,
             agents,
             shards: self.shards,
             regions: Regions(self.regions.clone()),
             ..Plan::default()
-        })
+        };
+        let backup = self.backup.as_deref().map(|file| self.admit(file, plan.sort())).transpose()?;
+        Ok(Plan { backup, ..plan })
+    }
+
+    /// Checks that a cluster of this sort may begin from the backup, and returns the backup's name.
+    fn admit(&self, file: &Path, sort: Sort) -> Result<String, Failure> {
+        let bytes = std::fs::read(file).map_err(|error| Failure::reading(file, &error))?;
+        let refused = |error| Failure::input(format!("{}: {error}", file.display()));
+        backup::check_sort(&bytes, sort).map_err(refused)?;
+        let trust = self.trust.as_deref().map(Trust::load).transpose();
+        let voters = (!self.voters.is_empty()).then(|| self.voters.clone());
+        let trust = trust.map_err(|error| Failure::input(error.to_string()))?.map(|trust| Trust { voters, ..trust });
+        if let Some(Verified { voters, signers }) = backup::verify(&bytes, trust.as_ref()).map_err(refused)? {
+            let [voters, signers] =
+                [voters, signers].map(|nodes| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", "));
+            eprintln!("{} is signed by {signers}, a quorum of the voters {voters}", file.display());
+        }
+        backup::name(&bytes).map_err(refused)
     }
 }
 
@@ -154,8 +174,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         }
         Command::Add { dir, host, zone, region } => {
             let file = keys::add(dir, host.as_deref(), zone.as_deref(), region.as_deref()).map_err(failure)?;
-            let client = NodeConfig::load(&file).map(|it| keys::client_file(dir, &it.cluster.regions, it.node.id));
-            next_steps(&file, &client.unwrap_or_else(|_| dir.join("client.toml")))
+            next_steps(dir, &file)?
         }
         Command::Token { dir, subject, allow, prefix, expires } => {
             keys::token(dir, subject, allow, prefix, *expires).map_err(failure)? + "\n"
@@ -168,22 +187,26 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 }
 
 /// How the node of a new `node.toml` becomes a member.
-fn next_steps(file: &Path, client: &Path) -> String {
-    let (folder, client) = (file.parent().unwrap_or(file), client.display());
-    let (node, folder) = (folder.file_name().unwrap_or_default().display(), folder.display());
-    if NodeConfig::load(file).is_ok_and(|config| config.cluster.agents.is_some()) {
-        return format!(
-            "Wrote {folder}. Invite the node, copy both to its machine, and let it join:\n  \
-             quorumscope federation invite --config {client} > invitation\n  \
-             quorumscope federation join --config {} --invitation invitation\n",
-            file.display()
-        );
+fn next_steps(dir: &Path, file: &Path) -> Result<String, Failure> {
+    let NodeConfig { cluster, node, .. } =
+        NodeConfig::load_with(file, []).map_err(|error| Failure::input(error.to_string()))?;
+    let (folder, client) = (file.parent().unwrap_or(file).display(), keys::client_file(dir, &cluster.regions, node.id));
+    let line = |command: &String| format!("  quorumscope {command} --config {}\n", client.display());
+    let admission: String = advice::admission(cluster.sort(), node.id).iter().map(line).collect();
+    if cluster.sort() == Sort::Federation {
+        return Ok(format!(
+            "Wrote {folder}. Invite the node, copy both to its machine, let it join, and start it:\n  \
+             quorumscope federation invite --config {} > invitation\n  \
+             quorumscope federation join --config {file} --invitation invitation && quorumscope node --config {file}\n\
+             If it shall vote:\n{admission}",
+            client.display(),
+            file = file.display()
+        ));
     }
-    format!(
-        "Wrote {folder}. Copy it to its machine, start the node, and add it to the cluster:\n{}  \
-         quorumscope admin add {node} --config {client}\n",
-        start(file, None)
-    )
+    let start = start(file, None);
+    Ok(format!(
+        "Wrote {folder}. Copy it to its machine, start the node, and add it to the cluster:\n{start}{admission}"
+    ))
 }
 
 fn start(file: &Path, backup: Option<&Path>) -> String {

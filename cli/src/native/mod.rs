@@ -8,6 +8,7 @@ mod kv;
 pub mod members;
 mod node;
 mod shards;
+mod voters;
 
 use std::process::ExitCode;
 

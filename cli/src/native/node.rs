@@ -36,7 +36,7 @@ pub struct Arguments {
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let config = NodeConfig::load(&arguments.config).map_err(|error| Failure::input(error.to_string()))?;
     let (node, data) = (config.node.id, config.node.data.clone());
-    let failed = |error| failure(&data, &error);
+    let failed = |error| failure(&config, &error);
     if arguments.init {
         Daemon::init(&config).map_err(failed)?;
         println!("formatted {} for {node}", data.display());
@@ -60,18 +60,18 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 /// The first signal stops the node in order. A second one ends it at once, for a disk that hangs.
 /// A federation's node ends at the first, because its peers need no handover. A sharded node does too.
 async fn serve(config: NodeConfig) -> Result<(), Failure> {
-    let data = config.node.data.clone();
+    let own = config.clone();
     let stopped = |fact: String| Failure::environment(format!("the node stopped: {fact}"));
     let mut stop = std::pin::pin!(told_to_stop());
     if config.cluster.agents.is_some() || config.cluster.shards.is_some() {
         let run = async { Ok(GroupDaemon::start(config).await?.failure().await) };
         let ended = tokio::select! { biased; () = stop => return Ok(()), ended = run => ended };
-        return Err(ended.map_or_else(|error| failure(&data, &error), stopped));
+        return Err(ended.map_or_else(|error| failure(&own, &error), stopped));
     }
     let mut daemon = tokio::select! {
         biased;
         () = &mut stop => return Ok(()),
-        started = Daemon::start(config) => started.map_err(|error| failure(&data, &error))?,
+        started = Daemon::start(config) => started.map_err(|error| failure(&own, &error))?,
     };
     tokio::select! {
         () = stop => {}
@@ -90,7 +90,7 @@ fn retire(config: &NodeConfig, lost: &[NodeId], path: &Path) -> Result<(), Failu
     let Retired { backup, last, survivors } = Daemon::retire(config, lost).map_err(|error| {
         // The file is ours, and empty.
         drop(std::fs::remove_file(path));
-        failure(&config.node.data, &error)
+        failure(config, &error)
     })?;
     file.write_all(&backup).and_then(|()| file.sync_all()).map_err(|error| Failure::writing(path, &error))?;
     println!("retired {}; {} ends at term {}, index {}", config.node.id, path.display(), last.term.0, last.index.0);
@@ -101,13 +101,14 @@ fn retire(config: &NodeConfig, lost: &[NodeId], path: &Path) -> Result<(), Failu
     Ok(())
 }
 
-fn failure(data: &Path, error: &DaemonError) -> Failure {
+fn failure(config: &NodeConfig, error: &DaemonError) -> Failure {
+    let data = &config.node.data;
     match error {
         DaemonError::Input(problem) => Failure::input(problem),
         DaemonError::Store(StoreError::Formatted | StoreError::Foreign(_) | StoreError::Retired) => {
             Failure::input(format!("{}: {error}", data.display()))
         }
-        DaemonError::Store(_) => Failure::environment(format!("{}: {error}", data.display())),
+        DaemonError::Store(_) => Failure::environment(format!("{}: {}", data.display(), error.with_remedy(config))),
         _ => Failure::environment(error.to_string()),
     }
 }

@@ -7,6 +7,8 @@ use quorumscope_core::protocols::raft::ConfigError;
 
 use crate::net::peers::PeerError;
 use crate::os::entropy::NoEntropy;
+use crate::setup::advice;
+use crate::setup::config::NodeConfig;
 use crate::storage::store::StoreError;
 
 /// Why a node does not start.
@@ -47,6 +49,26 @@ pub enum DaemonError {
 }
 
 impl DaemonError {
+    /// The error, and for a lost store the remedy that this node's cluster has.
+    #[must_use]
+    pub fn with_remedy(&self, config: &NodeConfig) -> String {
+        let remedy = || advice::remedy(&config.cluster, config.node.id);
+        let first_step = if config.cluster.backup.is_some() && config.cluster.is_founder(config.node.id) {
+            "`node --restore`"
+        } else if config.cluster.agents.is_some() && !config.cluster.is_founder(config.node.id) {
+            "`federation join`"
+        } else {
+            "`node --init`"
+        };
+        match self {
+            Self::Store(StoreError::NotFormatted) => {
+                format!("{self}. Use {first_step} only if the node has never run. If its disk is lost, {}", remedy())
+            }
+            Self::Store(error) if error.is_loss() => format!("{self}; {}", remedy()),
+            _ => self.to_string(),
+        }
+    }
+
     pub(crate) fn input(problem: impl ToString) -> Self {
         Self::Input(problem.to_string())
     }

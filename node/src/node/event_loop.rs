@@ -51,6 +51,7 @@ pub(super) struct EventLoop<P: Native> {
     pub(super) monitor: Monitor,
     /// The cluster and the key with which it signs its clients' requests, under a Byzantine protocol.
     pub(super) signer: Option<(u64, Arc<dyn Signer>)>,
+    pub(super) replica: Option<super::replica::Replica>,
     pub(super) relay: Option<Link>,
     pub(super) peers: Option<Peers>,
     pub(super) writer: Writer<P::Hard>,
@@ -225,6 +226,7 @@ impl<P: Native> EventLoop<P> {
         }
         self.publish();
         self.send_messages();
+        self.sign_for_peers();
         self.monitor.look(now, self.executor.status());
         self.answer(now);
         self.publish();

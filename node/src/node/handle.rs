@@ -101,6 +101,7 @@ pub(crate) enum Control {
     Observe(oneshot::Sender<Observed>),
     Report(oneshot::Sender<Report>),
     SetPaused(bool),
+    Replica(super::replica::Request),
     Timeout,
     Snapshot,
     Stop,
@@ -206,7 +207,7 @@ impl Handle {
         self.ask(control).await.ok_or(ProposeError::Stopped)?
     }
 
-    async fn ask<T>(&self, control: impl FnOnce(oneshot::Sender<T>) -> Control) -> Option<T> {
+    pub(super) async fn ask<T>(&self, control: impl FnOnce(oneshot::Sender<T>) -> Control) -> Option<T> {
         let (ask, answer) = oneshot::channel();
         self.control.send(control(ask)).await.ok()?;
         answer.await.ok()

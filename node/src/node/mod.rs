@@ -32,6 +32,7 @@ pub(crate) mod packet;
 pub(crate) mod propose;
 pub(crate) mod protocols;
 mod relay;
+pub(crate) mod replica;
 mod requests;
 pub(crate) mod settings;
 pub(crate) mod signatures;
@@ -71,7 +72,7 @@ pub(crate) struct Extras {
     pub(crate) hooks: Box<dyn Hooks>,
     pub(crate) peers: Option<(Peers, mpsc::Receiver<(NodeId, Bytes)>)>,
     /// `Some` under a Byzantine protocol.
-    pub(crate) keys: Option<Keys>,
+    pub(crate) keys: Option<(Keys, replica::Replica)>,
     pub(crate) tracing: Option<Tracing>,
     /// The first voters, as the settings name them.
     pub(crate) voters: Vec<NodeId>,
@@ -148,7 +149,8 @@ impl Node {
         let NodeSettings { node, cluster, config, relay, seed, clock } = settings;
         let Extras { mut hooks, peers, keys, tracing, voters, patience, log_limit } = extras;
         image.belongs_to(cluster, node).map_err(StoreError::from)?;
-        let (signer, verifier) = keys.map(|keys| ((cluster, keys.own), keys.members)).unzip();
+        let (keys, replica) = keys.unzip();
+        let (signer, verifier) = keys.map(|keys| ((cluster, keys.own), keys.members as _)).unzip();
         let mut executor =
             Recorded::<P, _>::start(&config, node, image, seed, clock, verifier, relay.is_some() && peers.is_none());
         if let Some(why) = other_members(image, &voters) {
@@ -170,6 +172,7 @@ impl Node {
             broken: watch::Sender::new(None),
             executor,
             signer,
+            replica,
             relay: relay.map(|address| Link::keep(address, seed)),
             peers,
             writer,

@@ -28,6 +28,8 @@ pub(crate) enum Packet<M> {
     Fetch(u64),
     /// A part of the sender's encoded image. `made` tells its images apart.
     Part { made: Mono, offset: u64, total: u64, data: Bytes },
+    /// Keys and signatures of Byzantine replicas.
+    Replica(super::replica::Notice),
 }
 
 impl<M: Serialize> Packet<M> {
@@ -45,6 +47,8 @@ impl<P: Native> EventLoop<P> {
                 self.work.target = self.work.target.or_else(|| P::leader_commit(&message));
                 self.executor.on_message(from, RecordId { origin: from, sequence }, message);
             }
+            Ok(Packet::Replica(notice)) => self.on_notice(from, notice),
+            Ok(Packet::Requests(_)) if self.is_outsider(from) => {}
             Ok(Packet::Requests(bundle)) => self.executor.on_bundle(from, bundle),
             Ok(Packet::Fetch(offset)) => self.send_part(from, offset),
             Ok(Packet::Part { .. }) => {}
@@ -74,7 +78,7 @@ impl<P: Native> EventLoop<P> {
     pub(super) fn send_to_voters(&self, bundle: &Arc<Bundle>) {
         let Some(peers) = &self.peers else { return };
         let packet = Packet::<P::Message>::Requests(Arc::clone(bundle)).encode();
-        for voter in self.executor.members().voters.iter().filter(|voter| **voter != self.node) {
+        for voter in self.members().voters.iter().filter(|voter| **voter != self.node) {
             peers.send(*voter, packet.clone());
         }
     }

@@ -1,9 +1,12 @@
 //! What the native node needs to know about each protocol.
 
+use std::sync::Arc;
+
+use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::{self, AllOn, Raft};
 use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft};
 use quorumscope_core::record::{AnyMessage, Recordable};
-use quorumscope_core::replica::epoch::Epochs;
+use quorumscope_core::replica::epoch::{EpochProof, Epochs};
 use quorumscope_core::types::LogIndex;
 
 /// A protocol that the native node runs.
@@ -15,6 +18,11 @@ pub(crate) trait Native:
 
     /// The index that a leader's message says is committed.
     fn leader_commit(_message: &Self::Message) -> Option<LogIndex> {
+        None
+    }
+
+    /// The proofs of all epochs so far, and the members of the current one. Only a Byzantine protocol has epochs.
+    fn epochs(&self) -> Option<(&[Arc<EpochProof>], &Membership)> {
         None
     }
 
@@ -39,10 +47,22 @@ impl Native for Raft<AllOn> {
 
 impl Native for paxos::Paxos<AllOn> {}
 
-impl Native for Epochs<pbft::Pbft<AllOn>> {}
+impl Native for Epochs<pbft::Pbft<AllOn>> {
+    fn epochs(&self) -> Option<(&[Arc<EpochProof>], &Membership)> {
+        Some((self.proofs(), self.members()))
+    }
+}
 
-impl Native for Epochs<hybrid::Hybrid<AllOn>> {}
+impl Native for Epochs<hybrid::Hybrid<AllOn>> {
+    fn epochs(&self) -> Option<(&[Arc<EpochProof>], &Membership)> {
+        Some((self.proofs(), self.members()))
+    }
+}
 
 impl Native for Epochs<hotstuff::HotStuff<AllOn>> {
     const LEADERS_ROTATE: bool = true;
+
+    fn epochs(&self) -> Option<(&[Arc<EpochProof>], &Membership)> {
+        Some((self.proofs(), self.members()))
+    }
 }

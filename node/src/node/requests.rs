@@ -55,6 +55,7 @@ impl<P: Native> EventLoop<P> {
             Control::Observe(answer) => drop(answer.send(self.observe(now))),
             Control::Report(answer) => drop(answer.send(self.executor.report())),
             Control::SetPaused(paused) => self.set_paused(paused),
+            Control::Replica(request) => self.on_replica_request(request),
             Control::Stop => self.begin_to_stop(),
             Control::Timeout | Control::Snapshot | Control::Transfer(..) | Control::Change(..) if self.work.paused => {}
             Control::Timeout => self.executor.on_timeout_asked(),
@@ -76,6 +77,7 @@ impl<P: Native> EventLoop<P> {
         match self.executor.broken() {
             Some(_) => Some(self.why_over()),
             None if self.is_leaving() => Some(ProposeError::NotLeader { leader: self.other_leader() }),
+            None if self.is_outsider(self.node) => Some(ProposeError::NotLeader { leader: None }),
             None => self.gateway.is_full().then_some(ProposeError::Overloaded),
         }
     }
@@ -147,6 +149,7 @@ impl<P: Native> EventLoop<P> {
     /// Forgets old requests, frees a full disk, and repeats those that a Byzantine protocol may have lost (PBFT §4.1).
     pub(super) fn sweep(&mut self, now: Mono) {
         self.gateway.expire(now);
+        self.share_keys(now);
         // Only a snapshot frees the log, and shows that deletes have shrunk the state.
         let is_long = |limit| self.executor.log().bytes_after(self.snapshot_index()) > limit;
         let relieves = self.is_full() && now >= self.work.next_relief;
@@ -238,7 +241,8 @@ impl<P: Native> EventLoop<P> {
 
     fn observe(&self, now: Mono) -> Observed {
         let counters = Counters { forged: self.executor.forged(), ..self.monitor.counters.clone() };
-        Observed::of(&self.executor, self.work.target, self.gateway.len(), self.writer.wait(now), counters)
+        let of = Observed::of(&self.executor, self.work.target, self.gateway.len(), self.writer.wait(now), counters);
+        Observed { members: self.members().clone(), ..of }
     }
 }
 

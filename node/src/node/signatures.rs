@@ -1,10 +1,10 @@
 //! The keys of a node under a Byzantine protocol.
 //!
 //! A node signs its own statements, and the requests of its REST clients. So a client trusts the node that it asks, and
-//! every member may submit requests. No client can sign as the operator.
+//! every voter may submit requests. No node can sign as the operator.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,6 +17,7 @@ use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term};
 
 use crate::node::gateway::home;
 use crate::os::clock::thread_time;
+use crate::os::lock;
 
 /// The processor time that this process has spent on signing and verifying.
 static SPENT_NS: AtomicU64 = AtomicU64::new(0);
@@ -93,24 +94,33 @@ impl Signers for OwnKey {
 #[derive(Debug)]
 pub(crate) struct Keys {
     pub(crate) own: Arc<dyn Signer>,
-    pub(crate) members: Arc<dyn Verifier>,
+    pub(crate) members: Arc<Members>,
 }
 
 impl Keys {
     pub(crate) fn new(node: NodeId, secret: [u8; 32], keys: &[(NodeId, PublicKey)]) -> Result<Self, KeyError> {
-        let mut ring = Ed25519Ring::default();
-        keys.iter().try_for_each(|(node, key)| ring.register(Identity::Node(*node), *key))?;
-        Ok(Self {
-            own: Arc::new(Timed(Ed25519Signer::new(Identity::Node(node), secret))),
-            members: Arc::new(Members { ring, nodes: keys.iter().map(|(node, _)| *node).collect() }),
-        })
+        let members = Arc::new(Members::default());
+        keys.iter().try_for_each(|(node, key)| members.register(Identity::Node(*node), *key))?;
+        Ok(Self { own: Arc::new(Timed(Ed25519Signer::new(Identity::Node(node), secret))), members })
     }
 }
 
-#[derive(Debug)]
-struct Members {
-    ring: Ed25519Ring,
-    nodes: Vec<NodeId>,
+/// The keys of the operator and of all known nodes, with or without a vote.
+#[derive(Debug, Default)]
+pub(crate) struct Members(Mutex<(Ed25519Ring, Vec<NodeId>)>);
+
+impl Members {
+    /// An identity keeps its first key.
+    pub(crate) fn register(&self, identity: Identity, key: PublicKey) -> Result<(), KeyError> {
+        let (ring, nodes) = &mut *lock(&self.0);
+        ring.register(identity, key)?;
+        if let Identity::Node(node) = identity
+            && !nodes.contains(&node)
+        {
+            nodes.push(node);
+        }
+        Ok(())
+    }
 }
 
 impl Verifier for Members {
@@ -122,12 +132,13 @@ impl Verifier for Members {
         };
         let by = |node: NodeId, claim: &Claim| Claim { by: Identity::Node(node), ..claim.clone() };
         let usual = |claim: &Claim| home_of(claim).map_or_else(|| claim.clone(), |node| by(node, claim));
-        let verify = |claims: &[Claim]| timed(|| self.ring.verify(claims));
+        let (ring, nodes) = &*lock(&self.0);
+        let verify = |claims: &[Claim]| timed(|| ring.verify(claims));
         if verify(&claims.iter().map(usual).collect::<Vec<_>>()).is_ok() {
             return Ok(());
         }
         let holds = |claim: &&Claim| match home_of(claim) {
-            Some(_) => self.nodes.iter().any(|node| verify(&[by(*node, claim)]).is_ok()),
+            Some(_) => nodes.iter().any(|node| verify(&[by(*node, claim)]).is_ok()),
             None => verify(std::slice::from_ref(claim)).is_ok(),
         };
         claims.iter().find(|claim| !holds(claim)).map_or(Ok(()), |claim| Err(Forged { by: claim.by }))

@@ -20,6 +20,7 @@ pub(crate) mod shards;
 mod status;
 #[cfg(test)]
 mod tests;
+mod voters;
 
 use std::io;
 use std::sync::Arc;

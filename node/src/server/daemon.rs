@@ -3,6 +3,7 @@
 //! `offline` formats, restores and retires a data folder. `repair` mends a damaged log before the node starts. `otlp`
 //! sends spans and metrics to a collector.
 
+mod founding;
 mod offline;
 mod otlp;
 mod repair;
@@ -21,6 +22,7 @@ use tokio::task::JoinSet;
 use crate::net::peers::Peers;
 use crate::node::hooks::{Hooks, NoHooks};
 use crate::node::protocols::Native;
+use crate::node::replica::Replica;
 use crate::node::signatures::Keys;
 use crate::node::{DaemonError, Extras, Node, NodeSettings, settings};
 use crate::os::clock::{Clock, unix_now_us};
@@ -113,7 +115,10 @@ impl Daemon {
         let extras = Extras {
             hooks,
             peers: Some((peers.clone(), packets)),
-            keys,
+            keys: keys.map(|keys| {
+                let replica = Replica::new(&config, Arc::clone(&keys.members));
+                (keys, replica)
+            }),
             tracing: config.telemetry.otlp_endpoint.is_some().then_some((spans, one_in)),
             voters: config.cluster.with_role(Role::Voter),
             patience: settings::patience(&config),

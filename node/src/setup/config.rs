@@ -358,6 +358,15 @@ impl Cluster {
         }
         Ok(Source::read(path, [])?.parse::<File>()?.cluster)
     }
+
+    /// Reads the `[cluster]` section of a file that may hold others.
+    pub(crate) fn section_of(path: &Path) -> Result<Self, ConfigError> {
+        #[derive(Deserialize)]
+        struct File {
+            cluster: Cluster,
+        }
+        Ok(Source::read(path, [])?.parse::<File>()?.cluster)
+    }
 }
 
 impl ProtocolKind {

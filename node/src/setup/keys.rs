@@ -141,8 +141,6 @@ impl Plan {
             format!("{} hosts do not fit {total} nodes; name one host for all, or one for each", self.hosts.len())
         } else if !self.zones.iter().all(name) {
             format!("a zone's name is 1 to {MAX_ZONE_BYTES} ASCII characters without spaces; write --zones a,b,c")
-        } else if self.backup.is_some() && self.protocol.is_byzantine() {
-            "only a raft or paxos cluster begins from a backup; change --protocol".into()
         } else if self.agents.is_some() && (self.protocol != ProtocolKind::Raft || self.backup.is_some()) {
             "a federation runs on raft and begins empty; leave out --protocol and --backup".into()
         } else if self.latency.is_some() && self.zones.len().max(regions) < 2 {

@@ -1,8 +1,10 @@
 //! The files that an operator handles: configuration, keys, certificates, tokens and backups.
 
+pub mod advice;
 pub mod backup;
 pub mod config;
 pub mod keys;
 pub(crate) mod secret;
+pub mod sort;
 pub mod tls;
 pub mod token;

@@ -13,6 +13,7 @@ use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 pub use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
+use tokio_rustls::rustls::server::danger::ClientCertVerifier;
 use tokio_rustls::rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
 use tokio_rustls::rustls::version::TLS13;
 use tokio_rustls::rustls::{self, ClientConfig, ConfigBuilder, RootCertStore, ServerConfig, WantsVerifier, client};
@@ -90,7 +91,40 @@ pub(crate) fn node_name(node: NodeId, cluster: u64) -> String {
 pub(crate) fn certified_key(certificate: &CertificateDer<'_>, node: NodeId, cluster: u64) -> Option<PublicKey> {
     let parsed = ParsedCertificate::try_from(certificate).ok()?;
     client::verify_server_name(&parsed, &node_name(node, cluster).try_into().ok()?).ok()?;
-    parsed.subject_public_key_info().strip_prefix(&KEY_INFO_PREFIX)?.try_into().ok().map(PublicKey)
+    key_of(&parsed)
+}
+
+/// The cluster's authority, for certificates that peers pass on.
+#[derive(Debug)]
+pub(crate) struct Issuer {
+    cluster: u64,
+    verifier: Arc<dyn ClientCertVerifier>,
+    key: Option<PublicKey>,
+}
+
+impl Issuer {
+    pub(crate) fn of(config: &NodeConfig) -> Result<Self, TlsError> {
+        let ca = &config.federation.tls.ca;
+        let verifier = WebPkiClientVerifier::builder_with_provider(roots(ca)?, provider()).build();
+        let key = certificates(ca)?.first().and_then(|first| key_of(&ParsedCertificate::try_from(first).ok()?));
+        Ok(Self { cluster: config.cluster.id, verifier: verifier.map_err(|error| unfit(config, &error))?, key })
+    }
+
+    /// The key of the first certificate in `ca.crt`, if it is an Ed25519 key.
+    pub(crate) fn key(&self) -> Option<PublicKey> {
+        self.key
+    }
+
+    /// The key in a DER certificate, if the authority has issued it to this node.
+    pub(crate) fn certifies(&self, certificate: &[u8], node: NodeId) -> Option<PublicKey> {
+        let certificate = CertificateDer::from(certificate);
+        self.verifier.verify_client_cert(&certificate, &[], UnixTime::now()).ok()?;
+        certified_key(&certificate, node, self.cluster)
+    }
+}
+
+fn key_of(certificate: &ParsedCertificate<'_>) -> Option<PublicKey> {
+    certificate.subject_public_key_info().strip_prefix(&KEY_INFO_PREFIX)?.try_into().ok().map(PublicKey)
 }
 
 /// Named here, because a program that embeds the node may compile a second provider.

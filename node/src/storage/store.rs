@@ -49,17 +49,14 @@ pub trait Store<H>: Send + 'static {
     fn disk(&self) -> Disk;
 }
 
-/// Why a store failed, and what the operator does.
+/// Why a store failed, and what the operator does. The remedy for a [loss](Self::is_loss) depends on the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {
     /// A write does not continue the log.
     #[error(transparent)]
     Gap(#[from] Gap),
     /// The folder is missing or empty.
-    #[error(
-        "the data folder holds no store; check that its disk is mounted. Use --init only for a node that has never run, \
-         and replace a node that lost its disk under a new id"
-    )]
+    #[error("the data folder holds no store; check that its disk is mounted")]
     NotFormatted,
     /// `init` found a store.
     #[error("the data folder already holds a store; start the node on it, or choose an empty folder")]
@@ -82,7 +79,7 @@ pub enum StoreError {
         known: u8,
     },
     /// The log ends before a frame that was synced.
-    #[error("the log ends at frame {found}, but frame {synced} was synced; replace this node under a new id")]
+    #[error("the log ends at frame {found}, but frame {synced} was synced")]
     LostTail {
         /// The last good frame.
         found: u64,
@@ -90,10 +87,10 @@ pub enum StoreError {
         synced: u64,
     },
     /// A Raft log or snapshot is damaged. A peer can repair it.
-    #[error("the store is damaged: {}; repair it from a peer, or replace this node under a new id", .0.what)]
+    #[error("the store is damaged: {}", .0.what)]
     Damaged(Damage),
     /// The store is damaged, and no peer can repair it.
-    #[error("the store is damaged beyond repair: {0}; replace this node under a new id")]
+    #[error("the store is damaged beyond repair: {0}")]
     Unusable(String),
     /// A peer's image cannot repair the store.
     #[error("{0}; try another peer, or try again later")]
@@ -101,6 +98,14 @@ pub enum StoreError {
     /// The operating system reported an error.
     #[error("{0}; check the disk and the data folder, then start the node again")]
     Io(String),
+}
+
+impl StoreError {
+    /// Whether the store is missing or damaged.
+    #[must_use]
+    pub fn is_loss(&self) -> bool {
+        matches!(self, Self::NotFormatted | Self::LostTail { .. } | Self::Damaged(_) | Self::Unusable(_))
+    }
 }
 
 impl From<Foreign> for StoreError {

@@ -53,10 +53,24 @@ impl<P: Protocol, M: Clone, H> Durable<P, M, H> {
         Frozen { index, copy: None, snapshot: self.snapshot.clone(), entries }
     }
 
+    /// The state at an applied index, and its description without the digest. `None` if a snapshot has replaced it.
+    pub fn freeze_at(&self, index: LogIndex) -> Option<(SnapshotMeta, Frozen<M>)> {
+        let from = self.snapshot.as_ref().map_or(LogIndex::ZERO, |last| last.meta.index);
+        if !(self.log.base().index <= from && from <= index && index <= self.applied) {
+            return None;
+        }
+        let entries = self.log.between(from.next(), index).cloned().collect();
+        Some((self.meta_at(index)?, Frozen { index, copy: None, snapshot: self.snapshot.clone(), entries }))
+    }
+
     /// Describes the applied state, without its digest. `None` before the first entry, and while a snapshot is installed.
     pub fn applied_meta(&self) -> Option<SnapshotMeta> {
-        let Some(entry) = self.log.get(self.applied) else {
-            return self.snapshot.as_ref().map(|last| last.meta.clone()).filter(|meta| meta.index == self.applied);
+        self.meta_at(self.applied)
+    }
+
+    fn meta_at(&self, index: LogIndex) -> Option<SnapshotMeta> {
+        let Some(entry) = self.log.get(index) else {
+            return self.snapshot.as_ref().map(|last| last.meta.clone()).filter(|meta| meta.index == index);
         };
         let Entry { index, term, log_time, .. } = **entry;
         let membership = self.members.clone();

@@ -182,7 +182,10 @@ async fn greet(
     })?;
     match serde_json::from_slice::<Option<Refusal>>(&answer?).unwrap_or(Some(Refusal::Unknown)) {
         Some(refusal) => Err(Failure::Refused(node, format!("{} refuses {}: {refusal}", hello.node, own.node))),
-        None => Ok(hello),
+        None => {
+            shared.table().certificates.insert(hello.node, Bytes::copy_from_slice(&session.certificate));
+            Ok(hello)
+        }
     }
 }
 

@@ -40,6 +40,8 @@ pub(super) struct Hello {
     pub max_format: Option<u8>,
     pub api: Option<String>,
     pub zone: Option<String>,
+    #[serde(default)]
+    pub knows_operator: bool,
 }
 
 /// What TLS established.
@@ -107,6 +109,7 @@ impl Hello {
             max_format: Some(config.offered_format()),
             api: own.map(|own| own.api.clone()),
             zone: own.and_then(|own| own.zone.clone()),
+            knows_operator: true,
         })
     }
 

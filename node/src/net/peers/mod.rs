@@ -68,6 +68,8 @@ pub struct PeerInfo {
     pub max_format: Option<u8>,
     /// The newest wire version that both ends speak, from its last hello.
     pub wire_version: Option<u8>,
+    /// Whether its release signs backups and takes the operator's changes of Byzantine voters, from its last hello.
+    pub knows_operator: bool,
     /// Payloads dropped for want of a link or of room in its queue. Cuts do not count.
     pub send_failures: u64,
     /// The last refusal, by either end, since a link last opened.
@@ -168,6 +170,11 @@ impl Peers {
     #[must_use]
     pub fn list(&self) -> Vec<PeerInfo> {
         self.shared.table().list()
+    }
+
+    /// The certificates, as DER, that peers have shown since the last call.
+    pub(crate) fn certificates(&self) -> Vec<(NodeId, Bytes)> {
+        std::mem::take(&mut self.shared.table().certificates).into_iter().collect()
     }
 
     /// The base URL of a node's REST API. The node may be this one.

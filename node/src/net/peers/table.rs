@@ -25,6 +25,7 @@ pub(super) struct Table {
     peers: BTreeMap<NodeId, Peer>,
     strangers: LogBudget,
     pub cut: Vec<NodeId>,
+    pub certificates: BTreeMap<NodeId, Bytes>,
 }
 
 #[derive(Default)]
@@ -53,7 +54,13 @@ impl Table {
             let info = PeerInfo { api: Some(member.api.clone()), zone: member.zone.clone(), ..PeerInfo::default() };
             (member.id, Peer { info, ..Peer::default() })
         });
-        Self { own, peers: peers.collect(), strangers: LogBudget::default(), cut: Vec::new() }
+        Self {
+            own,
+            peers: peers.collect(),
+            strangers: LogBudget::default(),
+            cut: Vec::new(),
+            certificates: BTreeMap::new(),
+        }
     }
 
     pub(super) fn send(&mut self, to: NodeId, payload: Bytes) -> bool {
@@ -98,6 +105,7 @@ impl Table {
         let info = &mut peer.info;
         (info.api, info.zone) = (hello.api.clone(), hello.zone.clone());
         (info.max_format, info.wire_version) = (hello.max_format, Some(version));
+        info.knows_operator = hello.knows_operator;
         Ok(())
     }
 

@@ -46,6 +46,7 @@ struct Members {
     remove: Vec<Named>,
     observe: Vec<Named>,
     demote: Vec<Named>,
+    operator: Option<super::voters::Operator>,
 }
 
 #[derive(Deserialize)]
@@ -107,6 +108,12 @@ impl Api {
             demote: ids(&asked.demote),
             edge: Vec::new(),
         };
+        if self.context.config.cluster.protocol.is_byzantine() {
+            return self.change_voters(change, asked.operator).await;
+        }
+        if asked.operator.is_some() {
+            return Err(self.unsupported("signed changes; leave out `operator`"));
+        }
         let index = match self.in_time(self.context.node.change_members(change.clone())).await? {
             Some(OperatorAnswer::ChangeAccepted { index, .. }) => index,
             Some(OperatorAnswer::ChangeRefused(refusal)) => return Err(refused(refusal)),
@@ -163,9 +170,13 @@ impl Api {
 
     /// One backup at a time, because each holds a copy of the state until its client has read it.
     async fn backup(&self) -> Result<Response, Problem> {
-        self.require_crash_tolerant("backups")?;
         let busy = |_| Problem::busy("another backup is under way; try again later");
         let permit = self.backups.clone().try_acquire_owned().map_err(busy)?;
+        if self.context.config.cluster.protocol.is_byzantine() {
+            let file = tokio::time::timeout(BACKUP_TIMEOUT, self.signed_backup()).await;
+            let file = file.map_err(|_| ProposeError::TimedOut)??;
+            return Ok(body::full("application/octet-stream", body::guarded(file, permit)));
+        }
         let snapshot = tokio::time::timeout(BACKUP_TIMEOUT, self.context.node.backup());
         let snapshot = snapshot.await.map_err(|_| ProposeError::TimedOut)??;
         let protocol = self.context.config.cluster.protocol;

@@ -81,6 +81,7 @@ pub struct Client {
     endpoints: Vec<String>,
     authorization: Option<HeaderValue>,
     tls: Option<TlsConnector>,
+    ca: Option<std::path::PathBuf>,
     patience: Duration,
     /// The endpoint or leader to ask next.
     target: String,
@@ -141,7 +142,14 @@ impl Client {
         }
         let bearer = config.token().map_err(|error| bad(&error))?.map(|token| format!("Bearer {token}").try_into());
         let authorization = bearer.transpose().map_err(|_| bad(&"the token file must hold one line"))?;
-        Ok(Self { endpoints, authorization, tls, patience, target, turns: 0, connection: None, session: None })
+        let ca = config.ca.clone();
+        Ok(Self { endpoints, authorization, tls, ca, patience, target, turns: 0, connection: None, session: None })
+    }
+
+    /// The configured `ca.crt`. `keys generate` puts the operator's other files beside it.
+    #[must_use]
+    pub fn ca(&self) -> Option<&std::path::Path> {
+        self.ca.as_deref()
     }
 
     /// The configured base URLs.

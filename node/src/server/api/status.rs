@@ -13,6 +13,7 @@ use super::problem::Problem;
 
 impl Api {
     pub(super) async fn status(&self) -> Result<Response, Problem> {
+        let epoch = self.context.node.epoch().await.map(|epoch| epoch.number());
         let (now, config) = (self.observe().await?, &self.context.config);
         let status = &now.status;
         let peers = self.context.peers.list().into_iter().map(|peer| {
@@ -40,6 +41,7 @@ impl Api {
             "snapshot_index": now.snapshot_index,
             "format": self.context.disk.usage().format,
             "max_format": config.offered_format(),
+            "epoch": epoch,
             "voters": names(voters),
             "learners": names(learners),
             "observers": names(observers),

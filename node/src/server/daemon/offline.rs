@@ -51,6 +51,9 @@ impl Daemon {
         if config.cluster.backup.is_some() && !joins {
             return Err(DaemonError::input("this cluster begins from a backup; use --restore with that file"));
         }
+        if config.cluster.backup.is_some() && config.cluster.protocol.is_byzantine() {
+            return super::founding::format(config, None);
+        }
         match config.cluster.protocol {
             ProtocolKind::Raft => format::<raft::HardState>(config, None),
             ProtocolKind::Paxos => format::<paxos::HardState>(config, None),
@@ -65,10 +68,17 @@ impl Daemon {
     /// # Errors
     /// The backup is unreadable or not the one that the configuration names, or the folder cannot be formatted.
     pub fn restore(config: &NodeConfig, backup: &[u8]) -> Result<(), DaemonError> {
+        backup::check_sort(backup, config.cluster.sort()).map_err(DaemonError::input)?;
+        // The name also proves that a signed backup is the one whose signatures were verified.
         // Nodes that began from different states, or under the old cluster's id, would disagree without noticing.
         if config.cluster.backup != Some(backup::name(backup).map_err(DaemonError::input)?) {
             let advice = "this cluster was not generated for this backup; make a new one with `keys generate --backup`";
             return Err(DaemonError::input(advice));
+        }
+        if !config.cluster.is_founder(config.node.id) {
+            return Err(DaemonError::input(
+                "this node joins a running cluster and copies its state; format it without a backup",
+            ));
         }
         let (_, Snapshot { meta, data }) = backup::decode(backup).map_err(DaemonError::input)?;
         let index = LogIndex(meta.index.0.saturating_add(RESTORED_ABOVE));
@@ -77,7 +87,7 @@ impl Daemon {
             ProtocolKind::Raft => format::<raft::HardState>(config, Some(Snapshot { meta, data })),
             ProtocolKind::Paxos => format::<paxos::HardState>(config, Some(Snapshot { meta, data })),
             ProtocolKind::Pbft | ProtocolKind::HotStuff | ProtocolKind::Hybrid => {
-                Err(DaemonError::input("only a raft or paxos cluster starts from a backup; generate one of those"))
+                super::founding::format(config, Some(Snapshot { meta, data }))
             }
         }
     }

@@ -27,7 +27,8 @@ pub(super) async fn from_a_peer(config: &NodeConfig, damage: &Damage) -> Result<
     if config.cluster.members.len() == 1 {
         return Err(StoreError::Unusable(format!("{}, and the node has no peer", damage.what)).into());
     }
-    tracing::error!(damage = damage.what, "the store is damaged; waiting for a peer that can repair it");
+    let otherwise = crate::setup::advice::remedy(&config.cluster, config.node.id);
+    tracing::error!(damage = damage.what, otherwise, "the store is damaged; waiting for a peer that can repair it");
     let (peers, mut packets) = Peers::start(config, Incarnation(0)).await?;
     let mut pause = PAUSES.0;
     loop {

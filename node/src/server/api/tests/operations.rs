@@ -201,9 +201,7 @@ async fn every_pbft_replica_takes_requests_and_says_what_it_lacks() {
         [&status["threat_level"], &status["tolerates"], &status["convictions"]],
         [&json!("none"), &json!(1), &json!([])]
     );
-    for (line, body) in
-        [("GET /raft/backup", ""), ("POST /raft/snapshot", ""), ("POST /raft/transfer", r#"{"to":"n2"}"#)]
-    {
+    for (line, body) in [("POST /raft/snapshot", ""), ("POST /raft/transfer", r#"{"to":"n2"}"#)] {
         let answer = send(cluster.url(0), line, &[bearer(&cluster.admin)], body).await;
         assert_eq!(answer.problem(), (409, "unsupported"), "{line}");
     }

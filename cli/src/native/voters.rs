@@ -1,0 +1,70 @@
+//! `admin add`, `promote` and `remove` under a Byzantine protocol: the operator signs each change.
+
+use std::path::Path;
+
+use quorumscope_core::quorum;
+use quorumscope_core::types::NodeId;
+use quorumscope_node::api::client::{Client, ClientError};
+use quorumscope_node::keys::SecretKey;
+use quorumscope_node::{VoterChange, unix_now_us};
+use serde_json::Value;
+
+use crate::failure::Failure;
+
+/// A replica may still report the epoch before the last change, so a command tries this often.
+const ATTEMPTS: u32 = 3;
+
+/// The status of a replica that is neither behind nor lies about a later epoch. `None`: no endpoint has epochs.
+///
+/// A liar could keep a change that is signed for a later epoch, and use it then. So the highest third does not count.
+pub async fn status(client: &Client) -> Option<Value> {
+    let mut all = Vec::new();
+    for endpoint in client.endpoints() {
+        match client.status_of(endpoint).await {
+            Ok(status) if status["epoch"].is_u64() => all.push(status),
+            Ok(status) if all.is_empty() && matches!(status["protocol"].as_str(), Some("raft" | "paxos")) => {
+                return None;
+            }
+            Ok(_) | Err(_) => {}
+        }
+    }
+    all.retain(|status| has_vote(status, status["node"].as_str().unwrap_or_default()));
+    all.sort_by_key(|status| std::cmp::Reverse(status["epoch"].as_u64()));
+    let liars = quorum::faulty(all.len() as u32);
+    all.into_iter().nth(liars as usize)
+}
+
+/// Whether a status names this node as a voter.
+pub fn has_vote(status: &Value, node: &str) -> bool {
+    status["voters"].as_array().is_some_and(|voters| voters.iter().any(|voter| voter == node))
+}
+
+/// Signs the change with the key in `key_file`, and returns the members after it.
+pub async fn change(
+    client: &mut Client,
+    mut now: Value,
+    (add, remove): (Option<NodeId>, Option<NodeId>),
+    key_file: &Path,
+) -> Result<Value, Failure> {
+    let key = SecretKey::read(key_file).map_err(|error| {
+        Failure::input(format!(
+            "{error}; a change of Byzantine voters needs the cluster's ca.key, so name it with --key"
+        ))
+    })?;
+    let mut attempts = 1..ATTEMPTS;
+    loop {
+        let cluster = now["cluster"].as_str().and_then(|id| u64::from_str_radix(id, 16).ok()).unwrap_or_default();
+        let (add, remove) = (add.into_iter().collect(), remove.into_iter().collect());
+        let change =
+            VoterChange { add, remove, epoch: now["epoch"].as_u64().unwrap_or_default(), number: unix_now_us() };
+        match client.post("/raft/members", &change.signed(cluster, &key)).await {
+            Err(ClientError::Refused { status: 409, .. })
+                if attempts.next().is_some()
+                    && let Some(later) = status(client).await.filter(|later| later["epoch"] != now["epoch"]) =>
+            {
+                now = later;
+            }
+            answer => return Ok(answer?),
+        }
+    }
+}

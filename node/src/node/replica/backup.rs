@@ -1,0 +1,207 @@
+//! How does a replica get a quorum's signatures over a backup?
+//!
+//! A stable checkpoint would not do: an idle cluster's last one lacks the newest writes. So the replica orders a read,
+//! and names its applied index. Each voter rebuilds the state at that index from its own snapshot and log, and signs it.
+//! A voter whose snapshot is newer already says so, and the replica begins another round at a later index.
+//!
+//! Bounded: a replica keeps one question of each voter, and rebuilds one state at a time for them, in their order.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorumscope_core::crypto::{Claim, Identity, Signature, Signer, Statement, Verifier as _};
+use quorumscope_core::executor::Frozen;
+use quorumscope_core::machine::kv::KeyValue;
+use quorumscope_core::machine::session::Sessions;
+use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::quorum::Byzantine;
+use quorumscope_core::replica::Certificate;
+use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
+use quorumscope_core::types::{LogIndex, NodeId};
+use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use super::{Epoch, Notice, Request};
+use crate::node::event_loop::EventLoop;
+use crate::node::handle::{Control, FORMAT_KEY, Handle};
+use crate::node::propose::ProposeError;
+use crate::node::protocols::Native;
+use crate::node::signatures::Members;
+use crate::setup::backup::{self, Signatures};
+use crate::setup::config::ProtocolKind;
+
+/// A round fails only if a checkpoint, an epoch or a lost link comes between.
+const ROUNDS: u32 = 8;
+
+/// A round waits this long for the voters, and this many times as long as the replica took for its own copy.
+const WAIT: (Duration, u32) = (Duration::from_secs(10), 4);
+
+/// Names the state of a backup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct State {
+    epoch: u64,
+    index: LogIndex,
+}
+
+/// The questions that a replica has to answer, and its own.
+#[derive(Debug, Default)]
+pub(super) struct Signing {
+    /// Each has its job once this replica has applied the index.
+    asked: VecDeque<(NodeId, State, Option<Job>)>,
+    /// A thread shares it while it rebuilds a state for a peer.
+    busy: Arc<()>,
+    /// Its own question, the voters that have not answered, and the channel for their answers.
+    own: Option<(State, Vec<NodeId>, mpsc::Sender<(NodeId, Option<Signature>)>)>,
+}
+
+/// All that another thread needs to rebuild a state and to sign it.
+#[derive(Debug)]
+struct Job {
+    protocol: ProtocolKind,
+    cluster: u64,
+    epoch: u64,
+    meta: SnapshotMeta,
+    frozen: Frozen<Sessions<KeyValue>>,
+    signer: Arc<dyn Signer>,
+}
+
+/// One attempt to have a state signed.
+#[derive(Debug)]
+pub(crate) struct Round {
+    node: NodeId,
+    epoch: Epoch,
+    job: Job,
+    members: Arc<Members>,
+    /// The voters that got the question.
+    asked: usize,
+    answers: mpsc::Receiver<(NodeId, Option<Signature>)>,
+}
+
+impl Signing {
+    pub(super) fn on_asked(&mut self, from: NodeId, state: State) {
+        self.asked.retain(|(asker, ..)| *asker != from);
+        self.asked.push_back((from, state, None));
+    }
+
+    /// Only a voter's first answer counts, so the channel has room.
+    pub(super) fn on_signed(&mut self, from: NodeId, state: State, signature: Option<Signature>) {
+        if let Some((_, silent, answers)) = self.own.as_mut().filter(|(own, ..)| *own == state)
+            && let Some(place) = silent.iter().position(|voter| *voter == from)
+        {
+            _ = answers.try_send((silent.swap_remove(place), signature));
+        }
+    }
+}
+
+impl Job {
+    fn run(self) -> Option<(Snapshot, Statement, Signature)> {
+        let made = self.frozen.make(Sessions::default()).ok()?;
+        let snapshot = Snapshot { meta: SnapshotMeta { digest: made.digest, ..self.meta }, data: made.data };
+        let statement = backup::statement(self.protocol, self.cluster, self.epoch, &snapshot);
+        let signature = self.signer.sign(&statement);
+        Some((snapshot, statement, signature))
+    }
+}
+
+impl<P: Native> EventLoop<P> {
+    /// `None` unless this replica votes in that epoch and can rebuild that state.
+    fn job(&self, State { epoch, index }: State) -> Option<Job> {
+        let (proofs, members) = self.executor.protocol().epochs()?;
+        let (cluster, signer) = self.signer.clone().filter(|_| members.is_voter(self.node))?;
+        let (meta, frozen) = self.executor.freeze_at(index).filter(|_| proofs.len() as u64 == epoch)?;
+        let meta = SnapshotMeta { membership: members.clone(), ..meta };
+        Some(Job { protocol: self.replica.as_ref()?.protocol, cluster, epoch, meta, frozen, signer })
+    }
+
+    /// Asks the voters to sign the applied state.
+    pub(super) fn begin_round(&mut self) -> Option<Round> {
+        let epoch = self.epoch()?;
+        let state = State { epoch: epoch.number(), index: self.executor.applied() };
+        let (job, peers, question) = (self.job(state)?, self.peers.as_ref()?, Notice::Sign(state).packet());
+        let others = epoch.members.voters.iter().copied().filter(|voter| *voter != self.node);
+        let silent: Vec<_> = others.filter(|voter| peers.send(*voter, question.clone())).collect();
+        let (replica, asked) = (self.replica.as_mut()?, silent.len());
+        let (sender, answers) = mpsc::channel(asked.max(1));
+        replica.signing.own = Some((state, silent, sender));
+        Some(Round { node: self.node, epoch, job, members: Arc::clone(replica.keyring.members()), asked, answers })
+    }
+
+    /// Answers the questions of peers. It freezes each state at once, before a checkpoint replaces it.
+    pub(in crate::node) fn sign_for_peers(&mut self) {
+        let Some(replica) = self.replica.as_mut().filter(|replica| !replica.signing.asked.is_empty()) else { return };
+        let (mut asked, mut idle) = (std::mem::take(&mut replica.signing.asked), None);
+        if Arc::strong_count(&replica.signing.busy) == 1 {
+            idle = Some(Arc::clone(&replica.signing.busy));
+        }
+        let epoch = self.executor.protocol().epochs().map_or(0, |(proofs, _)| proofs.len() as u64);
+        asked.retain_mut(|(from, state, job)| {
+            let Some(peers) = &self.peers else { return false };
+            if job.is_none() {
+                if (state.epoch, state.index) > (epoch, self.executor.applied()) {
+                    return true;
+                }
+                *job = self.job(*state);
+            }
+            if job.is_some() && idle.is_none() {
+                return true;
+            }
+            let (from, state, job, peers) = (*from, *state, job.take(), peers.clone());
+            let answer = move |signature| _ = peers.send(from, Notice::Signed(state, signature).packet());
+            match job.and_then(|job| Some((job, idle.take()?))) {
+                Some((job, busy)) => drop(tokio::task::spawn_blocking(move || {
+                    answer(job.run().map(|(.., signature)| signature));
+                    drop(busy);
+                })),
+                None => answer(None),
+            }
+            false
+        });
+        if let Some(replica) = &mut self.replica {
+            replica.signing.asked = asked;
+        }
+    }
+}
+
+impl Round {
+    /// The backup file, if a quorum signs in time.
+    async fn finish(self) -> Option<Bytes> {
+        let Self { node, epoch, job, members, mut asked, mut answers } = self;
+        let (protocol, cluster, began) = (job.protocol, job.cluster, Instant::now());
+        let quorum = Byzantine::of(&epoch.members.voters, false);
+        let (snapshot, statement, own) = tokio::task::spawn_blocking(move || job.run()).await.ok()??;
+        let (mut signatures, deadline) = (vec![(node, own)], Instant::now() + WAIT.0 + WAIT.1 * began.elapsed());
+        while !quorum.is_quorum(signatures.iter().map(|(voter, _)| *voter)) {
+            if signatures.len() + asked < quorum.needed() as usize {
+                return None;
+            }
+            let (voter, signature) = tokio::time::timeout_at(deadline, answers.recv()).await.ok()??;
+            asked -= 1;
+            let Some(signature) = signature else { continue };
+            match members.verify(&[Claim { by: Identity::Node(voter), statement: statement.clone(), signature }]) {
+                Ok(()) => signatures.push((voter, signature)),
+                Err(_) => tracing::warn!(peer = %voter, "a replica signed another state for a backup"),
+            }
+        }
+        let certificate = Certificate::of(signatures.into_iter(), quorum.needed());
+        let signatures = Signatures { cluster, proofs: epoch.proofs, certificate };
+        tokio::task::spawn_blocking(move || signatures.seal(protocol, &snapshot)).await.ok()
+    }
+}
+
+impl Handle {
+    /// A signed backup file that holds every write acknowledged before the call. `None`: no quorum signed.
+    pub(crate) async fn signed_backup(&self) -> Result<Option<Bytes>, ProposeError> {
+        for _ in 0..ROUNDS {
+            self.read(FORMAT_KEY.into(), ReadHow::Index).await?;
+            if let Some(round) = self.ask(|answer| Control::Replica(Request::Backup(answer))).await
+                && let Some(file) = round.finish().await
+            {
+                return Ok(Some(file));
+            }
+        }
+        Ok(None)
+    }
+}

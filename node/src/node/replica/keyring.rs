@@ -1,0 +1,183 @@
+//! How does a replica learn the key of a replica that its configuration does not list?
+//!
+//! A certificate of the cluster's authority binds a node to its key, so any peer may pass it on, even a liar. A replica
+//! sees the certificate when the new node connects. It stores it in its data folder and repeats it to its peers. So it
+//! can verify that node's signatures after a restart, and so can a peer that never met the node.
+//!
+//! A key gives no vote. It stays after a removal, because epoch proofs and stored certificates hold its signatures.
+//! Memory is bounded by the certificates that the operator has issued.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bytes::Bytes;
+use quorumscope_core::crypto::Identity;
+use quorumscope_core::types::{ClientId, Mono, NodeId, Span};
+
+use crate::node::signatures::Members;
+use crate::setup::config::{NodeConfig, Role};
+use crate::setup::tls::Issuer;
+
+/// The file in the data folder. It holds the certificates in postcard.
+const FILE: &str = "certificates";
+
+/// A replica repeats the certificates this often, because a link may lose them.
+const REPEAT_EVERY: Span = Span::from_secs(5);
+
+#[derive(Debug)]
+pub(super) struct Keyring {
+    members: Arc<Members>,
+    /// `None` if `ca.crt` is unreadable. The node's links do not start then.
+    issuer: Option<Issuer>,
+    /// Every configuration lists their keys.
+    founders: Vec<NodeId>,
+    certificates: BTreeMap<NodeId, Bytes>,
+    file: PathBuf,
+    /// How many certificates the file holds. A thread shares it while it writes.
+    saved: Arc<AtomicUsize>,
+    /// The peers that were connected when it last sent the certificates.
+    told: Vec<NodeId>,
+    next_repeat: Mono,
+}
+
+impl Keyring {
+    /// A damaged file costs nothing for good, because the peers repeat its content.
+    pub(super) fn load(config: &NodeConfig, members: Arc<Members>) -> Self {
+        let issuer = Issuer::of(config).ok();
+        let operator = issuer.as_ref().and_then(Issuer::key);
+        if operator.is_none_or(|key| members.register(Identity::Client(ClientId::OPERATOR), key).is_err()) {
+            tracing::warn!("the authority has no Ed25519 key of its own, so this replica takes no change of voters");
+        }
+        let founders = config.cluster.members.iter().filter(|member| member.role != Role::Joining);
+        let mut keyring = Self {
+            members,
+            issuer,
+            founders: founders.map(|member| member.id).collect(),
+            certificates: BTreeMap::new(),
+            file: config.node.data.join(FILE),
+            saved: Arc::default(),
+            told: Vec::new(),
+            next_repeat: Mono(0),
+        };
+        let stored = std::fs::read(&keyring.file).ok().and_then(|bytes| postcard::from_bytes(&bytes).ok());
+        keyring.learn(stored.unwrap_or_default());
+        keyring.saved.store(keyring.certificates.len(), Ordering::Relaxed);
+        keyring
+    }
+
+    pub(super) fn members(&self) -> &Arc<Members> {
+        &self.members
+    }
+
+    /// Takes new certificates, up to the first bad one. So a liar's packet costs one failed verification.
+    pub(super) fn learn(&mut self, certificates: Vec<(NodeId, Bytes)>) {
+        for (node, certificate) in certificates {
+            if self.founders.contains(&node) || self.certificates.contains_key(&node) {
+                continue;
+            }
+            let key = self.issuer.as_ref().and_then(|issuer| issuer.certifies(&certificate, node));
+            if key.is_none_or(|key| self.members.register(Identity::Node(node), key).is_err()) {
+                return;
+            }
+            tracing::info!(peer = %node, "learned the key of a replica");
+            self.certificates.insert(node, certificate);
+            self.next_repeat = Mono(0);
+        }
+    }
+
+    /// The peers that need the certificates now, and the certificates. It also starts to store new ones.
+    pub(super) fn due(
+        &mut self,
+        now: Mono,
+        connected: impl FnOnce() -> Vec<NodeId>,
+    ) -> Option<(Vec<NodeId>, Vec<(NodeId, Bytes)>)> {
+        if self.certificates.is_empty() {
+            return None;
+        }
+        let all: Vec<_> = self.certificates.clone().into_iter().collect();
+        if now >= self.next_repeat {
+            self.next_repeat = now + REPEAT_EVERY;
+            self.told.clear();
+            self.save(&all);
+        }
+        let told = std::mem::replace(&mut self.told, connected());
+        Some((self.told.iter().copied().filter(|peer| !told.contains(peer)).collect(), all))
+    }
+
+    /// The next repetition tries again after a failure.
+    fn save(&self, all: &[(NodeId, Bytes)]) {
+        if Arc::strong_count(&self.saved) > 1 || self.saved.load(Ordering::Relaxed) == all.len() {
+            return;
+        }
+        let (file, saved, all) = (self.file.clone(), Arc::clone(&self.saved), all.to_vec());
+        tokio::task::spawn_blocking(move || match write(&file, &all) {
+            Ok(()) => saved.store(all.len(), Ordering::Relaxed),
+            Err(error) => tracing::warn!(%error, file = %file.display(), "cannot store the keys of new replicas"),
+        });
+    }
+}
+
+fn write(file: &Path, all: &[(NodeId, Bytes)]) -> io::Result<()> {
+    let unfinished = file.with_extension("tmp");
+    let mut out = std::fs::File::create(&unfinished)?;
+    out.write_all(&postcard::to_allocvec(all).map_err(io::Error::other)?)?;
+    out.sync_all()?;
+    std::fs::rename(&unfinished, file)?;
+    file.parent().map_or(Ok(()), |folder| std::fs::File::open(folder)?.sync_all())
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_core::crypto::{Claim, Ed25519Signer, Signer as _, Statement, Verifier as _};
+    use quorumscope_core::replica::session;
+
+    use super::*;
+    use crate::node::settings;
+    use crate::setup::config::ProtocolKind;
+    use crate::setup::keys::{self, Plan};
+
+    /// The configurations of n1 and of n2, which joins later.
+    fn pair(dir: &Path) -> [NodeConfig; 2] {
+        let first = keys::generate(dir, &Plan { nodes: 1, protocol: ProtocolKind::Pbft, ..Plan::default() }).unwrap();
+        [&first[0], &keys::add(dir, None, None, None).unwrap()].map(|file| NodeConfig::load_with(file, []).unwrap())
+    }
+
+    fn certificate(config: &NodeConfig) -> Bytes {
+        crate::setup::tls::certificates(&config.federation.tls.certificate).unwrap()[0].to_vec().into()
+    }
+
+    fn verifies(keyring: &Keyring, node: NodeId, signer: &NodeConfig) -> bool {
+        let (by, statement) = (Identity::Node(node), Statement::new(&session(1), 1));
+        let signature = Ed25519Signer::new(by, signer.secret()).sign(&statement);
+        keyring.members.verify(&[Claim { by, statement, signature }]).is_ok()
+    }
+
+    #[tokio::test]
+    async fn a_replica_learns_only_certified_keys_and_keeps_them() {
+        let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let ([old, new], [_, foreign]) = (pair(dirs[0].path()), pair(dirs[1].path()));
+        std::fs::create_dir(&old.node.data).unwrap();
+        let load = || Keyring::load(&old, settings::pbft(&old).unwrap().1.members);
+        let (mut keyring, n2, n3) = (load(), NodeId(2), NodeId(3));
+        let mut self_made = certificate(&new).to_vec();
+        let (real, other) = (new.key().public().0, foreign.key().public().0);
+        let at = self_made.windows(32).position(|window| window == real).unwrap();
+        self_made[at..at + 32].copy_from_slice(&other);
+        for lie in [(n2, certificate(&foreign)), (n2, self_made.into()), (n3, certificate(&new)), (n2, Bytes::new())] {
+            keyring.learn(vec![lie]);
+        }
+        assert!(keyring.certificates.is_empty() && !verifies(&keyring, n2, &foreign) && !verifies(&keyring, n3, &new));
+
+        keyring.learn(vec![(n2, certificate(&new))]);
+        assert!(verifies(&keyring, n2, &new) && !verifies(&load(), n2, &new));
+        let mut told = |connected: &[NodeId]| keyring.due(Mono(1), || connected.to_vec()).unwrap().0;
+        assert_eq!([told(&[n2]), told(&[n2, n3]), told(&[n2, n3])], [vec![n2], vec![n3], vec![]]);
+        while Arc::strong_count(&keyring.saved) > 1 {
+            tokio::task::yield_now().await;
+        }
+        assert!(verifies(&load(), n2, &new));
+    }
+}

@@ -1,0 +1,54 @@
+//! How does a Byzantine cluster begin from a backup?
+//!
+//! An epoch can begin from any state, so a restored cluster begins in epoch 1, with the backup's state as its root. No
+//! node is ever in epoch 0. The proof of epoch 1 has no signatures: each node takes it from the operator, when its data
+//! folder is formatted. A node that joins later needs no backup. It never votes in epoch 1, and fetches a later root.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorumscope_core::protocols::raft::AllOn;
+use quorumscope_core::protocols::{hotstuff, hybrid, pbft};
+use quorumscope_core::replica::epoch::{EpochProof, HardState, Instance, Kept as _};
+use quorumscope_core::replica::{Certificate, Checkpoint};
+use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
+use quorumscope_core::storage::DiskImage;
+use quorumscope_core::types::{Digest, LogIndex, Sequence, Term, Wall};
+
+use crate::node::{DaemonError, settings};
+use crate::os::clock::Clock;
+use crate::setup::config::{NodeConfig, ProtocolKind};
+use crate::storage::disk::{DiskStore, Durable};
+
+/// Formats the data folder of a node in a restored cluster. A node that joins later has no `state`.
+pub(super) fn format(config: &NodeConfig, state: Option<Snapshot>) -> Result<(), DaemonError> {
+    match config.cluster.protocol {
+        ProtocolKind::Pbft => format_as::<pbft::Pbft<AllOn>>(config, &settings::pbft(config)?.0, state),
+        ProtocolKind::HotStuff => format_as::<hotstuff::HotStuff<AllOn>>(config, &settings::hotstuff(config)?.0, state),
+        ProtocolKind::Hybrid => format_as::<hybrid::Hybrid<AllOn>>(config, &settings::hybrid(config)?.0, state),
+        ProtocolKind::Raft | ProtocolKind::Paxos => Err(DaemonError::input("this protocol has no epochs")),
+    }
+}
+
+fn format_as<P: Instance<Hard: Durable>>(
+    config: &NodeConfig,
+    first: &P::Config,
+    state: Option<Snapshot>,
+) -> Result<(), DaemonError> {
+    let (node, members, state) = (config.node.id, settings::first_members(config), state.map(Arc::new));
+    let (index, term, log_time, digest) = (LogIndex(1), Term(0), Wall(0), Digest(0));
+    let meta = SnapshotMeta { index, term, log_time, membership: members.clone(), digest, subscription: None };
+    let checkpoint = Checkpoint::of(Sequence(1), state.as_deref().unwrap_or(&Snapshot { meta, data: Bytes::new() }));
+    let proof = EpochProof { epoch: 1, checkpoint, members: members.clone(), certificate: Certificate::default() };
+
+    let blank = DiskImage::formatted(config.cluster.id, node, members);
+    let before = P::recover(&P::in_epoch(first, 0, &proof.members.voters, None), node, &blank, 0, now());
+    let (root, voters) = (proof.root(), &proof.members.voters);
+    let mut image = P::begin(&P::in_epoch(first, 1, voters, Some(Arc::clone(&root))), &root, state.as_ref(), &before);
+    *image.hard.epoch_mut() = HardState { number: 1, proofs: vec![Arc::new(proof)], ended: None };
+    Ok(DiskStore::init(&settings::disk(config), &DiskImage { format: blank.format, ..image })?)
+}
+
+fn now() -> quorumscope_core::types::Now {
+    Clock::since_epoch(0).now()
+}

@@ -1,0 +1,140 @@
+//! What does an operator do about a lost store?
+//!
+//! The answer depends on the sort of cluster, so the store's errors state only the fact. `row` is the one table of
+//! remedies. The errors of `quorumscope node` and the hints of `keys add` both read it.
+
+use quorumscope_core::types::NodeId;
+
+use crate::setup::config::{Cluster, ProtocolKind};
+use crate::setup::sort::Sort;
+
+/// The remedies of one sort. Commands follow `quorumscope`, and call the two nodes `OLD` and `NEW`.
+struct Row {
+    /// The commands before the new node exists.
+    before: &'static [&'static str],
+    /// The commands that format the new node's data folder.
+    format: &'static [&'static str],
+    /// The commands that give the running node a vote.
+    admit: &'static [&'static str],
+    /// The commands in their place, if the node replaces another.
+    replace: &'static [&'static str],
+    /// The way out if the other nodes are no quorum.
+    last_resort: &'static str,
+}
+
+const RESTORE: &str = "restore a backup into a new cluster";
+
+fn row(sort: Sort) -> Row {
+    let learner = Row {
+        before: &[],
+        format: &["node --init"],
+        admit: &["admin add NEW", "admin promote NEW"],
+        replace: &["admin add NEW", "admin promote NEW", "admin remove OLD"],
+        last_resort: RESTORE,
+    };
+    match sort {
+        Sort::Keys(ProtocolKind::Raft) => {
+            Row { last_resort: "retire the survivors with `node --retire`, or restore a backup", ..learner }
+        }
+        Sort::Keys(ProtocolKind::Paxos) => learner,
+        Sort::Keys(ProtocolKind::Pbft | ProtocolKind::HotStuff | ProtocolKind::Hybrid) => {
+            Row { admit: &["admin add NEW"], replace: &["admin add NEW --replaces OLD"], ..learner }
+        }
+        Sort::Shards => {
+            Row { before: &["admin remove OLD"], admit: &["admin add NEW"], replace: &["admin add NEW"], ..learner }
+        }
+        Sort::Federation => Row {
+            before: &["federation demote OLD", "federation leave OLD"],
+            format: &["federation invite", "federation join"],
+            admit: &["federation promote NEW"],
+            replace: &["federation promote NEW"],
+            last_resort: RESTORE,
+        },
+    }
+}
+
+/// The commands that give a new, running node a vote. Each follows `quorumscope`.
+#[must_use]
+pub fn admission(sort: Sort, new: NodeId) -> Vec<String> {
+    row(sort).admit.iter().map(|command| command.replace("NEW", &new.to_string())).collect()
+}
+
+/// What to do about a node whose store is damaged or lost. The text continues an error, after a semicolon.
+#[must_use]
+pub fn remedy(cluster: &Cluster, old: NodeId) -> String {
+    let Row { before, format, replace, last_resort, .. } = row(cluster.sort());
+    if cluster.regions.is_gateway(old) {
+        return format!("no command replaces a gateway, so make a backup with the other gateways and {RESTORE}");
+    }
+    let list = |commands: &[&[&str]]| {
+        let quoted = commands.concat().into_iter().map(|command| format!("`{command}`"));
+        quoted.collect::<Vec<_>>().join(", ").replace("OLD", &old.to_string())
+    };
+    format!(
+        "replace {old} with a node under a new id: run {}, start that node, and run {}. If the other nodes are no \
+         quorum, {last_resort}",
+        list(&[before, &["keys add"], format]),
+        list(&[replace]),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::setup::config::{Capacity, NodeConfig, Regions};
+    use crate::setup::keys::{self, Plan};
+    use crate::storage::disk::Damage;
+    use crate::storage::store::StoreError;
+
+    const AGENTS: Option<Capacity> = Some(Capacity { cpu_milli: 1, memory_mib: 1 });
+
+    fn cluster(plan: &Plan) -> Cluster {
+        let dir = tempfile::tempdir().unwrap();
+        NodeConfig::load_with(&keys::generate(dir.path(), plan).unwrap()[0], []).unwrap().cluster
+    }
+
+    #[test]
+    fn each_sort_is_advised_only_what_it_has() {
+        for sort in Sort::ALL {
+            let (plan, has): (_, &[&str]) = match sort {
+                Sort::Keys(protocol) => (
+                    Plan { protocol, ..Plan::default() },
+                    match protocol {
+                        ProtocolKind::Raft => &["--init", "admin add", "admin promote", "admin remove n2", "--retire"],
+                        ProtocolKind::Paxos => &["--init", "admin add", "admin promote", "admin remove n2"],
+                        _ => &["--init", "admin add", "--replaces n2"],
+                    },
+                ),
+                Sort::Shards => {
+                    (Plan { shards: Some(2), ..Plan::default() }, &["--init", "admin add", "admin remove n2"])
+                }
+                Sort::Federation => (Plan { agents: AGENTS, ..Plan::default() }, &["federation join", "demote n2"]),
+            };
+            let text = remedy(&cluster(&plan), NodeId(2)) + &admission(sort, NodeId(9)).join(" ");
+            let all = ["--init", "admin add", "admin promote", "admin remove n2", "--replaces n2", "--retire"];
+            let all = all.into_iter().chain(["federation join", "demote n2", "repair"]);
+            assert_eq!(all.filter(|words| text.contains(words)).collect::<Vec<_>>(), has, "{sort}: {text}");
+            assert!(text.contains("keys add") && text.contains("restore a backup") && text.ends_with("n9"), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_gateway_is_not_advised_a_successor() {
+        let regions = Regions(["a", "b", "c"].map(String::from).into());
+        let text = remedy(&cluster(&Plan { nodes: 1, agents: AGENTS, regions, ..Plan::default() }), NodeId(1));
+        assert!(!text.contains("keys add") && text.contains("restore a backup"), "{text}");
+    }
+
+    #[test]
+    fn the_store_itself_advises_no_remedy_for_its_loss() {
+        let (term, last) = Default::default();
+        let damage = Damage { what: "a hole".into(), cluster: 1, node: NodeId(1), term, vote: None, last };
+        let tail = StoreError::LostTail { found: 1, synced: 2 };
+        for error in
+            [StoreError::NotFormatted, tail, StoreError::Damaged(damage), StoreError::Unusable("a hole".into())]
+        {
+            let text = error.to_string();
+            assert!(error.is_loss() && !["replace", "peer", "--init"].iter().any(|it| text.contains(it)), "{text}");
+        }
+    }
+}

@@ -1,0 +1,178 @@
+//! Damaged, foreign and forged backups.
+
+use std::sync::Arc;
+
+use quorumscope_core::crypto::{Domain, Ed25519Signer, Family, Identity, Signer as _, Statement};
+use quorumscope_core::membership::Membership;
+use quorumscope_core::replica::epoch::{EpochProof, proof};
+use quorumscope_core::replica::{Certificate, Checkpoint};
+use quorumscope_core::snapshot::SnapshotMeta;
+use quorumscope_core::types::{Digest, LogIndex, Sequence, Term, Wall};
+
+use super::*;
+use crate::setup::config::ProtocolKind::{HotStuff, Paxos, Pbft, Raft};
+use crate::setup::keys::{self, Plan, SecretKey};
+
+fn ids(nodes: &[u32]) -> Vec<NodeId> {
+    nodes.iter().copied().map(NodeId).collect()
+}
+
+fn snapshot(voters: &[u32]) -> Snapshot {
+    let (index, term, log_time, digest) = (LogIndex(9), Term(2), Wall(5), Digest(7));
+    let membership = Membership::of(ids(voters));
+    let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
+    Snapshot { meta, data: Bytes::from_static(b"state") }
+}
+
+/// The keys of a PBFT cluster with the first voters n1 to n4, and with n5 and n6.
+struct Keys {
+    dir: tempfile::TempDir,
+    trust: Trust,
+}
+
+impl Keys {
+    fn new() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        keys::generate(dir.path(), &Plan { nodes: 4, protocol: Pbft, ..Plan::default() }).unwrap();
+        (0..2).for_each(|_| drop(keys::add(dir.path(), None, None, None).unwrap()));
+        Self { trust: Trust::load(&dir.path().join("cluster.toml")).unwrap(), dir }
+    }
+
+    fn sign(&self, by: &[u32], statement: &Statement) -> Certificate {
+        let sign = |node: NodeId| {
+            let key = SecretKey::read(&self.dir.path().join(format!("{node}/node.key"))).unwrap();
+            (node, Ed25519Signer::new(Identity::Node(node), key.bytes()).sign(statement))
+        };
+        Certificate::of(ids(by).into_iter().map(sign), by.len() as u32)
+    }
+
+    fn proof(&self, epoch: u64, voters: &[u32], by: &[u32]) -> Arc<EpochProof> {
+        let checkpoint = Checkpoint::of(Sequence(epoch), &snapshot(voters));
+        let domain =
+            Domain { cluster: self.trust.cluster.id, configuration: epoch, instance: epoch, family: Family::Pbft };
+        let certificate = self.sign(by, &proof::statement(&checkpoint, &domain));
+        Arc::new(EpochProof { epoch, checkpoint, members: Membership::of(ids(voters)), certificate })
+    }
+
+    fn signatures(&self, proofs: &[Arc<EpochProof>], voters: &[u32], by: &[u32]) -> Signatures {
+        let cluster = self.trust.cluster.id;
+        let certificate = self.sign(by, &statement(Pbft, cluster, proofs.len() as u64, &snapshot(voters)));
+        Signatures { cluster, proofs: proofs.into(), certificate }
+    }
+
+    fn backup(&self, proofs: &[Arc<EpochProof>], voters: &[u32], by: &[u32]) -> Bytes {
+        self.signatures(proofs, voters, by).seal(Pbft, &snapshot(voters))
+    }
+
+    fn verify(&self, bytes: &[u8]) -> Result<Vec<NodeId>, BackupError> {
+        verify(bytes, Some(&self.trust)).map(|verified| verified.unwrap().voters)
+    }
+}
+
+const FIRST: &[u32] = &[1, 2, 3, 4];
+
+#[test]
+fn a_backup_returns_its_protocol_and_snapshot() {
+    assert_eq!(decode(&encode(Paxos, &snapshot(&[1]))), Ok((Paxos, snapshot(&[1]))));
+    assert_eq!(decode(&Keys::new().backup(&[], FIRST, &[1, 2, 3])), Ok((Pbft, snapshot(FIRST))));
+}
+
+#[test]
+fn every_flipped_bit_and_every_truncation_is_refused() {
+    for bytes in [encode(Raft, &snapshot(&[1])), Keys::new().backup(&[], FIRST, &[1, 2, 3])] {
+        for at in 0..bytes.len() {
+            let mut flipped = bytes.to_vec();
+            flipped[at] ^= 4;
+            let expected = match at {
+                0..8 => BackupError::NotABackup,
+                8 => BackupError::Version(flipped[8]),
+                _ => BackupError::Damaged,
+            };
+            assert_eq!(decode(&flipped), Err(expected));
+            assert!(decode(&bytes[..at]).is_err());
+        }
+    }
+}
+
+#[test]
+fn a_cluster_begins_only_from_a_backup_of_its_own_family() {
+    for backup in Sort::ALL {
+        let bytes = seal(layout_of(backup), &backup.name());
+        let fitting = Sort::ALL.into_iter().filter(|cluster| check_sort(&bytes, *cluster).is_ok()).map(Sort::name);
+        let expected = match backup.name() {
+            "raft" | "paxos" => vec!["raft", "paxos"],
+            "pbft" | "hotstuff" | "hybrid" => vec!["pbft", "hotstuff", "hybrid"],
+            own => vec![own],
+        };
+        assert_eq!(fitting.collect::<Vec<_>>(), expected);
+    }
+}
+
+#[test]
+fn only_the_operators_keys_verify_a_backup() {
+    let (keys, others) = (Keys::new(), Keys::new());
+    let sound = keys.backup(&[], FIRST, &[1, 2, 4]);
+    assert_eq!(keys.verify(&sound), Ok(ids(FIRST)));
+    assert_eq!(verify(&sound, None), Err(BackupError::Unverified));
+    assert!(matches!(others.verify(&sound), Err(BackupError::Foreign { .. })));
+    let mut forger = others;
+    forger.trust.cluster.id = keys.trust.cluster.id;
+    assert_eq!(keys.verify(&forger.backup(&[], FIRST, &[1, 2, 4])), Err(BackupError::Forged));
+    assert_eq!(keys.verify(&encode(Pbft, &snapshot(FIRST))), Err(BackupError::Forged), "without its signatures");
+    assert_eq!(keys.verify(&encode(Raft, &snapshot(FIRST))), Err(BackupError::Unsigned(Sort::Keys(Raft))));
+}
+
+#[test]
+fn a_change_with_a_mended_checksum_is_refused() {
+    let keys = Keys::new();
+    let signatures = keys.signatures(&[], FIRST, &[1, 2, 3]);
+    let changes: [fn(&mut Snapshot); 7] = [
+        |it| it.data = Bytes::from_static(b"other"),
+        |it| it.meta.index = LogIndex(1),
+        |it| it.meta.term = Term(1),
+        |it| it.meta.log_time = Wall(1),
+        |it| it.meta.digest = Digest(1),
+        |it| it.meta.membership = Membership::of(ids(&[1, 2, 3])),
+        |it| it.meta.subscription = Some(Digest(1)),
+    ];
+    for change in changes {
+        let mut changed = snapshot(FIRST);
+        change(&mut changed);
+        assert_eq!(keys.verify(&signatures.seal(Pbft, &changed)), Err(BackupError::Forged), "{changed:?}");
+    }
+    assert_eq!(keys.verify(&signatures.seal(HotStuff, &snapshot(FIRST))), Err(BackupError::Forged));
+}
+
+#[test]
+fn the_signers_are_a_quorum_of_the_epoch_that_the_proofs_lead_to() {
+    let keys = Keys::new();
+    let (second, third): (&[u32], &[u32]) = (&[1, 2, 3, 5], &[1, 2, 5, 6]);
+    let chain = [keys.proof(1, second, &[1, 2, 3]), keys.proof(2, third, &[1, 2, 5])];
+    let sound = keys.backup(&chain, third, &[1, 5, 6]);
+    assert_eq!(keys.verify(&sound), Ok(ids(third)));
+    let unsigned =
+        Arc::new(EpochProof { certificate: chain[0].certificate.clone(), ..(*keys.proof(1, &[4], &[])).clone() });
+    for (why, forged) in [
+        ("too few", keys.backup(&[], FIRST, &[1, 2])),
+        ("a node that has no vote yet", keys.backup(&[], FIRST, &[1, 2, 5])),
+        ("a removed voter", keys.backup(&chain, third, &[1, 2, 3])),
+        ("no proof of the voters", keys.backup(&[], third, &[1, 5, 6])),
+        ("a gap in the proofs", keys.backup(&chain[1..], third, &[1, 5, 6])),
+        ("one voter elects itself", keys.backup(&[keys.proof(1, &[4], &[4])], &[4], &[4])),
+        ("the signatures of another proof", keys.backup(&[unsigned], &[4], &[4])),
+    ] {
+        assert_eq!(keys.verify(&forged), Err(BackupError::Forged), "{why}");
+    }
+    let older = Trust::load(&keys.dir.path().join("n1/node.toml")).unwrap();
+    assert_eq!(verify(&sound, Some(&older)), Err(BackupError::UnknownSigner(NodeId(5))));
+}
+
+#[test]
+fn named_voters_defeat_the_keys_of_a_former_quorum() {
+    let mut keys = Keys::new();
+    let forged = keys.backup(&[keys.proof(1, &[4], &[2, 3, 4])], &[4], &[4]);
+    assert_eq!(keys.verify(&forged), Ok(ids(&[4])));
+    keys.trust.voters = Some(ids(&[4, 3, 2, 1]));
+    assert_eq!(keys.verify(&forged), Err(BackupError::OtherVoters));
+    assert_eq!(keys.verify(&keys.backup(&[], FIRST, &[1, 2, 3])), Ok(ids(FIRST)));
+}
