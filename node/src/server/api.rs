@@ -1,8 +1,8 @@
 //! The REST interface of a node.
 //!
-//! `openapi.json` describes it, and docs/rest.md explains it. Read `route` first, then `kv`. `connections` and `body`
-//! bound what clients can make the node hold. A federation's node serves `federation` in place of these paths,
-//! and a sharded node `shards`.
+//! `openapi.json` describes it, and docs/rest.md explains it. Read `shell` first: every sort of node shares it. `route`
+//! has the operations of a key-value node, `federation` and `shards` those of the other sorts. `connections` and `body`
+//! bound what clients can make the node hold.
 
 mod admin;
 mod auth;
@@ -10,13 +10,17 @@ mod body;
 pub mod client;
 mod commits;
 mod connections;
+mod elsewhere;
+mod endpoint;
 pub(crate) mod federation;
 mod health;
 mod kv;
 mod metrics;
+mod otlp;
 mod problem;
 mod route;
 pub(crate) mod shards;
+mod shell;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -26,11 +30,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
+use tokio::sync::mpsc;
 
 use crate::net::peers::Peers;
 use crate::node::handle::Handle;
-use crate::node::observed::{Observed, Reading};
+use crate::node::observed::{Observed, Reading, Span};
 use crate::node::propose::ProposeError;
 use crate::setup::config::NodeConfig;
 use crate::storage::disk::Disk;
@@ -39,10 +43,7 @@ use problem::Problem;
 pub use auth::{proposal_message, session_message};
 pub use kv::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 
-/// How long a request waits for its result, unless the configuration says otherwise.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The parts of a running node that the API and the exporter use.
+/// The parts of a running node that the API uses.
 #[derive(Clone, Debug)]
 pub struct Context {
     /// Its configuration.
@@ -58,6 +59,10 @@ pub struct Context {
 impl Context {
     pub(crate) fn reading(&self, now: Observed) -> Reading {
         Reading { group: None, now, disk: self.disk.clone() }
+    }
+
+    fn api(self, limits: Limits) -> Api {
+        Api::new(self.config.clone(), self.peers.clone(), limits, Store { context: self })
     }
 }
 
@@ -91,46 +96,23 @@ impl Default for Limits {
     }
 }
 
-/// What all requests share.
-struct Api {
+/// The service of a key-value node.
+struct Store {
     context: Context,
-    limits: Limits,
-    tokens: auth::Tokens,
-    bodies: body::Budget,
-    unverified: body::Budget,
-    streams: Arc<Semaphore>,
-    backups: Arc<Semaphore>,
-    metrics: metrics::Metrics,
 }
 
-/// Serves the API until the future is dropped, which closes all its connections.
-///
-/// # Errors
-/// The configuration asks for TLS, and the certificate or key cannot be used.
-pub async fn serve(listener: TcpListener, context: Context) -> io::Result<()> {
-    serve_within(listener, context, Limits::default()).await
-}
+type Api = shell::Api<Store>;
 
-async fn serve_within(listener: TcpListener, context: Context, limits: Limits) -> io::Result<()> {
-    let tls = crate::setup::tls::api_acceptor(&context.config).map_err(io::Error::other)?;
-    let api = Api {
-        context,
-        limits,
-        tokens: auth::Tokens::default(),
-        bodies: body::Budget::new(limits.body_bytes),
-        unverified: body::Budget::new(limits.unverified_bytes),
-        streams: Arc::new(Semaphore::new(limits.streams)),
-        backups: Arc::new(Semaphore::new(1)),
-        metrics: metrics::Metrics::new(),
-    };
-    match connections::accept(listener, tls, connections::Service::Store(Arc::new(api)), limits).await {}
+/// Serves the API and exports `spans` and metrics until the future is dropped, which closes all its connections. It
+/// ends only if the certificate for TLS cannot be used.
+pub async fn serve(listener: TcpListener, context: Context, spans: Option<mpsc::Receiver<Span>>) -> io::Error {
+    context.api(Limits::default()).serve(listener, connections::Service::Store, spans).await
 }
 
 impl Api {
     /// Waits for the event loop, up to the configured request timeout.
     async fn in_time<T>(&self, answer: impl Future<Output = T>) -> Result<T, Problem> {
-        let timeout = self.context.config.consensus.request_timeout.unwrap_or(REQUEST_TIMEOUT);
-        tokio::time::timeout(timeout, answer).await.map_err(|_| ProposeError::TimedOut.into())
+        tokio::time::timeout(self.timeout(), answer).await.map_err(|_| ProposeError::TimedOut.into())
     }
 
     async fn observe(&self) -> Result<Observed, Problem> {

@@ -1,10 +1,8 @@
 //! A node as a server: its disk, its direct links and its REST API.
 //!
-//! `offline` formats, restores and retires a data folder. `repair` mends a damaged log before the node starts. `otlp`
-//! sends spans and metrics to a collector.
+//! `offline` formats, restores and retires a data folder. `repair` mends a damaged log before the node starts.
 
 mod offline;
-mod otlp;
 mod repair;
 
 use std::net::SocketAddr;
@@ -43,7 +41,7 @@ const SAMPLE_ONE_IN: u64 = 1_000;
 pub struct Daemon {
     node: Node,
     api: SocketAddr,
-    /// The API and the exporter. Each returns why it ended.
+    /// The API. It returns why it ended.
     tasks: JoinSet<String>,
 }
 
@@ -134,13 +132,7 @@ impl Daemon {
         let node = Node::launch::<P>(settings, store, &image, extras)?;
         let context = api::Context { config, node: (*node).clone(), peers, disk };
         let mut tasks = JoinSet::new();
-        if let Some(endpoint) = context.config.telemetry.otlp_endpoint.clone() {
-            let exporting = otlp::export(context.clone(), endpoint, exported);
-            tasks.spawn(async move { match exporting.await {} });
-        }
-        tasks.spawn(async move {
-            api::serve(listener, context).await.map_or_else(|error| error.to_string(), |()| "the API ended".into())
-        });
+        tasks.spawn(async move { api::serve(listener, context, Some(exported)).await.to_string() });
         Ok(Self { node, api, tasks })
     }
 

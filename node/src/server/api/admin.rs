@@ -15,7 +15,7 @@ use serde_json::json;
 use super::body::{self, Response};
 use super::problem::Problem;
 use super::route::Admin;
-use super::{Api, Context, auth, status};
+use super::{Api, auth, shell, status};
 use crate::net::peers::Peers;
 use crate::node::observed::Observed;
 use crate::node::propose::ProposeError;
@@ -88,14 +88,8 @@ impl Api {
             Admin::Snapshot => self.snapshot().await,
             Admin::Backup => self.backup().await,
             Admin::Format => self.format(self.read_json(body, r#"{"level":2}"#).await?).await,
-            Admin::Faults => {
-                let Context { config, peers, disk, .. } = &self.context;
-                inject(config, peers, std::slice::from_ref(disk), &self.read_json(body, FAULTS).await?)
-            }
         };
-        let outcome = answer.as_ref().map_or_else(Problem::code, |_| "done");
-        tracing::info!(subject = by.subject, request = ?route, outcome, "answered an admin request");
-        answer
+        shell::audit(by, route, answer)
     }
 
     async fn change(&self, asked: Members) -> Result<Response, Problem> {

@@ -12,8 +12,9 @@ use hyper::header::{AUTHORIZATION, HeaderMap};
 use hyper::http::request::Parts;
 use quorumscope_core::crypto::Signature;
 
+use super::kv;
 use super::problem::Problem;
-use super::{Api, kv};
+use super::shell::Api;
 use crate::node::handle::InSession;
 use crate::os::clock::unix_now_us;
 use crate::os::lock;
@@ -38,9 +39,9 @@ pub(super) struct Signed<'a> {
     signature: Signature,
 }
 
-impl Api {
+impl<S> Api<S> {
     pub(super) fn authenticate(&self, headers: &HeaderMap) -> Result<Arc<Capability>, Problem> {
-        self.tokens.authenticate(&self.context.config, headers)
+        self.tokens.authenticate(&self.config, headers)
     }
 }
 
@@ -100,7 +101,10 @@ pub fn session_message(cluster: u64, unix_s: u64) -> Vec<u8> {
 impl<'a> Signed<'a> {
     /// Reads the header `Signed-By: SUBJECT:SIGNATURE`, if the request has it.
     pub(super) fn of(head: &Parts, config: &'a NodeConfig) -> Result<Option<Self>, Problem> {
-        let Some(value) = head.headers.get("signed-by") else { return Ok(None) };
+        let Some(value) = head.headers.get("signed-by") else {
+            let alone = || Problem::malformed("Signed-At needs Signed-By; send both, or a token alone");
+            return if head.headers.contains_key("signed-at") { Err(alone()) } else { Ok(None) };
+        };
         let read = || {
             let (subject, signature) = str::from_utf8(value.as_bytes()).ok()?.rsplit_once(':')?;
             let signer = config.federation.security.signers.iter().find(|signer| signer.subject == subject)?;

@@ -3,6 +3,7 @@
 //! A small body counts as part of its connection. Larger ones share a budget, so large uploads cannot delay small
 //! requests. A request is charged for the bytes that have arrived, not for the length that it claims.
 
+use std::borrow::BorrowMut;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -16,8 +17,9 @@ use hyper::body::{Body as _, Incoming};
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use serde::de::DeserializeOwned;
 
-use super::Api;
+use super::endpoint::quotable;
 use super::problem::Problem;
+use super::shell::Api;
 
 /// A complete answer, or an event stream.
 pub(super) type Response = hyper::Response<Either<Full<Bytes>, UnsyncBoxBody<Bytes, Infallible>>>;
@@ -88,10 +90,11 @@ impl Budget {
     /// Reads a body of at most `limit` bytes within `time`. Keep the charge as long as the bytes.
     pub(super) async fn read(
         &self,
-        mut body: Incoming,
+        mut body: impl BorrowMut<Incoming>,
         limit: usize,
         time: Duration,
     ) -> Result<(Vec<u8>, Charge), Problem> {
+        let body = body.borrow_mut();
         if body.size_hint().lower() > limit as u64 {
             return Err(Problem::too_large("this body", limit));
         }
@@ -117,7 +120,7 @@ impl Budget {
     }
 }
 
-impl Api {
+impl<S> Api<S> {
     /// Reads a body of at most `limit` bytes. Keep the charge as long as the bytes.
     pub(super) async fn read(
         &self,
@@ -134,13 +137,19 @@ impl Api {
     }
 }
 
-/// Parses a JSON object. Serde's own message could repeat a value, so the error gives only the position.
+/// Parses a JSON object. Serde's own message could repeat a value, so the error gives only the position, or the
+/// name of an unknown field.
 pub(super) fn parse<T: DeserializeOwned>(bytes: &[u8], shape: &str) -> Result<T, Problem> {
     // Serde would also fill a struct from an array.
     if !bytes.trim_ascii_start().starts_with(b"{") {
         return Err(Problem::malformed(format!("the body is not a JSON object; send {shape}")));
     }
     serde_json::from_slice(bytes).map_err(|error| {
+        let message = error.to_string();
+        let unknown = message.strip_prefix("unknown field `").or_else(|| message.strip_prefix("unknown variant `"));
+        if let Some(name) = unknown.and_then(|rest| quotable(rest.split('`').next()?)) {
+            return Problem::malformed(format!("the body has the unknown field {name}; send {shape}"));
+        }
         Problem::malformed(format!(
             "the body is invalid at line {}, column {}; send {shape}",
             error.line(),

@@ -191,7 +191,7 @@ async fn converse(mut stream: impl AsyncRead + AsyncWrite + Unpin, api: &Service
     let service = service_fn(|request| async {
         activity.enter(WORKING);
         let response = match api {
-            Service::Store(api) => super::route::answer(api, activity, request).await,
+            Service::Store(api) => api.answer(activity, request).await,
             Service::Shards(api) => Box::pin(api.answer(activity, request)).await,
             Service::Federation(api) => Box::pin(api.answer(activity, request)).await,
         };

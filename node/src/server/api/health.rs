@@ -1,9 +1,10 @@
 //! `/health` and `/ready`.
 //!
-//! Each of the four checks is a function of one reading, and the worst of them is the node's health. No check sends a
-//! message or writes to the disk. On a node with several groups each check reports its worst group.
-//! docs/monitoring.md lists the thresholds.
+//! Each check is a function of one reading, and the worst of them is the node's health. No check sends a message or
+//! writes to the disk. On a node with several groups each check reports its worst group. docs/monitoring.md lists the
+//! thresholds.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hyper::StatusCode;
@@ -16,7 +17,7 @@ use serde_json::json;
 
 use super::body::{self, Response};
 use super::problem::Problem;
-use super::{Api, status};
+use super::status;
 use crate::net::peers::Peers;
 use crate::node::observed::{Observed, Reading};
 use crate::setup::config::NodeConfig;
@@ -42,87 +43,106 @@ pub(super) enum Health {
 pub(super) struct Check {
     status: Health,
     detail: String,
+    /// Whether this finding fails `/ready`.
+    #[serde(skip)]
+    blocks: bool,
 }
 
-#[derive(Serialize)]
+/// The inputs of a check beside its reading.
+pub(super) struct Node<'a> {
+    pub(super) config: &'a NodeConfig,
+    pub(super) peers: &'a Peers,
+}
+
+/// One check. Rows may share a name, which then shows the worst of them.
+struct Row {
+    name: &'static str,
+    check: fn(&Node<'_>, &Reading) -> Check,
+    /// Whether a critical result fails `/ready`.
+    gates_ready: bool,
+}
+
+/// A full disk leaves a node ready: it still serves reads and deletes.
+#[rustfmt::skip]
+const CHECKS: &[Row] = &[
+    Row { name: "consensus", check: |node, reading| consensus(node.config.node.id, &reading.now), gates_ready: true },
+    Row { name: "connectivity", check: |node, reading| connectivity(node.config, node.peers, &reading.now.members), gates_ready: true },
+    Row { name: "replication", check: |_, reading| replication(&reading.now), gates_ready: false },
+    Row { name: "capacity", check: |_, reading| capacity(reading), gates_ready: false },
+    Row { name: "capacity", check: |_, reading| disk_wait(reading.now.disk_wait), gates_ready: true },
+];
+
+/// The worst result under each name, and the first reason why the node is not ready.
+#[derive(Default)]
 pub(super) struct Checks {
-    pub(super) consensus: Check,
-    replication: Check,
-    pub(super) connectivity: Check,
-    pub(super) capacity: Check,
+    named: BTreeMap<&'static str, Check>,
+    not_ready: Option<String>,
 }
 
 impl Health {
     pub(super) fn because(self, detail: impl Into<String>) -> Check {
-        Check { status: self, detail: detail.into() }
+        Check { status: self, detail: detail.into(), blocks: false }
     }
 }
 
 impl Check {
-    /// Takes the other result if it is worse.
-    pub(super) fn add(&mut self, other: Self) {
-        if other.status > self.status {
-            *self = other;
-        }
+    /// The node is not ready while this finding holds.
+    pub(super) fn blocking(self) -> Self {
+        Self { blocks: true, ..self }
+    }
+
+    pub(super) fn blocking_if_critical(self) -> Self {
+        Self { blocks: self.blocks || self.status == Health::Critical, ..self }
     }
 }
 
 impl Checks {
     /// The checks of a node with these replicas.
     pub(super) fn of(config: &NodeConfig, peers: &Peers, readings: &[Reading]) -> Self {
-        let worst = |check: &dyn Fn(&Reading) -> Check| {
-            let all = readings.iter().rev().map(|reading| (check(reading), &reading.group));
-            match all.max_by_key(|(check, _)| check.status) {
-                Some((check, Some(group))) => check.status.because(format!("{group}: {}", check.detail)),
-                Some((check, None)) => check,
-                None => Health::Healthy.because("the node has no replica"),
+        let (mut checks, node) = (Self::default(), Node { config, peers });
+        for (row, reading) in CHECKS.iter().flat_map(|row| readings.iter().map(move |reading| (row, reading))) {
+            let mut check = (row.check)(&node, reading);
+            if let Some(group) = &reading.group {
+                check.detail = format!("{group}: {}", check.detail);
             }
-        };
-        Self {
-            consensus: worst(&|reading| consensus(config.node.id, &reading.now)),
-            replication: worst(&|reading| replication(&reading.now)),
-            connectivity: worst(&|reading| connectivity(config, peers, &reading.now.members)),
-            capacity: worst(&capacity),
+            checks.add(row.name, if row.gates_ready { check.blocking_if_critical() } else { check });
+        }
+        checks
+    }
+
+    /// Takes a result if it is the first under its name, or worse than the others.
+    pub(super) fn add(&mut self, name: &'static str, check: Check) {
+        if check.blocks {
+            self.not_ready.get_or_insert_with(|| check.detail.clone());
+        }
+        if self.named.get(name).is_none_or(|known| check.status > known.status) {
+            self.named.insert(name, check);
+        }
+    }
+
+    /// The answer to `GET /ready`.
+    pub(super) fn ready(self) -> Result<Response, Problem> {
+        match self.not_ready {
+            Some(reason) => Err(Problem::unavailable("not-ready", reason)),
+            None => Ok(body::json(&json!({ "ready": true }))),
         }
     }
 }
 
 /// The answer to `GET /health`. `None` stands for a node that does not answer.
 pub(super) fn page(checks: Option<Checks>) -> Response {
-    let silent = || Health::Critical.because("the node does not answer");
-    let checks = checks.unwrap_or_else(|| Checks {
-        consensus: silent(),
-        replication: silent(),
-        connectivity: silent(),
-        capacity: silent(),
-    });
-    let all = [&checks.consensus, &checks.replication, &checks.connectivity, &checks.capacity];
-    let worst = all.map(|check| check.status).into_iter().max();
-    let mut response = body::json(&json!({ "status": worst, "checks": checks }));
+    let (health, detail) = match checks {
+        Some(_) => (Health::Healthy, "the node has no replica"),
+        None => (Health::Critical, "the node does not answer"),
+    };
+    let mut checks = checks.unwrap_or_default();
+    CHECKS.iter().for_each(|row| checks.add(row.name, health.because(detail)));
+    let worst = checks.named.values().map(|check| check.status).max();
+    let mut response = body::json(&json!({ "status": worst, "checks": checks.named }));
     if worst == Some(Health::Critical) {
         *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
     }
     response
-}
-
-impl Api {
-    pub(super) async fn health(&self) -> Response {
-        let check = |now| Checks::of(&self.context.config, &self.context.peers, &[self.context.reading(now)]);
-        page(self.observe().await.ok().map(check))
-    }
-
-    /// A full disk leaves a node ready: it still serves reads and deletes.
-    pub(super) async fn ready(&self) -> Result<Response, Problem> {
-        let (now, config) = (self.observe().await?, &self.context.config);
-        let checks = [consensus(config.node.id, &now), connectivity(config, &self.context.peers, &now.members)];
-        match checks.into_iter().find(|check| check.status == Health::Critical) {
-            Some(check) => Err(Problem::unavailable("not-ready", check.detail)),
-            None if now.catching_up_to.is_some() || apply_lag(&now) > MAX_LAG => {
-                Err(Problem::unavailable("not-ready", replication(&now).detail))
-            }
-            None => Ok(body::json(&json!({ "ready": true }))),
-        }
-    }
 }
 
 fn consensus(own: NodeId, now: &Observed) -> Check {
@@ -154,17 +174,22 @@ pub(super) fn connectivity(config: &NodeConfig, peers: &Peers, members: &Members
     }
 }
 
-fn capacity(Reading { now, disk, .. }: &Reading) -> Check {
+fn capacity(Reading { disk, .. }: &Reading) -> Check {
     let free_bytes = disk.usage().free_bytes;
-    let waiting = |health: Health| health.because(format!("a write has waited {} ms", now.disk_wait.as_millis()));
-    let free = |health: Health| health.because(format!("{} MiB are free", free_bytes >> 20));
-    match now.disk_wait {
-        _ if !disk.has_room() => Health::Critical.because("the disk is nearly full; sets are refused"),
-        wait if wait >= HANGING_DISK => waiting(Health::Critical),
-        wait if wait >= SLOW_DISK => waiting(Health::Warning),
-        _ if free_bytes < LOW_SPACE_BYTES => free(Health::Warning),
-        _ => free(Health::Healthy),
+    if !disk.has_room() {
+        return Health::Critical.because("the disk is nearly full; sets are refused");
     }
+    let health = if free_bytes < LOW_SPACE_BYTES { Health::Warning } else { Health::Healthy };
+    health.because(format!("{} MiB are free", free_bytes >> 20))
+}
+
+fn disk_wait(wait: Duration) -> Check {
+    let health = match wait {
+        _ if wait >= HANGING_DISK => Health::Critical,
+        _ if wait >= SLOW_DISK => Health::Warning,
+        _ => Health::Healthy,
+    };
+    health.because(format!("a write has waited {} ms", wait.as_millis()))
 }
 
 /// Only a leader knows its followers. It is critical if its own log runs far ahead of the commit index.
@@ -176,9 +201,9 @@ fn replication(now: &Observed) -> Check {
     if uncommitted > MAX_LAG {
         Health::Critical.because(format!("{uncommitted} entries are not committed"))
     } else if let Some(target) = now.catching_up_to {
-        Health::Warning.because(format!("the node is catching up, at index {} of {target}", status.applied))
+        Health::Warning.because(format!("the node is catching up, at index {} of {target}", status.applied)).blocking()
     } else if apply_lag(now) > MAX_LAG {
-        Health::Warning.because(format!("{} committed entries are not applied", apply_lag(now)))
+        Health::Warning.because(format!("{} committed entries are not applied", apply_lag(now))).blocking()
     } else if let Some((lag, node)) = lags.max().filter(|(lag, _)| *lag > MAX_LAG) {
         Health::Warning.because(format!("{node} lacks {lag} entries"))
     } else {

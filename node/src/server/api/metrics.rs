@@ -1,4 +1,4 @@
-//! `/metrics`, and the count of error answers. All three services use it.
+//! `/metrics`, and the count of error answers.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 

@@ -41,7 +41,7 @@ impl Problem {
         if methods.is_empty() {
             return Self::new(StatusCode::NOT_FOUND, "no-path", "this path does not exist; see /openapi.json");
         }
-        let methods = methods.join(", ");
+        let methods = methods.join(", ").replace("GET", "GET, HEAD");
         let problem = Self::new(StatusCode::METHOD_NOT_ALLOWED, "no-method", format!("this path takes {methods}"));
         Self { allow: methods.try_into().ok(), ..problem }
     }

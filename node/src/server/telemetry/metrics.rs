@@ -29,7 +29,7 @@ pub(crate) struct Metric {
     pub(crate) unit: &'static str,
     pub(crate) help: &'static str,
     pub(crate) value: Value,
-    group: Option<String>,
+    pub(crate) group: Option<String>,
 }
 
 /// A label's values need no escapes: they are numbers, or names from the code.

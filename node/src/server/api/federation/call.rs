@@ -77,6 +77,11 @@ impl Api {
         let (text, _charge) = self.bodies.read(body, MAX_BODY_BYTES, self.limits.stall).await?;
         let call: Call = body::parse(&text, SHAPE)?;
         let (bytes, read, stale) = (call.bytes()?, call.read, call.stale);
+        if read && call.session.is_some() || stale && !read {
+            return Err(Problem::malformed(
+                "only a write takes `session`, and only a read takes `stale`; leave it out",
+            ));
+        }
         let (agent, name, last) = match self.running(by, id).await {
             Err(problem) if problem.code() == "no-agent" => {
                 self.catch_up().await?;
@@ -87,7 +92,7 @@ impl Api {
         auth::permit(by, if read { Operation::Get } else { Operation::Set }, &name)?;
 
         // A session belongs to one subject and one agent, so no client can get another's answer.
-        let (client, number, seen, borrowed) = match call.session.filter(|_| !read) {
+        let (client, number, seen, borrowed) = match call.session {
             Some(own) => (client(&(agent, Some(&by.subject), own.id)), RequestNumber(own.number), Seq(own.seen), None),
             None => {
                 let (session, number) = lock(&self.sessions).take();

@@ -15,49 +15,47 @@ use std::io;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use hyper::StatusCode;
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
-use hyper::{Request, StatusCode};
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::protocol::Outcome;
 use quorumscope_federation::cluster::{Cluster, Command, Refusal};
 use quorumscope_federation::types::{decode, encode};
-use serde::de::DeserializeOwned;
-use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 
-use super::body::{self, Budget, Response};
-use super::connections::{self, Activity, Service};
-use super::metrics::Metrics;
+use super::body::{self, Response};
+use super::connections::{Activity, Service};
+use super::endpoint::{Endpoint, op};
+use super::health::Checks;
 use super::problem::Problem;
-use super::{Limits, REQUEST_TIMEOUT, admin, auth, route};
+use super::shell::{self, Routes};
+use super::{Limits, auth};
 use crate::groups::GroupId;
 use crate::groups::federation::{CLUSTER, EventLoop, Handle};
 use crate::net::peers::Peers;
 use crate::node::observed::Counters;
 use crate::node::propose::ProposeError;
+use crate::server::telemetry::metrics::Metric;
 use crate::setup::config::NodeConfig;
 use crate::setup::token::{Capability, Operation};
+use crate::storage::disk::Disk;
 
 #[derive(Clone, Copy, Debug)]
-enum Route {
+pub(super) enum Route {
     Call,
     Show,
     Mailbox,
     Acknowledge,
     Status,
     Join,
-    Health,
-    Ready,
-    Metrics,
-    Document,
     Admin(Admin),
 }
 
 /// Routes for a token that allows `admin`.
 #[derive(Clone, Copy, Debug)]
-enum Admin {
+pub(super) enum Admin {
     List,
     Spawn,
     End,
@@ -70,55 +68,47 @@ enum Admin {
     Quarantine,
     Promote,
     Demote,
-    Faults,
 }
 
-/// Method, path and route of each operation.
-const OPERATIONS: [(&str, &str, Route); 23] = [
-    ("POST", "/federation/agents/{id}/call", Route::Call),
-    ("GET", "/federation/agents/{id}", Route::Show),
-    ("GET", "/federation/mailboxes/{name}", Route::Mailbox),
-    ("POST", "/federation/mailboxes/{name}/acknowledge", Route::Acknowledge),
-    ("GET", "/federation/status", Route::Status),
-    ("POST", "/federation/join", Route::Join),
-    ("GET", "/health", Route::Health),
-    ("GET", "/ready", Route::Ready),
-    ("GET", "/metrics", Route::Metrics),
-    ("GET", "/openapi.json", Route::Document),
-    ("GET", "/federation/agents", Route::Admin(Admin::List)),
-    ("POST", "/federation/agents", Route::Admin(Admin::Spawn)),
-    ("DELETE", "/federation/agents/{id}", Route::Admin(Admin::End)),
-    ("POST", "/federation/agents/{id}/migrate", Route::Admin(Admin::Migrate)),
-    ("GET", "/federation/agents/{id}/why", Route::Admin(Admin::Why)),
-    ("GET", "/federation/mailboxes", Route::Admin(Admin::Mailboxes)),
-    ("POST", "/federation/programs", Route::Admin(Admin::Upload)),
-    ("POST", "/federation/invitations", Route::Admin(Admin::Invite)),
-    ("POST", "/federation/leave", Route::Admin(Admin::Leave)),
-    ("POST", "/federation/quarantine", Route::Admin(Admin::Quarantine)),
-    ("POST", "/federation/promote", Route::Admin(Admin::Promote)),
-    ("POST", "/federation/demote", Route::Admin(Admin::Demote)),
-    ("PUT", "/faults", Route::Admin(Admin::Faults)),
+/// The parameter that sends a request to the global level.
+const GLOBAL: &[&str] = &["global"];
+
+const OPERATIONS: &[Endpoint<Route>] = &[
+    op("POST", "/federation/agents/{id}/call", Route::Call).body(),
+    op("GET", "/federation/agents/{id}", Route::Show),
+    op("GET", "/federation/mailboxes/{name}", Route::Mailbox),
+    op("POST", "/federation/mailboxes/{name}/acknowledge", Route::Acknowledge).body(),
+    op("GET", "/federation/status", Route::Status).query(GLOBAL),
+    op("POST", "/federation/join", Route::Join).body(),
+    op("GET", "/federation/agents", Route::Admin(Admin::List)).query(GLOBAL),
+    op("POST", "/federation/agents", Route::Admin(Admin::Spawn)).query(GLOBAL).body(),
+    op("DELETE", "/federation/agents/{id}", Route::Admin(Admin::End)),
+    op("POST", "/federation/agents/{id}/migrate", Route::Admin(Admin::Migrate)).body(),
+    op("GET", "/federation/agents/{id}/why", Route::Admin(Admin::Why)),
+    op("GET", "/federation/mailboxes", Route::Admin(Admin::Mailboxes)),
+    op("POST", "/federation/programs", Route::Admin(Admin::Upload)).query(GLOBAL).body(),
+    op("POST", "/federation/invitations", Route::Admin(Admin::Invite)).body(),
+    op("POST", "/federation/leave", Route::Admin(Admin::Leave)).body(),
+    op("POST", "/federation/quarantine", Route::Admin(Admin::Quarantine)).body(),
+    op("POST", "/federation/promote", Route::Admin(Admin::Promote)).body(),
+    op("POST", "/federation/demote", Route::Admin(Admin::Demote)).body(),
 ];
 
 const DOCUMENT: &str = include_str!("openapi.json");
 
-/// What all requests share.
-pub(super) struct Api {
-    config: NodeConfig,
+/// The service of a federation's node.
+pub(super) struct Agents {
     genesis: Hash256,
-    peers: Peers,
     event_loop: Handle,
-    limits: Limits,
-    tokens: auth::Tokens,
-    bodies: Budget,
     sessions: Mutex<call::Sessions>,
     /// One uploaded program compiles at a time.
     compiler: Semaphore,
-    metrics: Metrics,
     /// Calls to agents. An answered one counts as committed.
     calls: Mutex<Counters>,
     census: Arc<Mutex<watch::Census>>,
 }
+
+pub(super) type Api = shell::Api<Agents>;
 
 /// Serves the API until the future is dropped. It ends only if the certificate for TLS cannot be used.
 pub(crate) async fn serve(
@@ -129,51 +119,56 @@ pub(crate) async fn serve(
     event_loop: Handle,
     seed: u64,
 ) -> io::Error {
-    let tls = match crate::setup::tls::api_acceptor(&config) {
-        Ok(tls) => tls,
-        Err(error) => return io::Error::other(error),
-    };
-    let limits = Limits::default();
-    let (tokens, bodies, compiler) = (auth::Tokens::default(), Budget::new(limits.body_bytes), Semaphore::new(1));
-    let sessions = Mutex::new(call::Sessions::new(seed));
-    let (metrics, calls, census) = (Metrics::new(), Mutex::default(), Arc::default());
-    let api =
-        Api { config, genesis, peers, event_loop, limits, tokens, bodies, sessions, compiler, metrics, calls, census };
-    match connections::accept(listener, tls, Service::Federation(Arc::new(api)), limits).await {}
+    let (sessions, compiler) = (Mutex::new(call::Sessions::new(seed)), Semaphore::new(1));
+    let agents = Agents { genesis, event_loop, sessions, compiler, calls: Mutex::default(), census: Arc::default() };
+    Api::new(config.into(), peers, Limits::default(), agents).serve(listener, Service::Federation, None).await
+}
+
+impl Routes for Agents {
+    type Route = Route;
+
+    const SORT: &str = "a federation";
+    const OPERATIONS: &[Endpoint<Route>] = OPERATIONS;
+
+    fn document() -> &'static str {
+        DOCUMENT
+    }
+
+    async fn dispatch(
+        api: &Arc<Api>,
+        activity: &Activity,
+        (route, id): (Route, &str),
+        head: &Parts,
+        body: Incoming,
+    ) -> Result<Response, Problem> {
+        let capability = || api.authenticate(&head.headers).inspect(|_| activity.trust());
+        api.check_level(route, id, head)?;
+        let answer = match route {
+            Route::Call => api.counted(api.call(&*capability()?, id, body)).await,
+            Route::Show => api.show(&*capability()?, id).await,
+            Route::Mailbox => api.mailbox(&*capability()?, id).await,
+            Route::Acknowledge => api.acknowledge(&*capability()?, id, body).await,
+            Route::Status => api.status(&*capability()?).await,
+            Route::Join => api.join(body).await,
+            Route::Admin(route) => api.administer(&*capability()?, route, id, body).await,
+        };
+        answer.map_err(|problem| api.or_global(route, id, problem))
+    }
+
+    async fn checks(api: &Api) -> Result<Checks, Problem> {
+        api.health().await
+    }
+
+    async fn measure(api: &Api) -> Result<Vec<Metric>, Problem> {
+        api.metrics().await
+    }
+
+    async fn disks(api: &Api) -> Result<Vec<Disk>, Problem> {
+        api.with(|event_loop| event_loop.disks()).await
+    }
 }
 
 impl Api {
-    pub(super) async fn answer(&self, activity: &Activity, request: Request<Incoming>) -> Response {
-        let (head, body) = request.into_parts();
-        let answer = self.dispatch(activity, &head, body).await;
-        answer.unwrap_or_else(|problem| self.metrics.refuse(problem, &self.peers, &head.uri))
-    }
-
-    async fn dispatch(&self, activity: &Activity, head: &Parts, body: Incoming) -> Result<Response, Problem> {
-        let (route, id) = route::find(&OPERATIONS, &head.method, head.uri.path())?;
-        let capability = || self.tokens.authenticate(&self.config, &head.headers).inspect(|_| activity.trust());
-        self.check_level(route, id, head)?;
-        let answer = match route {
-            Route::Call => self.counted(self.call(&*capability()?, id, body)).await,
-            Route::Show => self.show(&*capability()?, id).await,
-            Route::Mailbox => self.mailbox(&*capability()?, id).await,
-            Route::Acknowledge => self.acknowledge(&*capability()?, id, body).await,
-            Route::Status => self.status(&*capability()?).await,
-            Route::Join => self.join(body).await,
-            Route::Health => Ok(self.health().await),
-            Route::Metrics => self.metrics().await,
-            Route::Ready => {
-                match self.with(|event_loop| event_loop.clock.now().mono < event_loop.node.lease_end()).await? {
-                    true => Ok(body::json(&json!({ "ready": true }))),
-                    false => Err(Problem::unavailable("not-ready", "the node has no lease from the cluster group")),
-                }
-            }
-            Route::Document => Ok(body::full(body::JSON, Bytes::from_static(DOCUMENT.as_bytes()))),
-            Route::Admin(route) => self.administer(&*capability()?, route, id, body).await,
-        };
-        answer.map_err(|problem| self.or_global(route, id, problem))
-    }
-
     async fn administer(&self, by: &Capability, route: Admin, id: &str, body: Incoming) -> Result<Response, Problem> {
         auth::permit(by, Operation::Admin, "")?;
         let answer = match route {
@@ -189,18 +184,8 @@ impl Api {
             Admin::Quarantine => self.remove(Command::Quarantine, body).await,
             Admin::Promote => self.change_vote(Command::Promote, body).await,
             Admin::Demote => self.change_vote(Command::Demote, body).await,
-            Admin::Faults => {
-                let faults = self.read_json(body, admin::FAULTS).await?;
-                admin::inject(&self.config, &self.peers, &self.with(|event_loop| event_loop.disks()).await?, &faults)
-            }
         };
-        let outcome = answer.as_ref().map_or_else(Problem::code, |_| "done");
-        tracing::info!(subject = by.subject, request = ?route, outcome, "answered an admin request");
-        answer
-    }
-
-    async fn read_json<T: DeserializeOwned>(&self, body: Incoming, shape: &str) -> Result<T, Problem> {
-        body::parse(&self.bodies.read(body, body::SMALL_BYTES, self.limits.stall).await?.0, shape)
+        shell::audit(by, route, answer)
     }
 
     /// An answer that counts against the memory for bodies until it is sent.
@@ -236,8 +221,11 @@ impl Api {
     }
 
     async fn in_time<T, E>(&self, answer: impl Future<Output = Result<T, E>>) -> Result<T, Problem> {
-        let timeout = self.config.consensus.request_timeout.unwrap_or(REQUEST_TIMEOUT);
-        Ok(tokio::time::timeout(timeout, answer).await.ok().and_then(Result::ok).ok_or(ProposeError::TimedOut)?)
+        Ok(tokio::time::timeout(self.timeout(), answer)
+            .await
+            .ok()
+            .and_then(Result::ok)
+            .ok_or(ProposeError::TimedOut)?)
     }
 
     /// Commits a command, or makes an empty read without one. Only the group's leader does so.
@@ -283,19 +271,5 @@ impl From<Refusal> for Problem {
             Refusal::BadSpec => Self::malformed(detail),
             _ => Self::conflict("refused", detail),
         }
-    }
-}
-
-#[cfg(test)]
-#[test]
-fn the_document_lists_the_routers_operations_and_which_need_a_token() {
-    let document: serde_json::Value = serde_json::from_str(DOCUMENT).unwrap();
-    let items = document["paths"].as_object().unwrap().values().flat_map(|item| item.as_object().unwrap().keys());
-    assert_eq!(items.filter(|name| *name != "parameters").count(), OPERATIONS.len());
-    for (method, path, route) in OPERATIONS {
-        let operation = &document["paths"][path][method.to_lowercase()];
-        assert!(operation["responses"]["200"].is_object(), "{method} {path}");
-        let is_open = matches!(route, Route::Join | Route::Health | Route::Ready | Route::Metrics | Route::Document);
-        assert_eq!(operation["security"] == json!([]), is_open, "{method} {path}");
     }
 }

@@ -10,7 +10,6 @@ use quorumscope_federation::cluster::Cluster;
 use super::{Api, agents, nodes};
 use crate::groups::federation::{Decided, Figures};
 use crate::os::lock;
-use crate::server::api::body::Response;
 use crate::server::api::health::{self, Checks, Health};
 use crate::server::api::problem::Problem;
 use crate::server::telemetry::metrics::{Metric, Row, Value, counter, gauge, latency, seconds};
@@ -53,32 +52,31 @@ impl Api {
         .await
     }
 
-    pub(super) async fn health(&self) -> Response {
-        health::page(self.figures().await.ok().map(|(figures, census)| {
-            let mut checks = Checks::of(&self.config, &self.peers, &figures.readings);
-            if figures.readings.is_empty() {
-                checks.consensus = Health::Healthy.because("the node has a lease");
-                checks.connectivity = health::connectivity(&self.config, &self.peers, &figures.voters);
-            }
-            if figures.lease.0 == 0 {
-                checks.consensus.add(Health::Critical.because("the node has no lease from the cluster group"));
-            }
-            let agents = census.map(|it| it.agents).unwrap_or_default();
-            if let Some((_, pending)) = agents.iter().find(|(state, count)| state == "pending" && *count > 0.0) {
-                checks
-                    .capacity
-                    .add(Health::Warning.because(format!("agents that wait for a node with room: {pending}")));
-            }
+    pub(super) async fn health(&self) -> Result<Checks, Problem> {
+        let (figures, census) = self.figures().await?;
+        let mut checks = Checks::of(&self.config, &self.peers, &figures.readings);
+        let lease = match figures.lease.0 {
+            0 => Health::Critical.because("the node has no lease from the cluster group").blocking(),
+            _ => Health::Healthy.because("the node has a lease"),
+        };
+        checks.add("consensus", lease);
+        if figures.readings.is_empty() {
+            checks.add("connectivity", health::connectivity(&self.config, &self.peers, &figures.voters));
+        }
+        let agents = census.map(|it| it.agents).unwrap_or_default();
+        if let Some((_, pending)) = agents.iter().find(|(state, count)| state == "pending" && *count > 0.0) {
             checks
-        }))
+                .add("capacity", Health::Warning.because(format!("agents that wait for a node with room: {pending}")));
+        }
+        Ok(checks)
     }
 
-    pub(super) async fn metrics(&self) -> Result<Response, Problem> {
+    pub(super) async fn metrics(&self) -> Result<Vec<Metric>, Problem> {
         let (figures, census) = self.figures().await?;
         let of_voters = census.map(Census::rows).into_iter().chain(figures.decided.map(decisions)).flatten();
         let mut all = self.metrics.meter.replicas(&self.peers, &figures.readings);
         all.extend(Metric::all(None, self.own(&figures).into_iter().chain(of_voters)));
-        Ok(self.metrics.page(all))
+        Ok(all)
     }
 
     /// Counts a call when it begins, because its client may leave before the end.

@@ -8,8 +8,6 @@ mod keys;
 use std::io;
 use std::sync::{Arc, LazyLock};
 
-use bytes::Bytes;
-use hyper::Request;
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
 use quorumscope_federation::shard::{Answer, Command, GroupId, Move, Question, Range, Refusal, Slot};
@@ -18,48 +16,52 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::time::{Instant, timeout_at};
 
-use super::body::{self, Budget, Response};
-use super::connections::{self, Activity, Service};
-use super::health::{self, Checks};
-use super::metrics::Metrics;
+use super::body::{self, Response};
+use super::connections::{Activity, Service};
+use super::endpoint::{Endpoint, op};
+use super::health::Checks;
 use super::problem::Problem;
-use super::{Limits, REQUEST_TIMEOUT, auth, route};
+use super::route::{self, SESSION};
+use super::shell::{self, Routes};
+use super::{Limits, auth};
 use crate::groups::shards::{Failed, Handle, Status};
 use crate::net::peers::Peers;
 use crate::node::propose::ProposeError;
 use crate::server::telemetry::metrics::{Metric, gauge};
 use crate::setup::config::NodeConfig;
 use crate::setup::token::Operation;
+use crate::storage::disk::Disk;
 
 #[derive(Clone, Copy, Debug)]
-enum Route {
+pub(super) enum Route {
     Key(Operation),
     OpenSession,
     Split,
     Move,
     Map,
-    Health,
-    Ready,
-    Metrics,
-    Document,
 }
 
 /// The paths of sharded, global and local keys.
 const KEYS: [&str; 3] = ["/kv/{key}", "/global/{key}", "/local/{key}"];
 
-/// Method, path and route of each operation. The first three stand for all of [`KEYS`].
-const OPERATIONS: [(&str, &str, Route); 11] = [
-    ("PUT", KEYS[0], Route::Key(Operation::Set)),
-    ("GET", KEYS[0], Route::Key(Operation::Get)),
-    ("DELETE", KEYS[0], Route::Key(Operation::Delete)),
-    ("POST", "/sessions", Route::OpenSession),
-    ("POST", "/shards/split", Route::Split),
-    ("POST", "/shards/move", Route::Move),
-    ("GET", "/shards", Route::Map),
-    ("GET", "/health", Route::Health),
-    ("GET", "/ready", Route::Ready),
-    ("GET", "/metrics", Route::Metrics),
-    ("GET", "/openapi.json", Route::Document),
+const PUT: Endpoint<Route> = op("PUT", KEYS[0], Route::Key(Operation::Set)).headers(SESSION).body();
+const GET: Endpoint<Route> = op("GET", KEYS[0], Route::Key(Operation::Get)).query(&["consistency"]);
+const DELETE: Endpoint<Route> = op("DELETE", KEYS[0], Route::Key(Operation::Delete)).headers(SESSION);
+
+const OPERATIONS: &[Endpoint<Route>] = &[
+    PUT,
+    GET,
+    DELETE,
+    PUT.at(KEYS[1]),
+    GET.at(KEYS[1]),
+    DELETE.at(KEYS[1]),
+    PUT.at(KEYS[2]),
+    GET.at(KEYS[2]),
+    DELETE.at(KEYS[2]),
+    op("POST", "/sessions", Route::OpenSession),
+    op("POST", "/shards/split", Route::Split).body(),
+    op("POST", "/shards/move", Route::Move).body(),
+    op("GET", "/shards", Route::Map),
 ];
 
 static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
@@ -68,7 +70,7 @@ static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
     for path in &KEYS[1..] {
         document["paths"][path] = document["paths"][KEYS[0]].clone();
     }
-    for path in ["/health", "/metrics"] {
+    for path in ["/health", "/ready", "/metrics", "/openapi.json", "/faults"] {
         document["paths"][path] = shared["paths"][path].take();
     }
     for name in ["Changed", "Shards"] {
@@ -91,74 +93,73 @@ struct Order {
     to: String,
 }
 
-/// What all requests share.
-pub(super) struct Api {
-    config: NodeConfig,
-    peers: Peers,
+/// The service of a sharded node.
+pub(super) struct Shards {
     node: Handle,
-    limits: Limits,
-    tokens: auth::Tokens,
-    bodies: Budget,
-    metrics: Metrics,
 }
+
+pub(super) type Api = shell::Api<Shards>;
 
 /// Serves the API until the future is dropped. It ends only if the certificate for TLS cannot be used.
 pub(crate) async fn serve(listener: TcpListener, config: NodeConfig, peers: Peers, node: Handle) -> io::Error {
-    let tls = match crate::setup::tls::api_acceptor(&config) {
-        Ok(tls) => tls,
-        Err(error) => return io::Error::other(error),
-    };
-    let limits = Limits::default();
-    let (tokens, bodies) = (auth::Tokens::default(), Budget::new(limits.body_bytes));
-    let api = Api { config, peers, node, limits, tokens, bodies, metrics: Metrics::new() };
-    match connections::accept(listener, tls, Service::Shards(Arc::new(api)), limits).await {}
+    Api::new(config.into(), peers, Limits::default(), Shards { node }).serve(listener, Service::Shards, None).await
 }
 
-impl Api {
-    pub(super) async fn answer(&self, activity: &Activity, request: Request<Incoming>) -> Response {
-        let (head, body) = request.into_parts();
-        let answer = self.dispatch(activity, &head, body).await;
-        answer.unwrap_or_else(|problem| self.metrics.refuse(problem, &self.peers, &head.uri))
+impl Routes for Shards {
+    type Route = Route;
+
+    const SORT: &str = "a sharded cluster";
+    const OPERATIONS: &[Endpoint<Route>] = OPERATIONS;
+
+    fn document() -> &'static str {
+        &DOCUMENT
     }
 
-    async fn dispatch(&self, activity: &Activity, head: &Parts, body: Incoming) -> Result<Response, Problem> {
-        let is_key = KEYS.iter().any(|path| head.uri.path().starts_with(path.trim_end_matches("{key}")));
-        let (route, _) = route::find(&OPERATIONS, &head.method, if is_key { KEYS[0] } else { head.uri.path() })?;
-        let capability = || self.tokens.authenticate(&self.config, &head.headers).inspect(|_| activity.trust());
+    async fn dispatch(
+        api: &Arc<Api>,
+        activity: &Activity,
+        (route, _): (Route, &str),
+        head: &Parts,
+        body: Incoming,
+    ) -> Result<Response, Problem> {
+        let capability = || api.authenticate(&head.headers).inspect(|_| activity.trust());
         match route {
-            Route::Key(operation) => self.key(&*capability()?, operation, head, body).await,
+            Route::Key(operation) => api.key(&*capability()?, operation, head, body).await,
             Route::OpenSession => {
                 capability()?;
-                self.open_session().await
+                api.open_session().await
             }
             Route::Split | Route::Move => {
                 let by = capability()?;
                 auth::permit(&by, Operation::Admin, "")?;
-                let bytes = self.bodies.read(body, body::SMALL_BYTES, self.limits.stall).await?.0;
                 let done = match route {
-                    Route::Split => self.split(body::parse(&bytes, r#"{"slot":4096}"#)?).await,
-                    _ => self.shift(body::parse(&bytes, r#"{"slot":4096,"to":"g2"}"#)?).await,
+                    Route::Split => api.split(api.read_json(body, r#"{"slot":4096}"#).await?).await,
+                    _ => api.shift(api.read_json(body, r#"{"slot":4096,"to":"g2"}"#).await?).await,
                 };
-                let outcome = done.as_ref().map_or_else(Problem::code, |()| "done");
-                tracing::info!(subject = by.subject, request = ?route, outcome, "answered an admin request");
-                done?;
-                self.map().await
+                shell::audit(&by, route, done)?;
+                api.map().await
             }
-            Route::Map => self.map().await,
-            Route::Health => Ok(self.health().await),
-            Route::Metrics => self.metrics().await,
-            Route::Ready => {
-                match self.node.status().await?.iter().find(|group| group.reading.now.status.leader.is_none()) {
-                    None => Ok(body::json(&json!({ "ready": true }))),
-                    Some(group) => Err(Problem::unavailable("not-ready", format!("{} has no leader", group.id))),
-                }
-            }
-            Route::Document => Ok(body::full(body::JSON, Bytes::from_static(DOCUMENT.as_bytes()))),
+            Route::Map => api.map().await,
         }
     }
 
+    async fn checks(api: &Api) -> Result<Checks, Problem> {
+        let readings = Vec::from_iter(api.node.status().await?.into_iter().map(|group| group.reading));
+        Ok(Checks::of(&api.config, &api.peers, &readings))
+    }
+
+    async fn measure(api: &Api) -> Result<Vec<Metric>, Problem> {
+        api.metrics().await
+    }
+
+    async fn disks(api: &Api) -> Result<Vec<Disk>, Problem> {
+        Ok(api.node.status().await?.into_iter().map(|group| group.reading.disk).collect())
+    }
+}
+
+impl Api {
     fn deadline(&self) -> Instant {
-        Instant::now() + self.config.consensus.request_timeout.unwrap_or(REQUEST_TIMEOUT)
+        Instant::now() + self.timeout()
     }
 
     /// Commits a command in the global group.
@@ -194,13 +195,8 @@ impl Api {
         Ok(())
     }
 
-    async fn health(&self) -> Response {
-        let readings = self.node.status().await.ok().map(|all| Vec::from_iter(all.into_iter().map(|it| it.reading)));
-        health::page(readings.map(|readings| Checks::of(&self.config, &self.peers, &readings)))
-    }
-
     #[rustfmt::skip]
-    async fn metrics(&self) -> Result<Response, Problem> {
+    async fn metrics(&self) -> Result<Vec<Metric>, Problem> {
         let (groups, (_, map)) = (self.node.status().await?, self.node.map.borrow().clone());
         let (mut readings, mut all) = (Vec::new(), Metric::all(None, [
             ("consensus.shard.ranges", "", "Ranges in this node's map.", gauge(map.ranges().count() as u64)),
@@ -214,7 +210,7 @@ impl Api {
             readings.push(reading);
         }
         all.extend(self.metrics.meter.replicas(&self.peers, &readings));
-        Ok(self.metrics.page(all))
+        Ok(all)
     }
 
     /// This node's replicas may be behind.
@@ -256,22 +252,5 @@ impl From<Failed> for Problem {
             Failed::Stopped => Self::stopped(),
             Failed::Unknown => ProposeError::TimedOut.into(),
         }
-    }
-}
-
-#[cfg(test)]
-#[test]
-fn the_document_lists_the_routers_operations_and_each_reference_has_a_target() {
-    let document: Value = serde_json::from_str(&DOCUMENT).unwrap();
-    let items = document["paths"].as_object().unwrap().values().flat_map(|item| item.as_object().unwrap().keys());
-    assert_eq!(items.filter(|name| *name != "parameters").count(), OPERATIONS.len() + 2 * 3);
-    for (method, path, route) in OPERATIONS {
-        let operation = &document["paths"][path][method.to_lowercase()];
-        assert!(operation["responses"]["200"].is_object(), "{method} {path}");
-        let is_open = matches!(route, Route::Map | Route::Health | Route::Ready | Route::Metrics | Route::Document);
-        assert_eq!(operation["security"] == json!([]), is_open, "{method} {path}");
-    }
-    for reference in DOCUMENT.split(r##""$ref":"#"##).skip(1).filter_map(|rest| rest.split('"').next()) {
-        assert!(document.pointer(reference).is_some_and(Value::is_object), "{reference}");
     }
 }

@@ -4,6 +4,8 @@ mod attempts;
 mod limits;
 mod operations;
 mod recovery;
+mod refusals;
+mod sorts;
 mod telemetry;
 
 use std::net::SocketAddr;
@@ -18,7 +20,8 @@ use tempfile::TempDir;
 use tokio::net::TcpSocket;
 
 use super::client::{Client, Connection};
-use super::{Context, Limits, serve_within};
+use super::connections::Service;
+use super::{Context, Limits};
 use crate::net::peers::Peers;
 use crate::node::handle::Handle;
 use crate::server::daemon::Daemon;
@@ -131,7 +134,7 @@ impl Cluster {
         let (peers, _) = Peers::start(&config, Incarnation(1)).await.unwrap();
         let node = Handle::clone(self.daemons[0].as_ref().unwrap().node());
         let context = Context { config: config.into(), node, peers, disk: Disk::default() };
-        tokio::spawn(serve_within(listener, context, limits));
+        tokio::spawn(context.api(limits).serve(listener, Service::Store, None));
         address
     }
 }

@@ -1,6 +1,5 @@
 //! What the API and its client do for clients that behave.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorumscope_core::protocol::ReadHow;
@@ -9,28 +8,9 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 use tokio::net::{TcpListener, TcpStream};
 
 use super::{Client, ClientConfig, Cluster, PATIENCE, bearer, send, until};
-use crate::server::api::route::{DOCUMENT, OPERATIONS};
 use crate::server::api::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use crate::setup::config::ProtocolKind;
 use crate::setup::token::Operation;
-
-#[tokio::test]
-async fn the_document_lists_the_routers_operations_and_which_need_a_token() {
-    let cluster = Cluster::of(1).await;
-    let document: Value = serde_json::from_str(DOCUMENT).unwrap();
-    assert_eq!(send(cluster.url(0), "GET /openapi.json", &[], "").await.json, document);
-    let mut described = BTreeSet::new();
-    for (path, item) in document["paths"].as_object().unwrap() {
-        for (method, operation) in item.as_object().unwrap().iter().filter(|(name, _)| *name != "parameters") {
-            let line = format!("{} {path}", method.to_uppercase());
-            let answer = send(cluster.url(0), &line.replace("{key}", "x"), &[], "").await;
-            assert_eq!(answer.status == 401, operation["security"] != json!([]), "{line}");
-            assert!(operation["responses"].get(answer.status.to_string()).is_some(), "{line}");
-            described.insert(line);
-        }
-    }
-    assert_eq!(described, OPERATIONS.iter().map(|(method, path, _)| format!("{method} {path}")).collect());
-}
 
 #[tokio::test]
 async fn keys_are_set_read_expired_and_deleted_over_tls() {

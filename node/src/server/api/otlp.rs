@@ -12,11 +12,12 @@ use hyper::header::CONTENT_TYPE;
 use serde_json::{Value as Json, json};
 use tokio::sync::mpsc;
 
+use super::client::Connection;
+use super::shell::{Api, Routes};
 use crate::node::observed::{LATENCY_BOUNDS_US, Span};
 use crate::os::clock::unix_now_us;
-use crate::server::api::Context;
-use crate::server::api::client::Connection;
-use crate::server::telemetry::metrics::{Meter, Metric, Value, seconds};
+use crate::server::telemetry::metrics::{Metric, Value, seconds};
+use crate::setup::config::NodeConfig;
 
 /// Spans wait this long for their batch.
 const SPAN_INTERVAL: Duration = Duration::from_millis(500);
@@ -36,26 +37,28 @@ const INTERNAL: u8 = 1;
 const OK: u8 = 1;
 const ERROR: u8 = 2;
 
-struct Exporter {
-    context: Context,
-    endpoint: String,
-    meter: Meter,
+struct Exporter<'a> {
+    config: &'a NodeConfig,
+    endpoint: &'a str,
     started_us: u64,
     /// Makes this process's ids differ from those of other nodes and earlier runs.
     ids: RandomState,
     spans_sent: u64,
 }
 
-/// Exports to `endpoint` until the future is dropped.
-pub(super) async fn export(context: Context, endpoint: String, mut spans: mpsc::Receiver<Span>) -> Infallible {
-    let (meter, started_us, ids) = (Meter::new(), unix_now_us(), RandomState::new());
-    let mut exporter = Exporter { context, endpoint, meter, started_us, ids, spans_sent: 0 };
+/// Exports until the future is dropped, if the configuration names a collector. A node of many groups has no spans.
+pub(super) async fn export<S: Routes>(api: &Api<S>, mut spans: Option<mpsc::Receiver<Span>>) -> Infallible {
+    let Some(endpoint) = &api.config.telemetry.otlp_endpoint else { return std::future::pending().await };
+    let (started_us, ids) = (unix_now_us(), RandomState::new());
+    let mut exporter = Exporter { config: &api.config, endpoint, started_us, ids, spans_sent: 0 };
     let (mut failing, mut round) = (false, 0);
     loop {
         tokio::time::sleep(if failing { PATIENCE } else { SPAN_INTERVAL }).await;
-        let mut batch: Vec<_> = (0..spans.len()).map_while(|_| spans.try_recv().ok()).collect();
+        let waiting = spans.as_ref().map_or(0, mpsc::Receiver::len);
+        let mut batch: Vec<_> = (0..waiting).map_while(|_| spans.as_mut()?.try_recv().ok()).collect();
         batch.truncate(MAX_BATCH);
-        let sent = tokio::time::timeout(PATIENCE, exporter.send(&batch, failing || round % BATCHES_PER_METRICS == 0));
+        let metrics = if failing || round % BATCHES_PER_METRICS == 0 { S::measure(api).await.ok() } else { None };
+        let sent = tokio::time::timeout(PATIENCE, exporter.send(&batch, metrics));
         let error = sent.await.unwrap_or_else(|_| Err("no answer in time".into())).err();
         match &error {
             Some(error) if !failing => tracing::warn!(error, "the OTLP collector fails; telemetry is dropped"),
@@ -66,8 +69,8 @@ pub(super) async fn export(context: Context, endpoint: String, mut spans: mpsc::
     }
 }
 
-impl Exporter {
-    async fn send(&mut self, spans: &[Span], with_metrics: bool) -> Result<(), String> {
+impl Exporter<'_> {
+    async fn send(&mut self, spans: &[Span], metrics: Option<Vec<Metric>>) -> Result<(), String> {
         let (resource, scope) =
             (self.resource(), json!({ "name": "quorumscope", "version": env!("CARGO_PKG_VERSION") }));
         if !spans.is_empty() {
@@ -76,10 +79,11 @@ impl Exporter {
             let body = json!({ "resourceSpans": [{ "resource": resource, "scopeSpans": scopes }] });
             self.post("/v1/traces", &body).await?;
         }
-        if with_metrics && let Some(now) = self.context.node.observe().await {
+        if let Some(mut metrics) = metrics {
             let times = (self.started_us, unix_now_us());
-            let metrics = self.meter.read(&self.context.peers, self.context.reading(now));
-            let metrics: Vec<_> = metrics.iter().map(|row| metric(row, times)).collect();
+            metrics.sort_by_key(|row| (row.name, row.unit));
+            let series = metrics.chunk_by(|one, other| (one.name, one.unit) == (other.name, other.unit));
+            let metrics: Vec<_> = series.filter_map(|groups| metric(groups, times)).collect();
             let scopes = json!([{ "scope": scope, "metrics": metrics }]);
             let body = json!({ "resourceMetrics": [{ "resource": resource, "scopeMetrics": scopes }] });
             self.post("/v1/metrics", &body).await?;
@@ -89,12 +93,12 @@ impl Exporter {
 
     /// A collector may close its connection after each answer, so every request gets a new one.
     async fn post(&self, path: &str, body: &Json) -> Result<(), String> {
-        let mut connection = Connection::open(&self.endpoint, None).await.map_err(|error| error.to_string())?;
+        let mut connection = Connection::open(self.endpoint, None).await.map_err(|error| error.to_string())?;
         post(&mut connection, path, body).await
     }
 
     fn resource(&self) -> Json {
-        let config = &self.context.config;
+        let config = self.config;
         json!({ "attributes": [
             text("service.name", "quorumscope"),
             text("service.namespace", &format!("{:016x}", config.cluster.id)),
@@ -131,25 +135,31 @@ async fn post(connection: &mut Connection, path: &str, body: &Json) -> Result<()
     if answer.status().is_success() { Ok(()) } else { Err(format!("{path} answered {}", answer.status())) }
 }
 
-fn metric(metric: &Metric, (start_us, now_us): (u64, u64)) -> Json {
-    let point = |mut point: Json| {
+/// One metric, with the points of all groups that report it.
+fn metric(groups: &[Metric], times: (u64, u64)) -> Option<Json> {
+    let (first, points) = (groups.first()?, Vec::from_iter(groups.iter().flat_map(|group| points(group, times))));
+    let (kind, data) = match first.value {
+        Value::Counter(_) | Value::Counters(..) => {
+            ("sum", json!({ "aggregationTemporality": CUMULATIVE, "isMonotonic": true, "dataPoints": points }))
+        }
+        Value::Gauge(_) | Value::Gauges(..) => ("gauge", json!({ "dataPoints": points })),
+        Value::Latency(..) => ("histogram", json!({ "aggregationTemporality": CUMULATIVE, "dataPoints": points })),
+    };
+    Some(json!({ "name": first.name, "description": first.help, "unit": first.unit, kind: data }))
+}
+
+fn points(metric: &Metric, (start_us, now_us): (u64, u64)) -> Vec<Json> {
+    let point = |label: Option<Json>, mut point: Json| {
+        point["attributes"] = metric.group.iter().map(|group| text("group", group)).chain(label).collect();
         point["startTimeUnixNano"] = nanos(start_us).into();
         point["timeUnixNano"] = nanos(now_us).into();
         point
     };
-    let labelled = |label: &str, values: &[(String, f64)]| {
-        let points = values.iter().map(|(key, value)| json!({ "attributes": [text(label, key)], "asDouble": value }));
-        points.map(point).collect()
-    };
-    let sum = |points: Vec<Json>| {
-        ("sum", json!({ "aggregationTemporality": CUMULATIVE, "isMonotonic": true, "dataPoints": points }))
-    };
-    let gauge = |points: Vec<Json>| ("gauge", json!({ "dataPoints": points }));
-    let (kind, data) = match &metric.value {
-        Value::Counter(value) => sum(vec![point(json!({ "asDouble": value }))]),
-        Value::Gauge(value) => gauge(vec![point(json!({ "asDouble": value }))]),
-        Value::Counters(label, values) => sum(labelled(label, values)),
-        Value::Gauges(label, values) => gauge(labelled(label, values)),
+    match &metric.value {
+        Value::Counter(value) | Value::Gauge(value) => vec![point(None, json!({ "asDouble": value }))],
+        Value::Counters(label, values) | Value::Gauges(label, values) => {
+            values.iter().map(|(key, value)| point(Some(text(label, key)), json!({ "asDouble": value }))).collect()
+        }
         Value::Latency(counts, sum) => {
             let histogram = json!({
                 "count": counts.iter().sum::<u64>().to_string(),
@@ -157,10 +167,9 @@ fn metric(metric: &Metric, (start_us, now_us): (u64, u64)) -> Json {
                 "bucketCounts": counts.map(|count| count.to_string()),
                 "explicitBounds": LATENCY_BOUNDS_US.map(seconds),
             });
-            ("histogram", json!({ "aggregationTemporality": CUMULATIVE, "dataPoints": [point(histogram)] }))
+            vec![point(None, histogram)]
         }
-    };
-    json!({ "name": metric.name, "description": metric.help, "unit": metric.unit, kind: data })
+    }
 }
 
 fn text(key: &str, value: &str) -> Json {

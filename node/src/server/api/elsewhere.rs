@@ -1,0 +1,69 @@
+//! The answer to a request that matches no operation of this node.
+//!
+//! A path of another sort of cluster says so. The advice comes from this node's own table, so it names only what exists.
+
+use hyper::StatusCode;
+
+use super::endpoint::Endpoint;
+use super::problem::Problem;
+use super::shell::{COMMON, Routes};
+use super::{Store, federation, shards};
+
+/// Paths that serve one purpose on different sorts of cluster, each with its command if it has one.
+const ALIKE: [&[(&str, &str)]; 5] = [
+    &[
+        ("/raft/status", "admin status"),
+        ("/shards", "shards show"),
+        ("/federation/status", "federation status"),
+        ("/bft/status", ""),
+    ],
+    &[("/watch", "kv watch"), ("/raft/commits", ""), ("/federation/mailboxes/{name}", "")],
+    &[
+        ("/kv/{key}", "kv"),
+        ("/federation/agents/{id}/call", "agent call"),
+        ("/kv", ""),
+        ("/renew/{key}", ""),
+        ("/global/{key}", ""),
+        ("/local/{key}", ""),
+        ("/raft/propose", ""),
+        ("/sessions", ""),
+        ("/federation/agents", ""),
+        ("/federation/agents/{id}", ""),
+    ],
+    &[("/raft/members", "admin add"), ("/federation/invitations", "federation invite"), ("/federation/join", "")],
+    &[
+        ("/raft/members", "admin remove"),
+        ("/federation/leave", ""),
+        ("/federation/quarantine", ""),
+        ("/federation/demote", ""),
+    ],
+];
+
+/// All operations of a service, with those of the shell.
+pub(super) fn operations<S: Routes>() -> Vec<Endpoint<()>> {
+    S::OPERATIONS.iter().map(Endpoint::declared).chain(COMMON.iter().map(Endpoint::declared)).collect()
+}
+
+pub(super) fn no_route<S: Routes>(path: &str) -> Problem {
+    let own = operations::<S>();
+    let methods: Vec<_> = own.iter().filter(|it| it.fill(path).is_some()).map(|it| it.method).collect();
+    let sorts = [
+        (Store::SORT, operations::<Store>()),
+        (shards::Shards::SORT, operations::<shards::Shards>()),
+        (federation::Agents::SORT, operations::<federation::Agents>()),
+    ];
+    let found = |(sort, table): &(&'static str, Vec<Endpoint<()>>)| {
+        Some((*sort, table.iter().find(|it| it.fill(path).is_some())?.path))
+    };
+    let (owners, paths): (Vec<_>, Vec<_>) = sorts.iter().filter_map(found).unzip();
+    let Some(template) = paths.first().filter(|_| methods.is_empty()) else { return Problem::no_route(&methods) };
+    let alike = ALIKE.iter().find(|paths| paths.iter().any(|(path, _)| path == template));
+    let instead = alike.and_then(|paths| paths.iter().find(|(path, _)| own.iter().any(|it| it.path == *path)));
+    let advice = match instead {
+        None => "/openapi.json lists its paths".into(),
+        Some((path, "")) => format!("use {path}"),
+        Some((path, command)) => format!("use `quorumscope {command}` or {path}"),
+    };
+    let detail = format!("this node belongs to {}, and only {} has {template}; {advice}", S::SORT, owners.join(" or "));
+    Problem::new(StatusCode::NOT_FOUND, "unsupported", detail)
+}

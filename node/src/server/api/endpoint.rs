@@ -1,0 +1,179 @@
+//! Which operation does a request name, and does that operation obey all that the request asks?
+//!
+//! An [`Endpoint`] declares its query parameters, its headers and whether it reads a body. The shell refuses the rest
+//! before a handler runs. A misspelt `ttl_ms` must not store a key for ever, and an ignored `If-Match` breaks a lock.
+
+use std::str::FromStr;
+
+use hyper::Method;
+use hyper::header::{AUTHORIZATION, HeaderValue};
+use hyper::http::request::Parts;
+
+use super::problem::Problem;
+
+/// Headers that change the meaning of a request, beside those that begin with `if-`. A test checks that the list has
+/// each header of each table.
+const BINDING: [&str; 13] = [
+    "session",
+    "request-number",
+    "acknowledged",
+    "signed-by",
+    "signed-at",
+    "last-event-id",
+    "if",
+    "range",
+    "content-range",
+    "content-encoding",
+    "content-digest",
+    "idempotency-key",
+    "x-http-method-override",
+];
+
+/// A longer name may be a misplaced token or value, which no error repeats.
+const MAX_NAME_BYTES: usize = 32;
+
+/// One operation of a service.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Endpoint<R> {
+    pub(super) method: &'static str,
+    /// With at most one parameter in braces.
+    pub(super) path: &'static str,
+    pub(super) route: R,
+    pub(super) query: &'static [&'static str],
+    /// In lower case.
+    pub(super) headers: &'static [&'static str],
+    pub(super) has_body: bool,
+}
+
+/// An operation without query parameters, headers and body.
+pub(super) const fn op<R: Copy>(method: &'static str, path: &'static str, route: R) -> Endpoint<R> {
+    Endpoint { method, path, route, query: &[], headers: &[], has_body: false }
+}
+
+impl<R: Copy> Endpoint<R> {
+    pub(super) const fn query(self, query: &'static [&'static str]) -> Self {
+        Self { query, ..self }
+    }
+
+    pub(super) const fn headers(self, headers: &'static [&'static str]) -> Self {
+        Self { headers, ..self }
+    }
+
+    pub(super) const fn body(self) -> Self {
+        Self { has_body: true, ..self }
+    }
+
+    /// The same operation under another path.
+    pub(super) const fn at(self, path: &'static str) -> Self {
+        Self { path, ..self }
+    }
+
+    /// The operation without its route, to compare it with those of other services.
+    pub(super) fn declared(&self) -> Endpoint<()> {
+        let Self { method, path, query, headers, has_body, .. } = *self;
+        Endpoint { method, path, route: (), query, headers, has_body }
+    }
+
+    /// The part of `path` that stands for the parameter, or `""` without one. Only `{key}` may hold `/`.
+    pub(super) fn fill<'a>(&self, path: &'a str) -> Option<&'a str> {
+        let Some((before, rest)) = self.path.split_once('{') else { return (self.path == path).then_some("") };
+        let (name, after) = rest.split_once('}')?;
+        path.strip_prefix(before)?.strip_suffix(after).filter(|value| name == "key" || !value.contains('/'))
+    }
+
+    /// Refuses a query parameter or a binding header that the operation does not take, or that comes twice.
+    pub(super) fn admit(&self, head: &Parts) -> Result<(), Problem> {
+        for (at, (name, _)) in pairs(head).enumerate() {
+            if !self.query.contains(&name) {
+                return Err(self.refuses("query parameter", name, self.query));
+            }
+            if pairs(head).take(at).any(|(earlier, _)| earlier == name) {
+                return Err(Problem::malformed(format!("the query parameter {name} comes twice; send it once")));
+            }
+        }
+        let has_repeats = head.headers.len() > head.headers.keys_len();
+        for (name, value) in &head.headers {
+            let text = name.as_str();
+            let is_binding = is_binding(text) && !(text == "content-encoding" && value == "identity");
+            if is_binding && !self.headers.contains(&text) {
+                return Err(self.refuses("header", text, self.headers));
+            }
+            if has_repeats && (is_binding || name == AUTHORIZATION) && head.headers.get_all(name).iter().count() > 1 {
+                return Err(Problem::malformed(format!("the header {text} comes twice; send it once")));
+            }
+        }
+        Ok(())
+    }
+
+    fn refuses(&self, kind: &str, name: &str, taken: &[&str]) -> Problem {
+        let found = quotable(name).map_or(format!("this {kind}"), |name| format!("the {kind} {name}"));
+        let advice = if taken.is_empty() { "leave it out".into() } else { format!("it takes {}", taken.join(", ")) };
+        Problem::malformed(format!("{} {} does not take {found}; {advice}", self.method, self.path))
+    }
+}
+
+pub(super) fn is_binding(header: &str) -> bool {
+    header.starts_with("if-") || BINDING.contains(&header)
+}
+
+/// A client's name for a parameter or a field, if an error may repeat it.
+pub(super) fn quotable(name: &str) -> Option<&str> {
+    let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+    Some(name).filter(|name| is_plain && (1..=MAX_NAME_BYTES).contains(&name.len()))
+}
+
+/// Finds a request in a table. Returns the operation and the path's parameter.
+pub(super) fn find<'a, R: Copy>(
+    table: &'static [Endpoint<R>],
+    method: &Method,
+    path: &'a str,
+) -> Option<(&'static Endpoint<R>, &'a str)> {
+    table.iter().filter(|it| it.method == method.as_str()).find_map(|it| Some((it, it.fill(path)?)))
+}
+
+fn pairs(head: &Parts) -> impl Iterator<Item = (&str, &str)> {
+    let pairs = head.uri.query().into_iter().flat_map(|query| query.split('&')).filter(|pair| !pair.is_empty());
+    pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")))
+}
+
+/// The value of a declared query parameter, still percent-encoded. A name without `=` is an error.
+pub(super) fn parameter<'a>(head: &'a Parts, name: &str) -> Result<Option<&'a str>, Problem> {
+    let pairs = head.uri.query().into_iter().flat_map(|query| query.split('&'));
+    let Some(rest) =
+        pairs.filter_map(|pair| pair.strip_prefix(name)).find(|rest| matches!(rest.bytes().next(), None | Some(b'=')))
+    else {
+        return Ok(None);
+    };
+    let bare = || Problem::malformed(format!("the query parameter {name} has no value; write {name}=VALUE"));
+    rest.strip_prefix('=').map(Some).ok_or_else(bare)
+}
+
+/// The value of a declared header, if the request has it.
+pub(super) fn header<T: FromStr>(head: &Parts, name: &'static str) -> Result<Option<T>, Problem> {
+    let parse = |value: &HeaderValue| value.to_str().ok()?.parse().ok();
+    let invalid = || Problem::malformed(format!("the header {name} is invalid; see /openapi.json"));
+    head.headers.get(name).map(|value| parse(value).ok_or_else(invalid)).transpose()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_parameter_is_one_segment_and_a_key_is_the_rest_of_the_path() {
+        const TABLE: &[Endpoint<u8>] =
+            &[op("GET", "/a/{id}", 1), op("POST", "/a/{id}/call", 2), op("GET", "/a", 3), op("GET", "/kv/{key}", 4)];
+        let ask = |method, path| find(TABLE, &method, path).map(|(found, id)| (found.route, id));
+        let get = |path| ask(Method::GET, path);
+        assert_eq!(["/a/call", "/a", "/kv/x/y"].map(get), [Some((1, "call")), Some((3, "")), Some((4, "x/y"))]);
+        assert_eq!(["/a/x/call", "/a/x/y/call", "/ab"].map(get), [None; 3]);
+        assert_eq!(ask(Method::POST, "/a/x/call"), Some((2, "x")));
+    }
+
+    #[test]
+    fn a_query_parameter_is_found_by_its_whole_name() {
+        let head = hyper::Request::get("/?afterwards=1&after=a=b&&prefix=&limit").body(()).unwrap().into_parts().0;
+        let found = ["after", "prefix", "pre", "limit"].map(|name| parameter(&head, name).ok());
+        assert_eq!(found, [Some(Some("a=b")), Some(Some("")), Some(None), None]);
+    }
+}

@@ -1,0 +1,212 @@
+//! The one server behind every sort of node.
+//!
+//! [`Api`] has the tokens, the limits, health, metrics, faults and the OTLP exporter. A service adds its table of
+//! operations through [`Routes`]. A request reaches a handler only if its operation obeys all of it; see `endpoint`.
+
+use std::fmt::Debug;
+use std::io;
+use std::ops::Deref;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use hyper::body::{Body as _, Incoming};
+use hyper::http::request::Parts;
+use hyper::{Method, Request};
+use tokio::net::TcpListener;
+use tokio::sync::{Semaphore, mpsc};
+
+use super::body::{self, Budget, Response};
+use super::connections::{self, Activity, Service};
+use super::endpoint::{self, Endpoint, op};
+use super::health::{self, Checks};
+use super::metrics::Metrics;
+use super::problem::Problem;
+use super::{Limits, admin, auth, elsewhere, otlp};
+use crate::net::peers::Peers;
+use crate::node::observed::Span;
+use crate::server::telemetry::metrics::Metric;
+use crate::setup::config::NodeConfig;
+use crate::setup::token::{Capability, Operation};
+use crate::storage::disk::Disk;
+
+/// How long a request waits for its result, unless the configuration says otherwise.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The routes of every node.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Common {
+    Health,
+    Ready,
+    Metrics,
+    Document,
+    Faults,
+}
+
+pub(super) const COMMON: &[Endpoint<Common>] = &[
+    op("GET", "/health", Common::Health),
+    op("GET", "/ready", Common::Ready),
+    op("GET", "/metrics", Common::Metrics),
+    op("GET", "/openapi.json", Common::Document),
+    op("PUT", "/faults", Common::Faults).body(),
+];
+
+/// The part of the API that depends on the sort of cluster.
+pub(super) trait Routes: Sized + Send + Sync + 'static {
+    type Route: Copy + Send + Sync + 'static;
+
+    /// The sort of cluster, as an error names it.
+    const SORT: &str;
+
+    /// Its operations, the frequent ones first. A test compares them with [`Self::document`].
+    const OPERATIONS: &[Endpoint<Self::Route>];
+
+    /// Its OpenAPI document.
+    fn document() -> &'static str;
+
+    /// Runs a handler. `id` is the path's parameter.
+    async fn dispatch(
+        api: &Arc<Api<Self>>,
+        activity: &Activity,
+        found: (Self::Route, &str),
+        head: &Parts,
+        body: Incoming,
+    ) -> Result<Response, Problem>;
+
+    async fn checks(api: &Api<Self>) -> Result<Checks, Problem>;
+
+    async fn measure(api: &Api<Self>) -> Result<Vec<Metric>, Problem>;
+
+    /// The disks that an injected fault hits.
+    async fn disks(api: &Api<Self>) -> Result<Vec<Disk>, Problem>;
+}
+
+/// The state that all requests share. It dereferences to its service.
+pub(super) struct Api<S> {
+    pub(super) config: Arc<NodeConfig>,
+    pub(super) peers: Peers,
+    pub(super) limits: Limits,
+    pub(super) tokens: auth::Tokens,
+    pub(super) bodies: Budget,
+    pub(super) unverified: Budget,
+    pub(super) streams: Arc<Semaphore>,
+    pub(super) backups: Arc<Semaphore>,
+    pub(super) metrics: Metrics,
+    service: S,
+}
+
+impl<S> Deref for Api<S> {
+    type Target = S;
+
+    fn deref(&self) -> &S {
+        &self.service
+    }
+}
+
+impl<S: Routes> Api<S> {
+    pub(super) fn new(config: Arc<NodeConfig>, peers: Peers, limits: Limits, service: S) -> Self {
+        Self {
+            config,
+            peers,
+            limits,
+            tokens: auth::Tokens::default(),
+            bodies: Budget::new(limits.body_bytes),
+            unverified: Budget::new(limits.unverified_bytes),
+            streams: Arc::new(Semaphore::new(limits.streams)),
+            backups: Arc::new(Semaphore::new(1)),
+            metrics: Metrics::new(),
+            service,
+        }
+    }
+
+    /// Serves requests and exports telemetry until the future is dropped, which closes all connections. It ends only if
+    /// the certificate for TLS cannot be used.
+    pub(super) async fn serve(
+        self,
+        listener: TcpListener,
+        wrap: fn(Arc<Self>) -> Service,
+        spans: Option<mpsc::Receiver<Span>>,
+    ) -> io::Error {
+        let tls = match crate::setup::tls::api_acceptor(&self.config) {
+            Ok(tls) => tls,
+            Err(error) => return io::Error::other(error),
+        };
+        let api = Arc::new(self);
+        tokio::select! {
+            never = connections::accept(listener, tls, wrap(api.clone()), api.limits) => match never {},
+            never = otlp::export(&api, spans) => match never {},
+        }
+    }
+
+    pub(super) async fn answer(self: &Arc<Self>, activity: &Activity, request: Request<Incoming>) -> Response {
+        let (mut head, body) = request.into_parts();
+        // The connection leaves out the answer's body.
+        if head.method == Method::HEAD {
+            head.method = Method::GET;
+        }
+        let answer = self.route(activity, &head, body).await;
+        answer.unwrap_or_else(|problem| self.metrics.refuse(problem, &self.peers, &head.uri))
+    }
+
+    /// The rare paths are boxed, which keeps the future of a put or a get small.
+    async fn route(
+        self: &Arc<Self>,
+        activity: &Activity,
+        head: &Parts,
+        mut body: Incoming,
+    ) -> Result<Response, Problem> {
+        let path = head.uri.path();
+        if let Some((found, id)) = endpoint::find(S::OPERATIONS, &head.method, path) {
+            self.admit(found.declared(), head, &mut body).await?;
+            return S::dispatch(self, activity, (found.route, id), head, body).await;
+        }
+        let (found, _) = endpoint::find(COMMON, &head.method, path).ok_or_else(|| elsewhere::no_route::<S>(path))?;
+        self.admit(found.declared(), head, &mut body).await?;
+        Box::pin(self.common(activity, found.route, head, body)).await
+    }
+
+    /// An operation without a body takes an empty object, which asks for nothing.
+    async fn admit(&self, found: Endpoint<()>, head: &Parts, body: &mut Incoming) -> Result<(), Problem> {
+        found.admit(head)?;
+        if found.has_body || body.is_end_stream() {
+            return Ok(());
+        }
+        match Box::pin(self.unverified.read(body, b"{}\r\n".len(), self.limits.stall)).await {
+            Ok((bytes, _)) if matches!(bytes.trim_ascii(), b"" | b"{}") => Ok(()),
+            _ => Err(Problem::malformed(format!("{} {} takes no body; leave it out", found.method, found.path))),
+        }
+    }
+
+    async fn common(
+        &self,
+        activity: &Activity,
+        route: Common,
+        head: &Parts,
+        body: Incoming,
+    ) -> Result<Response, Problem> {
+        match route {
+            Common::Health => Ok(health::page(S::checks(self).await.ok())),
+            Common::Ready => S::checks(self).await?.ready(),
+            Common::Metrics => Ok(self.metrics.page(S::measure(self).await?)),
+            Common::Document => Ok(body::full(body::JSON, Bytes::from_static(S::document().as_bytes()))),
+            Common::Faults => {
+                let by = self.authenticate(&head.headers).inspect(|_| activity.trust())?;
+                auth::permit(&by, Operation::Admin, "")?;
+                let faults = self.read_json(body, admin::FAULTS).await?;
+                audit(&by, route, admin::inject(&self.config, &self.peers, &S::disks(self).await?, &faults))
+            }
+        }
+    }
+
+    /// How long a request may wait for its result.
+    pub(super) fn timeout(&self) -> Duration {
+        self.config.consensus.request_timeout.unwrap_or(REQUEST_TIMEOUT)
+    }
+}
+
+/// Logs an operator's request with its outcome.
+pub(super) fn audit<T>(by: &Capability, route: impl Debug, answer: Result<T, Problem>) -> Result<T, Problem> {
+    let outcome = answer.as_ref().map_or_else(Problem::code, |_| "done");
+    tracing::info!(subject = by.subject, request = ?route, outcome, "answered an admin request");
+    answer
+}

@@ -1,0 +1,155 @@
+//! Each operation of each sort obeys its whole request or refuses it, and its document says which.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use super::sorts::{Nodes, federated, ordinary, sharded};
+use super::{bearer, send};
+use crate::server::api::elsewhere::operations;
+use crate::server::api::endpoint::{Endpoint, is_binding};
+use crate::server::api::federation::Agents;
+use crate::server::api::shards::Shards;
+use crate::server::api::{Store, shell::Routes};
+use crate::setup::config::ProtocolKind;
+use crate::setup::keys::Plan;
+
+/// Standard headers that no node may ignore, even if no operation takes them.
+const STANDARD: [&str; 8] = [
+    "if-match",
+    "if-none-match",
+    "if-modified-since",
+    "if-unmodified-since",
+    "if-range",
+    "range",
+    "content-range",
+    "content-encoding",
+];
+
+fn of_all_sorts() -> Vec<Endpoint<()>> {
+    [operations::<Store>(), operations::<Shards>(), operations::<Agents>()].concat()
+}
+
+fn line_of(operation: &Endpoint<()>) -> String {
+    let parts = operation.path.split('/').map(|part| if part.starts_with('{') { "x" } else { part });
+    format!("{} {}", operation.method, parts.collect::<Vec<_>>().join("/"))
+}
+
+fn documents<S: Routes>() {
+    let document: Value = serde_json::from_str(S::document()).unwrap();
+    let items = document["paths"].as_object().unwrap().values().flat_map(|item| item.as_object().unwrap().keys());
+    assert_eq!(items.filter(|name| *name != "parameters").count(), operations::<S>().len(), "{}", S::SORT);
+    for operation in operations::<S>() {
+        let line = format!("{}: {}", S::SORT, line_of(&operation));
+        let (item, method) = (&document["paths"][operation.path], operation.method.to_lowercase());
+        let (described, responses) = (&item[&method], &item[&method]["responses"]);
+        assert!(
+            responses["200"].is_object() && (responses["400"].is_object() || responses["default"].is_object()),
+            "{line}"
+        );
+        let named = |place: &str| -> BTreeSet<_> {
+            let all = [&item["parameters"], &described["parameters"]].into_iter().filter_map(Value::as_array).flatten();
+            let all = all.map(|it| it["$ref"].as_str().map_or(it, |target| document.pointer(&target[1..]).unwrap()));
+            all.filter(|it| it["in"] == place).map(|it| it["name"].as_str().unwrap().to_lowercase()).collect()
+        };
+        let mut headers = named("header");
+        headers.extend(described["security"].to_string().contains("signature").then(|| "signed-by".into()));
+        assert_eq!(named("query"), operation.query.iter().map(ToString::to_string).collect(), "{line}");
+        assert_eq!(headers, operation.headers.iter().map(ToString::to_string).collect(), "{line}");
+        assert_eq!(described["requestBody"].is_object(), operation.has_body, "{line}");
+        assert!(operation.headers.iter().all(|header| is_binding(header)), "{line}: add its headers to BINDING");
+    }
+    for reference in document.to_string().split(r##""$ref":"#"##).skip(1).filter_map(|rest| rest.split('"').next()) {
+        assert!(document.pointer(reference).is_some_and(Value::is_object), "{}: {reference}", S::SORT);
+    }
+}
+
+#[test]
+fn each_document_has_its_tables_operations_with_their_parameters_headers_and_bodies() {
+    documents::<Store>();
+    documents::<Shards>();
+    documents::<Agents>();
+}
+
+async fn refuses_what_it_would_ignore<S: Routes>(plan: Plan) {
+    let nodes = Nodes::start(plan, |_| {}).await;
+    let (url, all) = (nodes.url(0), of_all_sorts());
+    let document: Value = serde_json::from_str(S::document()).unwrap();
+    assert_eq!(send(url, "GET /openapi.json", &[], "").await.json, document);
+    let parameters: BTreeSet<_> = all.iter().flat_map(|it| it.query).chain(&["prevValue"]).collect();
+    let headers: BTreeSet<_> = all.iter().flat_map(|it| it.headers).chain(&STANDARD).collect();
+    let refuses = async |line: &str, headers: &[&'static str], body: &'static str, named: &str| {
+        let sent = Vec::from_iter(headers.iter().map(|name| (*name, "1".to_owned())).chain([bearer(&nodes.admin)]));
+        let answer = send(url, line, &sent, body).await;
+        assert_eq!(answer.problem(), (400, "malformed"), "{line} {headers:?} {body}");
+        assert!(answer.text.contains(named), "{line} {headers:?} {body}: {}", answer.text);
+    };
+    for operation in operations::<S>() {
+        let (line, described) =
+            (line_of(&operation), &document["paths"][operation.path][operation.method.to_lowercase()]);
+        for name in &parameters {
+            match operation.query.contains(name) {
+                true => refuses(&format!("{line}?{name}=1&{name}=1"), &[], "", &format!("{name} comes twice")).await,
+                false => {
+                    refuses(&format!("{line}?{name}=1"), &[], "", &format!("take the query parameter {name}")).await
+                }
+            }
+        }
+        for name in &headers {
+            match operation.headers.contains(name) {
+                true => refuses(&line, &[name, name], "", &format!("{name} comes twice")).await,
+                false => refuses(&line, &[name], "", &format!("take the header {name}")).await,
+            }
+        }
+        refuses(&line, &["authorization"], "", "authorization comes twice").await;
+        if !operation.has_body {
+            refuses(&line, &[], "1", "takes no body").await;
+        } else if described["requestBody"]["content"]["application/json"].is_object() {
+            refuses(&line, &[], r#"{"misspelt":1}"#, "unknown field misspelt").await;
+        }
+        let anonymous = send(url, &line, &[], "").await.status;
+        assert_eq!(anonymous == 401, described["security"] != json!([]), "{line}");
+        assert!([anonymous.to_string().as_str(), "default"].iter().any(|it| described["responses"][it].is_object()));
+        if operation.method == "GET" {
+            let head = send(url, &line.replace("GET", "HEAD"), &[], "").await;
+            assert!(head.text.is_empty() && head.status != 405 && (head.status == 401) == (anonymous == 401), "{line}");
+        }
+    }
+    let own = operations::<S>();
+    for foreign in all.iter().filter(|other| own.iter().all(|it| it.path != other.path)) {
+        let answer = nodes.ask(0, &line_of(foreign), "").await;
+        assert_eq!(answer.problem(), (404, "unsupported"), "{}", foreign.path);
+        let (fact, advice) = answer.json["detail"].as_str().unwrap().split_once("; ").unwrap();
+        assert!(fact.contains(S::SORT) && advice.split(' ').any(|word| own.iter().any(|it| it.path == word)));
+    }
+    assert_eq!(nodes.ask(0, "GET /version", "").await.problem(), (404, "no-path"));
+    assert_eq!(nodes.ask(0, "POST /health", "").await.headers["allow"], "GET, HEAD");
+    assert_eq!(nodes.ask(0, "PUT /faults", "{}").await.status, 200);
+}
+
+#[tokio::test]
+async fn an_ordinary_node_refuses_what_it_would_ignore() {
+    refuses_what_it_would_ignore::<Store>(ordinary(1, ProtocolKind::Raft)).await;
+}
+
+#[tokio::test]
+async fn a_sharded_node_refuses_what_it_would_ignore() {
+    refuses_what_it_would_ignore::<Shards>(sharded(1)).await;
+}
+
+#[tokio::test]
+async fn a_federations_node_refuses_what_it_would_ignore() {
+    refuses_what_it_would_ignore::<Agents>(federated(1)).await;
+}
+
+#[tokio::test]
+async fn a_part_of_a_request_that_needs_another_is_refused_alone() {
+    let nodes = Nodes::start(federated(1), |_| {}).await;
+    for call in [r#"{"stale":true}"#, r#"{"read":true,"session":{"id":"s","number":1}}"#] {
+        assert_eq!(nodes.ask(0, "POST /federation/agents/x/call", call).await.problem(), (400, "malformed"));
+    }
+    assert!(nodes.ask(0, "GET /kv/x", "").await.text.contains("use `quorumscope agent call`"));
+    let nodes = Nodes::start(ordinary(1, ProtocolKind::Raft), |_| {}).await;
+    let headers = [bearer(&nodes.admin), ("signed-at", "1".into())];
+    assert_eq!(send(nodes.url(0), "POST /sessions", &headers, "").await.problem(), (400, "malformed"));
+}

@@ -1,0 +1,85 @@
+//! Clusters of every sort in this process.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use tempfile::TempDir;
+
+use super::{Answer, PATIENCE, bearer, free_base, send, until};
+use crate::setup::config::{Capacity, NodeConfig, ProtocolKind};
+use crate::setup::keys::{self, Plan};
+use crate::{Daemon, GroupDaemon};
+
+pub(super) enum Running {
+    Keys(Daemon),
+    Groups { _daemon: GroupDaemon },
+}
+
+pub(super) struct Nodes {
+    pub(super) running: Vec<Option<Running>>,
+    pub(super) configs: Vec<NodeConfig>,
+    pub(super) admin: String,
+    _dir: TempDir,
+}
+
+pub(super) fn ordinary(nodes: u16, protocol: ProtocolKind) -> Plan {
+    Plan { nodes, protocol, ..Plan::default() }
+}
+
+pub(super) fn sharded(nodes: u16) -> Plan {
+    Plan { nodes, shards: Some(1), ..Plan::default() }
+}
+
+pub(super) fn federated(nodes: u16) -> Plan {
+    Plan { nodes, agents: Some(Capacity { cpu_milli: 1_000, memory_mib: 256 }), ..Plan::default() }
+}
+
+impl Nodes {
+    /// Starts all nodes, and waits until they are ready.
+    pub(super) async fn start(plan: Plan, adjust: impl Fn(&mut NodeConfig)) -> Self {
+        let dir = TempDir::new().unwrap();
+        let files: Vec<PathBuf> = keys::generate(dir.path(), &Plan { port: free_base(), ..plan }).unwrap();
+        let admin = std::fs::read_to_string(dir.path().join("admin.token")).unwrap().trim().to_owned();
+        let mut nodes = Self { running: Vec::new(), configs: Vec::new(), admin, _dir: dir };
+        for file in files {
+            let mut config = NodeConfig::load_with(file, []).unwrap();
+            (config.node.segment_bytes, config.node.allow_faults) = (Some(1 << 20), true);
+            config.consensus.request_timeout = Some(PATIENCE);
+            config.consensus.election_timeout = Some(Duration::from_millis(if plan.nodes == 1 { 150 } else { 400 }));
+            adjust(&mut config);
+            Daemon::init(&config).unwrap();
+            nodes.configs.push(config);
+            nodes.running.push(None);
+        }
+        for node in 0..nodes.configs.len() {
+            nodes.resume(node).await;
+        }
+        for node in 0..nodes.configs.len() {
+            nodes.ready(node).await;
+        }
+        nodes
+    }
+
+    /// A killed node frees its folder and its ports a moment later.
+    pub(super) async fn resume(&mut self, node: usize) {
+        let config = &self.configs[node];
+        let start = async || match config.cluster.shards.is_some() || config.cluster.agents.is_some() {
+            true => GroupDaemon::start(config.clone()).await.ok().map(|_daemon| Running::Groups { _daemon }),
+            false => Daemon::start(config.clone()).await.ok().map(Running::Keys),
+        };
+        self.running[node] = Some(until(start).await);
+    }
+
+    pub(super) fn url(&self, node: usize) -> &str {
+        &self.configs[node].cluster.members[node].api
+    }
+
+    /// Sends `line`, such as `GET /kv/x`, with the admin token.
+    pub(super) async fn ask(&self, node: usize, line: &str, body: &str) -> Answer {
+        send(self.url(node), line, &[bearer(&self.admin)], body.to_owned()).await
+    }
+
+    pub(super) async fn ready(&self, node: usize) {
+        until(async || (self.ask(node, "GET /ready", "").await.status == 200).then_some(())).await;
+    }
+}
