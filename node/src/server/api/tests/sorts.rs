@@ -1,5 +1,6 @@
 //! Clusters of every sort in this process.
 
+use std::any::Any;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -10,13 +11,9 @@ use crate::setup::config::{Capacity, NodeConfig, ProtocolKind};
 use crate::setup::keys::{self, Plan};
 use crate::{Daemon, GroupDaemon};
 
-pub(super) enum Running {
-    Keys(Daemon),
-    Groups { _daemon: GroupDaemon },
-}
-
 pub(super) struct Nodes {
-    pub(super) running: Vec<Option<Running>>,
+    /// Dropping a daemon kills it.
+    pub(super) running: Vec<Option<Box<dyn Any>>>,
     pub(super) configs: Vec<NodeConfig>,
     pub(super) admin: String,
     _dir: TempDir,
@@ -64,8 +61,8 @@ impl Nodes {
     pub(super) async fn resume(&mut self, node: usize) {
         let config = &self.configs[node];
         let start = async || match config.cluster.shards.is_some() || config.cluster.agents.is_some() {
-            true => GroupDaemon::start(config.clone()).await.ok().map(|_daemon| Running::Groups { _daemon }),
-            false => Daemon::start(config.clone()).await.ok().map(Running::Keys),
+            true => GroupDaemon::start(config.clone()).await.ok().map(|daemon| Box::new(daemon) as Box<dyn Any>),
+            false => Daemon::start(config.clone()).await.ok().map(|daemon| Box::new(daemon) as Box<dyn Any>),
         };
         self.running[node] = Some(until(start).await);
     }
