@@ -551,7 +551,11 @@ async function start() {
   const on = (type, listener) => addEventListener(type, (event) => (listener(event), redraw()));
   on("click", onClick);
   $("picture").addEventListener("keydown", onKey);
-  onCommands((name, value) => Object.hasOwn(COMMANDS, name) && enqueue(() => COMMANDS[name](value)));
+  onCommands((name, value) => {
+    // The next key needs the focus that Escape moves, so Escape does not wait for the engine.
+    if (name === "escape") (COMMANDS.escape(), redraw());
+    else if (Object.hasOwn(COMMANDS, name)) enqueue(() => COMMANDS[name](value));
+  });
   for (const type of ["themechange", "input"]) addEventListener(type, redraw);
   on("pointerdown", onPointerDown);
   on("change", onChange);

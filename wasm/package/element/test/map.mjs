@@ -42,8 +42,18 @@ inTab("the keyboard alone pulls a plug, the map explains the recovery, and a lin
   await page.locator(".zone button").last().focus();
   await press("Tab", "ArrowDown", "Enter");
   assert.equal(await page.evaluate(() => document.activeElement.textContent), "Pull the plug");
+  // Escape leads back to the node while the engine is still busy with the action.
+  await page.evaluate(() => {
+    const post = Worker.prototype.postMessage;
+    window.held = [];
+    Worker.prototype.postMessage = function (message) {
+      window.held.push(() => post.call(this, message));
+    };
+    window.release = () => ((Worker.prototype.postMessage = post), window.held.forEach((send) => send()));
+  });
   await press("Enter", "Escape");
   assert.equal(await page.evaluate(() => document.activeElement.dataset.pick), "n4");
+  await page.evaluate(() => window.release());
   await page.locator("#seek").focus();
   while (!(await page.locator("#procedure").innerText()).includes("took over at")) {
     const before = await page.locator("#clock").innerText();
