@@ -5,6 +5,7 @@ mod limits;
 mod operations;
 mod recovery;
 mod refusals;
+mod replacement;
 mod sorts;
 mod telemetry;
 

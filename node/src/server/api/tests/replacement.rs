@@ -1,0 +1,211 @@
+//! Replacement, backup and restore under Paxos and the Byzantine protocols, on real daemons.
+
+use std::sync::Arc;
+
+use hyper::Method;
+use quorumscope_core::client::request::Bundle;
+use quorumscope_core::crypto::{Ed25519Signer, Identity};
+use quorumscope_core::entry::Proposal;
+use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocols::pbft;
+use quorumscope_core::replica::epoch::{self, Envelope as _};
+use quorumscope_core::types::{NodeId, RequestNumber};
+use serde_json::json;
+
+use super::*;
+use crate::VoterChange;
+use crate::node::gateway::client_of;
+use crate::node::packet::Packet;
+use crate::setup::backup::{self, Trust};
+
+/// These clusters wait for dead leaders. An election at any moment does them no harm.
+fn hurry(config: &mut NodeConfig) {
+    config.node.segment_bytes = Some(1 << 20);
+    config.consensus.request_timeout = Some(PATIENCE);
+    config.consensus.election_timeout = Some(Duration::from_millis(150));
+}
+
+fn ids(nodes: &[u32]) -> Vec<NodeId> {
+    nodes.iter().copied().map(NodeId).collect()
+}
+
+impl Cluster {
+    async fn restored(nodes: u16, protocol: ProtocolKind, file: &[u8]) -> Self {
+        let dir = TempDir::new().unwrap();
+        let plan = Plan { nodes, protocol, port: free_base(), backup: backup::name(file).ok(), ..Plan::default() };
+        let files = keys::generate(dir.path(), &plan).unwrap();
+        let admin = std::fs::read_to_string(dir.path().join("admin.token")).unwrap().trim().to_owned();
+        let mut cluster = Self { daemons: Vec::new(), configs: Vec::new(), admin, dir };
+        for config in files {
+            cluster.launch(&config, |config| Daemon::restore(config, file).unwrap()).await;
+        }
+        cluster
+    }
+
+    async fn launch(&mut self, file: &std::path::Path, format: impl Fn(&NodeConfig)) {
+        let mut config = NodeConfig::load_with(file, []).unwrap();
+        hurry(&mut config);
+        format(&config);
+        self.daemons.push(Some(Daemon::start(config.clone()).await.unwrap()));
+        self.configs.push(config);
+    }
+
+    async fn launch_successor(&mut self) {
+        let file = keys::add(self.dir.path(), None, None, None).unwrap();
+        self.launch(&file, |config| Daemon::init(config).unwrap()).await;
+    }
+
+    async fn start_again(&mut self, node: usize) {
+        self.daemons[node] = Some(Daemon::start(self.configs[node].clone()).await.unwrap());
+    }
+
+    /// A client that asks this node alone.
+    fn client_at(&self, node: usize) -> Client {
+        let config = ClientConfig::load(self.dir.path().join("client.toml")).unwrap();
+        Client::new(&ClientConfig { endpoints: vec![self.url(node).into()], ..config }, PATIENCE).unwrap()
+    }
+
+    fn signed(&self, key: &str, epoch: u64, add: &[u32], remove: &[u32]) -> String {
+        let change = VoterChange { add: ids(add), remove: ids(remove), epoch, number: 1 };
+        change.signed(self.configs[0].cluster.id, &SecretKey::read(&self.dir.path().join(key)).unwrap()).to_string()
+    }
+
+    /// n5 takes the place of n4.
+    async fn replace(&self, epoch: u64) {
+        let body = self.signed("ca.key", epoch, &[5], &[4]);
+        let answer = self.client_at(0).request(Method::POST, "/raft/members", body).await.unwrap();
+        assert_eq!((&answer["voters"], &answer["epoch"]), (&json!(["n1", "n2", "n3", "n5"]), &json!(epoch + 1)));
+    }
+
+    async fn verified_backup(&self, node: usize) -> (Bytes, Vec<NodeId>) {
+        let file = self.client_at(node).backup().await.unwrap();
+        let trust = Trust::load(&self.dir.path().join("cluster.toml")).unwrap();
+        let voters = backup::verify(&file, Some(&trust)).unwrap().unwrap().voters;
+        (file, voters)
+    }
+
+    async fn value_at(&self, node: usize, key: &str) -> Option<String> {
+        self.client_at(node).get(key, ReadHow::Index).await.unwrap()
+    }
+}
+
+/// n3 misses the change and never meets n5. So it needs n5's key from peers, which have restarted since.
+async fn is_replaced_backed_up_and_restored(protocol: ProtocolKind) {
+    let mut old = Cluster::start(4, protocol, hurry).await;
+    old.client().set("before", "1", None).await.unwrap();
+    old.stop(2).await;
+    old.launch_successor().await;
+    old.replace(0).await;
+    old.client_at(4).set("after", "2", None).await.unwrap();
+    until(async || old.configs[..2].iter().all(|it| it.node.data.join("certificates").exists()).then_some(())).await;
+    for node in [0, 1, 3, 4] {
+        old.stop(node).await;
+    }
+    for node in 0..3 {
+        old.start_again(node).await;
+    }
+    assert_eq!(old.value_at(2, "after").await.as_deref(), Some("2"));
+    old.client().set("last", "3", None).await.unwrap();
+    let (file, voters) = old.verified_backup(2).await;
+    assert_eq!(voters, ids(&[1, 2, 3, 5]));
+    drop(old);
+
+    let mut new = Cluster::restored(4, protocol, &file).await;
+    assert_eq!(new.value_at(1, "last").await.as_deref(), Some("3"));
+    new.stop(3).await;
+    new.launch_successor().await;
+    new.replace(1).await;
+    assert_eq!(new.value_at(4, "before").await.as_deref(), Some("1"));
+    assert_eq!(new.verified_backup(4).await.1, ids(&[1, 2, 3, 5]));
+}
+
+#[tokio::test]
+async fn pbft_is_replaced_backed_up_and_restored() {
+    is_replaced_backed_up_and_restored(ProtocolKind::Pbft).await;
+}
+
+#[tokio::test]
+async fn hotstuff_is_replaced_backed_up_and_restored() {
+    is_replaced_backed_up_and_restored(ProtocolKind::HotStuff).await;
+}
+
+#[tokio::test]
+async fn the_hybrid_is_replaced_backed_up_and_restored() {
+    is_replaced_backed_up_and_restored(ProtocolKind::Hybrid).await;
+}
+
+#[tokio::test]
+async fn paxos_is_restored_and_then_replaces_a_dead_node() {
+    let old = Cluster::start(1, ProtocolKind::Paxos, hurry).await;
+    old.client().set("kept", "1", None).await.unwrap();
+    let mut new = Cluster::restored(3, ProtocolKind::Paxos, &old.client().backup().await.unwrap()).await;
+    new.stop(2).await;
+    new.launch_successor().await;
+    // A change whose answer is lost may have happened, so the members decide.
+    for (how, node, list, length) in
+        [("add", 4, "learners", 1), ("promote", 4, "voters", 4), ("remove", 3, "voters", 3)]
+    {
+        until(async || {
+            drop(new.client().post("/raft/members", &json!({ how: [format!("n{node}")] })).await);
+            let status = new.client().status_of(new.url(3)).await.ok()?;
+            (status[list].as_array()?.len() == length).then_some(())
+        })
+        .await;
+    }
+    new.client().set("later", "2", None).await.unwrap();
+    new.stop(0).await;
+    assert_eq!(new.client().get("kept", ReadHow::Index).await.unwrap().as_deref(), Some("1"));
+}
+
+#[tokio::test]
+async fn only_the_operator_changes_voters_and_a_removed_key_submits_nothing() {
+    let mut cluster = Cluster::start(4, ProtocolKind::Pbft, hurry).await;
+    let refusal = async |cluster: &Cluster, body: &str| {
+        let settled = |answer: &Answer| answer.status != 503;
+        until(async || Some(cluster.ask(0, "POST /raft/members", body).await).filter(settled)).await.status
+    };
+    let removal = cluster.signed("ca.key", 0, &[], &[4]);
+    for (body, status) in [
+        (r#"{"remove":["n4"]}"#.to_owned(), 403),
+        (cluster.signed("n1/node.key", 0, &[], &[4]), 403),
+        (cluster.signed("token.key", 0, &[], &[4]), 403),
+        (removal.replace("n4", "n3"), 403),
+        (r#"{"promote":["n4"]}"#.to_owned(), 409),
+        (cluster.signed("ca.key", 0, &[], &[9]), 409),
+    ] {
+        assert_eq!(refusal(&cluster, &body).await, status, "{body}");
+    }
+    let absent = cluster.ask(0, "POST /raft/members", &cluster.signed("ca.key", 0, &[5], &[])).await;
+    assert!(absent.text.contains("n5 is not connected"), "{absent:?}");
+    for _ in 0..2 {
+        assert_eq!(refusal(&cluster, &removal).await, 200);
+    }
+    assert_eq!(refusal(&cluster, &cluster.signed("ca.key", 0, &[], &[3])).await, 409, "its epoch has ended");
+    assert_eq!(refusal(&cluster, &cluster.signed("ca.key", 1, &[4], &[])).await, 409, "an id is used once");
+    until(async || (cluster.ask(3, "GET /raft/status", "").await.json["epoch"] == 1).then_some(())).await;
+    assert_eq!(cluster.ask(3, "PUT /kv/x", "1").await.status, 503);
+
+    cluster.stop(3).await;
+    let (thief, mut packets) = Peers::start(&cluster.configs[3], Incarnation(9)).await.unwrap();
+    let (id, client) = (cluster.configs[3].cluster.id, client_of(NodeId(4), 7));
+    let signer = Ed25519Signer::new(Identity::Node(NodeId(4)), cluster.configs[3].secret());
+    let bundle = Bundle::signed(id, [Proposal::open_session(client, RequestNumber(1))].into_iter().collect(), &signer);
+    let request = Packet::<()>::Requests(Arc::new(bundle)).encode();
+    // A replica answers a peer of an older epoch. That shows that it has read the request before.
+    let behind = Packet::Message(1, pbft::Message::about_epochs(epoch::Message::Here { epoch: 0 })).encode();
+    until(async || {
+        [&request, &behind].into_iter().for_each(|packet| _ = thief.send(NodeId(1), packet.clone()));
+        std::iter::from_fn(|| packets.try_recv().ok()).find(|(from, _)| *from == NodeId(1))
+    })
+    .await;
+    cluster.client_at(0).set("x", "1", None).await.unwrap();
+    let log = cluster.daemons[0].as_ref().unwrap().node().report().await.unwrap().log;
+    assert!(!log.is_empty() && log.iter().all(|entry| entry.client != client));
+}
+
+/// The release before signed backups wrote this file, after `kv set colour green` on one Paxos node.
+#[tokio::test]
+async fn a_backup_of_an_older_release_is_restored() {
+    let cluster = Cluster::restored(1, ProtocolKind::Raft, include_bytes!("../../../../fixtures/backup-1")).await;
+    assert_eq!(cluster.value_at(0, "colour").await.as_deref(), Some("green"));
+}
