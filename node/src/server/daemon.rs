@@ -1,6 +1,7 @@
 //! A node as a server: its disk, its direct links and its REST API.
 //!
-//! `offline` formats, restores and retires a data folder. `repair` mends a damaged log before the node starts.
+//! `offline` formats, restores and retires a data folder, with `founding` for Byzantine protocols.
+//! `repair` mends a damaged log before the node starts.
 
 mod founding;
 mod offline;

@@ -86,8 +86,7 @@ impl Api {
         let now = self.in_time(done).await??;
         // A repeated request finds its own change here.
         if history(&now).get(epoch as usize + 1) != Some(&next) {
-            let detail = format!("another change has ended epoch {epoch}; look at the voters, and ask again");
-            return Err(Problem::conflict("old-epoch", detail));
+            return Err(refused(format!("another change has ended epoch {epoch}; look at the voters, and ask again")));
         }
         let mut answer = status::members(&next);
         answer["epoch"] = (epoch + 1).into();
