@@ -3,7 +3,7 @@
 //! Each client has a session (thesis §6.3). It keeps the result of every request above the client's acknowledged
 //! low-water mark. A retry gets the stored result, and pipelined commands may arrive in any order.
 //!
-//! Log entries open and close sessions. Opening one in a full table evicts the least recently used. An idle session
+//! Log entries open and close sessions. Opening one in a full table evicts another (`owner`). An idle session
 //! expires by log time, so all replicas expire it at the same entry. A command without an open session fails and never
 //! executes. Its client opens a new session and continues with higher numbers.
 //!
@@ -30,9 +30,11 @@ use crate::replica::epoch::change;
 use crate::replica::evidence::{Evidence, decided};
 use crate::types::{ClientId, Digest, LogIndex, RequestNumber, Span, Wall};
 
+mod owner;
 mod payload;
 mod rest;
 
+pub use owner::{Fingerprint, MAX_OWNED_SESSIONS, Owner};
 use payload::Head;
 pub use payload::{Payload, SessionAnswer, ranges, session_of};
 use rest::Rest;
@@ -63,6 +65,9 @@ struct Session {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sessions<S> {
     sessions: BTreeMap<ClientId, Session>,
+    /// The owner of each session that has one.
+    #[serde(default)]
+    owners: BTreeMap<ClientId, Owner>,
     machine: S,
     /// Whom the cluster has convicted of lies, in the order of the log, each once.
     #[serde(default)]
@@ -142,6 +147,7 @@ impl<S: StateMachine> Sessions<S> {
         };
         Self {
             sessions: self.sessions.iter().map(|(client, session)| (*client, numbers(session))).collect(),
+            owners: self.owners.clone(),
             machine: self.machine.project(ranges),
             subscription: Some(ranges.to_vec()),
             convicted: self.convicted.clone(),
@@ -182,8 +188,8 @@ impl<S: StateMachine> Sessions<S> {
         let sessions = if self.snapshots_without_sessions { &none } else { &self.sessions };
         let whole = postcard::to_extend(&(sessions, &machine), Vec::with_capacity(machine.len() + 64))
             .expect("bytes always encode");
-        let rest = Rest { ranges: self.subscription.as_deref(), convicted: &self.convicted };
-        rest.write(whole).into()
+        let owners = if self.snapshots_without_sessions { BTreeMap::new() } else { self.owners.clone() };
+        Rest { ranges: self.subscription.clone(), convicted: self.convicted.clone(), owners }.write(whole).into()
     }
 
     /// The digest that a machine has after it is restored from [`Sessions::snapshot`].
@@ -206,9 +212,12 @@ impl<S: StateMachine> Sessions<S> {
         if !sessions.values().all(|session| session.results.is_sorted_by(|(a, _), (b, _)| a < b)) {
             return Err(NotAState);
         }
-        let (subscription, convicted) = Rest::read(rest)?;
+        let Rest { ranges, convicted, owners } = Rest::read(rest)?;
+        if !owners.keys().all(|client| sessions.contains_key(client)) {
+            return Err(NotAState);
+        }
         self.machine.restore(machine)?;
-        (self.subscription, self.convicted) = (subscription, convicted);
+        (self.subscription, self.convicted, self.owners) = (ranges, convicted, owners);
         self.sessions = sessions;
         self.quiet_until = self.oldest_use().unwrap_or_default() + self.limit();
         Ok(())
@@ -240,9 +249,15 @@ impl<S: StateMachine> Sessions<S> {
         let limit = self.limit();
         let due = |(_, session): &(&ClientId, &Session)| session.last_used_at + limit <= log_time;
         while let Some(client) = self.sessions.iter().find(due).map(|(client, _)| *client) {
-            self.sessions.remove(&client);
+            self.close(client);
         }
         self.quiet_until = self.oldest_use().unwrap_or(log_time) + limit;
+    }
+
+    /// Ends a session. Returns whether it was open.
+    fn close(&mut self, client: ClientId) -> bool {
+        self.owners.remove(&client);
+        self.sessions.remove(&client).is_some()
     }
 
     fn limit(&self) -> Span {
@@ -271,10 +286,13 @@ impl<S: StateMachine> Sessions<S> {
         }
         match Head::read(payload) {
             None => SessionAnswer::Malformed,
-            Some(Head::Open) => SessionAnswer::Opened(self.open(client, number, index, log_time)),
-            Some(Head::Close) => match self.sessions.remove(&client) {
-                Some(_) => SessionAnswer::Closed,
-                None => SessionAnswer::NoSession,
+            Some(Head::Open) => SessionAnswer::Opened(self.open(client, None, number, index, log_time)),
+            Some(Head::OpenFor { owner }) => {
+                SessionAnswer::Opened(self.open(client, Some(owner), number, index, log_time))
+            }
+            Some(Head::Close) => match self.close(client) {
+                true => SessionAnswer::Closed,
+                false => SessionAnswer::NoSession,
             },
             Some(Head::Command { session, acknowledged, command }) => {
                 self.command(index, log_time, client, number, (session, acknowledged), Some(command))
@@ -325,17 +343,22 @@ impl<S: StateMachine> Sessions<S> {
 
     /// Opens a session. Lower request numbers belong to an earlier session, whose results are gone. The new session
     /// never executes them, because the earlier one may have done so.
-    fn open(&mut self, client: ClientId, number: RequestNumber, index: LogIndex, log_time: Wall) -> LogIndex {
+    fn open(
+        &mut self,
+        client: ClientId,
+        owner: Option<Owner>,
+        number: RequestNumber,
+        index: LogIndex,
+        log_time: Wall,
+    ) -> LogIndex {
         if let Some(session) = self.sessions.get_mut(&client) {
             (session.last_used, session.last_used_at) = (index, log_time);
             return session.opened;
         }
-        if self.sessions.len() >= MAX_SESSIONS
-            && let Some(idlest) =
-                self.sessions.iter().min_by_key(|(id, session)| (session.last_used, **id)).map(|(id, _)| *id)
-        {
-            self.sessions.remove(&idlest);
+        if let Some(idlest) = owner::to_evict(&self.sessions, &self.owners, owner) {
+            self.close(idlest);
         }
+        self.owners.extend(owner.map(|owner| (client, owner)));
         let acknowledged = RequestNumber(number.0.saturating_sub(1));
         let results = Vec::new();
         let session = Session { opened: index, acknowledged, last_used: index, last_used_at: log_time, results };
@@ -362,14 +385,20 @@ impl<S: StateMachine> Sessions<S> {
             session.results.drain(..session.results.partition_point(|(number, _)| *number <= acknowledged));
         }
         let place = session.results.partition_point(|(known, _)| *known < number);
+        // A node that holds a part keeps no results, and so no fingerprints.
+        let is_bound = self.subscription.is_none() && self.owners.contains_key(&client);
+        let answer = |stored: Bytes| match is_bound.then(|| Fingerprint::split(&stored)).flatten() {
+            Some((request, result)) => SessionAnswer::Bound { request, result },
+            None => SessionAnswer::Result(stored),
+        };
         if !self.deduplication_off {
             if let Some((_, result)) = session.results.get(place).filter(|(known, _)| *known == number) {
-                return SessionAnswer::Result(result.clone());
+                return answer(result.clone());
             }
             if self.swallows_late
                 && let Some((_, newest)) = session.results.last().filter(|(highest, _)| number < *highest)
             {
-                return SessionAnswer::Result(newest.clone());
+                return answer(newest.clone());
             }
             if number <= session.acknowledged {
                 return SessionAnswer::Forgotten;
@@ -383,6 +412,9 @@ impl<S: StateMachine> Sessions<S> {
             touched.is_empty() || touched.iter().any(|range| ranges.contains(range))
         };
         let result = match (command, &self.subscription) {
+            (Some(command), None) if is_bound => {
+                Fingerprint::of(command).before(&self.machine.apply(index, log_time, command))
+            }
             (Some(command), None) => self.machine.apply(index, log_time, command),
             (Some(command), Some(ranges)) if concerns(ranges, command) => {
                 self.machine.apply(index, log_time, command);
@@ -393,7 +425,7 @@ impl<S: StateMachine> Sessions<S> {
         if !self.deduplication_off {
             session.results.insert(place, (number, result.clone()));
         }
-        SessionAnswer::Result(result)
+        answer(result)
     }
 
     /// A digest over sessions and machine.
@@ -403,6 +435,9 @@ impl<S: StateMachine> Sessions<S> {
         self.machine.digest().hash(&mut chain);
         if !self.convicted.is_empty() {
             self.convicted.hash(&mut chain);
+        }
+        if !self.owners.is_empty() {
+            self.owners.hash(&mut chain);
         }
         Digest(chain.finish())
     }

@@ -359,6 +359,6 @@ fn nobody(found: Option<NodeId>) -> String {
 fn operation_of(entry: &Entry) -> Option<AnyCommand> {
     match Payload::decode(&entry.payload)? {
         Payload::Command { command, .. } => AnyCommand::decode(&command),
-        Payload::Open | Payload::Close => None,
+        Payload::Open | Payload::OpenFor { .. } | Payload::Close => None,
     }
 }

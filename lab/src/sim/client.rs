@@ -234,7 +234,7 @@ const CLIENT_CONCERN: u64 = 1 << 32;
 pub(crate) fn read_result(bytes: &[u8]) -> (Verdict, String, Option<Answer>) {
     match SessionAnswer::decode(bytes) {
         Some(SessionAnswer::Opened(_) | SessionAnswer::Closed) => (Verdict::Ok, Recorded::Done.to_string(), None),
-        Some(SessionAnswer::Result(result)) => match Answer::decode(&result) {
+        Some(SessionAnswer::Result(result) | SessionAnswer::Bound { result, .. }) => match Answer::decode(&result) {
             Some(Answer::Value(value)) => {
                 let text = value.clone().unwrap_or_else(|| Recorded::Nothing.to_string());
                 (Verdict::Ok, text, Some(Answer::Value(value)))

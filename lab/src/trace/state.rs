@@ -35,7 +35,7 @@ pub fn state_of(
         Payload::Command { command, session, .. } if entry.kind == EntryKind::Command => {
             Some((AnyCommand::decode(&command)?, session))
         }
-        Payload::Command { .. } | Payload::Open | Payload::Close => None,
+        Payload::Command { .. } | Payload::Open | Payload::OpenFor { .. } | Payload::Close => None,
     })?;
     // A session that no entry has opened was there from the start.
     let open_sessions = view.clients.keys().copied().max().filter(|_| session == LogIndex::ZERO);

@@ -4,6 +4,8 @@
 //! runs in the gateway's own session, which it opens on demand. At most [`WINDOW`] of those are under way, because a
 //! session stores no more results. The others wait in a bounded backlog.
 
+mod owned;
+
 use std::collections::{HashMap, VecDeque};
 
 use bytes::Bytes;
@@ -30,6 +32,9 @@ const FORGET_AFTER: Span = Span::from_secs(30);
 /// The top three bits of every client that a gateway names. Random bits follow, and the gateway's node comes last.
 const CLIENT_MARK: u64 = 0b001;
 
+/// This further bit of the mark says that a session has an owner.
+const OWNED: u64 = 0b010 << 61;
+
 /// A new client of this node's gateway.
 pub(crate) fn client_of(node: NodeId, random: u64) -> ClientId {
     ClientId(CLIENT_MARK << 61 | (random >> 19) << 16 | u64::from(node.0 & 0xffff))
@@ -37,7 +42,7 @@ pub(crate) fn client_of(node: NodeId, random: u64) -> ClientId {
 
 /// The node whose gateway named this client.
 pub(crate) fn home(client: ClientId) -> Option<NodeId> {
-    (client.0 >> 61 == CLIENT_MARK).then_some(NodeId((client.0 & 0xffff) as u32))
+    ((client.0 & !OWNED) >> 61 == CLIENT_MARK).then_some(NodeId((client.0 & 0xffff) as u32))
 }
 
 /// What a caller waits for.
@@ -47,7 +52,9 @@ enum Wish {
     Anonymous(Bytes, Caller<Executed>),
     InSession(Caller<Executed>),
     Read(Caller<Executed>),
-    Open(Caller<Session>),
+    /// A session, and the client that its caller knows it by.
+    Open(ClientId, Caller<Session>),
+    Close(Caller<()>),
     OpenOwn,
     Raw(Caller<Placed>),
     /// The outcome of a relaxed command whose caller has its early answer.
@@ -127,6 +134,9 @@ impl Gateway {
             return self.backlog.push_back((command, caller, now));
         };
         match self.waiting.get_mut(&(session.client, number)) {
+            Some(Waiting { proposal, .. }) if owned::command_of(proposal.as_ref()).is_some_and(|it| it != command) => {
+                drop(caller.send(Err(ProposeError::NumberReused)));
+            }
             // A retry takes over the attempt that is under way. That attempt may still commit, so it is no refusal.
             Some(Waiting { wish: Wish::InSession(earlier), .. }) => {
                 drop(std::mem::replace(earlier, caller).send(Err(ProposeError::TimedOut)));
@@ -137,11 +147,6 @@ impl Gateway {
                 self.submit(now, proposal, Wish::InSession(caller));
             }
         }
-    }
-
-    pub(crate) fn open_session(&mut self, now: Mono, caller: Caller<Session>) {
-        let client = self.new_client();
-        self.submit(now, Proposal::open_session(client, RequestNumber(1)), Wish::Open(caller));
     }
 
     pub(crate) fn propose(&mut self, now: Mono, proposal: Proposal, caller: Caller<Placed>) {
@@ -231,10 +236,19 @@ impl Gateway {
         Waiting { wish, since, proposal, repeated }: Waiting,
         result: Result<Placed, ProposeError>,
     ) -> Finished {
-        self.bytes -= proposal.map_or(0, |proposal| proposal.payload.len());
+        self.bytes -= proposal.as_ref().map_or(0, |proposal| proposal.payload.len());
+        let result = match &wish {
+            Wish::InSession(_) => result.and_then(|placed| owned::own_result(placed, proposal.as_ref())),
+            _ => result,
+        };
         // The refusal of one attempt says nothing about an earlier one.
-        let unsure =
-            |error: ProposeError| if repeated.is_some() && error.is_refusal() { ProposeError::TimedOut } else { error };
+        let unsure = |error: ProposeError| {
+            if repeated.is_some() && error.is_refusal() && error != ProposeError::NumberReused {
+                ProposeError::TimedOut
+            } else {
+                error
+            }
+        };
         let finished = match (&wish, &result) {
             (Wish::Read(_), Ok(_)) => Finished::Read,
             (Wish::Anonymous(..) | Wish::InSession(_) | Wish::Raw(_), Ok(placed)) => {
@@ -261,7 +275,8 @@ impl Gateway {
             },
             Wish::InSession(caller) => drop(caller.send(executed(result.map_err(unsure)))),
             Wish::Read(caller) => drop(caller.send(executed(result))),
-            Wish::Open(caller) => drop(caller.send(opened(result).map(|opened| Session { client, opened }))),
+            Wish::Open(client, caller) => drop(caller.send(opened(result).map(|opened| Session { client, opened }))),
+            Wish::Close(caller) => drop(caller.send(result.and_then(owned::closed))),
             Wish::OpenOwn => self.on_opened(opened(result)),
             Wish::Raw(caller) => drop(caller.send(result)),
             Wish::Settled => {}
@@ -323,6 +338,7 @@ fn executed(result: Result<Placed, ProposeError>) -> Result<Executed, ProposeErr
             // The number was used before, for something else than an operation.
             Some(Answer::Malformed | Answer::Refused(_)) | None => Err(ProposeError::Forgotten),
         },
+        Some(SessionAnswer::Bound { .. }) => Err(ProposeError::NumberReused),
         Some(SessionAnswer::NoSession) => Err(ProposeError::NoSession),
         Some(SessionAnswer::TooManyOutstanding) => Err(ProposeError::Unacknowledged),
         Some(SessionAnswer::NotHere) => Err(ProposeError::NotLeader { leader: None }),

@@ -9,6 +9,7 @@ use std::time::Duration;
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::executor::Report;
 use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::machine::session::Owner;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::{OperatorAnswer, ReadHow};
 use quorumscope_core::snapshot::Snapshot;
@@ -92,7 +93,8 @@ pub(crate) type Caller<T> = oneshot::Sender<Result<T, ProposeError>>;
 pub(crate) enum Control {
     Execute(Operation, Option<InSession>, Caller<Executed>),
     Read(String, ReadHow, Caller<Executed>),
-    OpenSession(Caller<Session>),
+    OpenSession(Option<Owner>, Caller<Session>),
+    CloseSession(Session, Caller<()>),
     Propose(Proposal, Caller<Placed>),
     Commits(LogIndex, oneshot::Sender<Result<Commits, Compacted>>),
     State(oneshot::Sender<Arc<Snapshot>>),
@@ -131,7 +133,25 @@ impl Handle {
     /// # Errors
     /// As for [`Self::execute`].
     pub async fn open_session(&self) -> Result<Session, ProposeError> {
-        self.request(Control::OpenSession).await
+        self.request(|caller| Control::OpenSession(None, caller)).await
+    }
+
+    /// Opens a session that belongs to `owner`, and returns its name. Each request must pass the name through
+    /// [`Session::of`]. A cluster that still uses an older format opens a session without an owner.
+    ///
+    /// # Errors
+    /// As for [`Self::execute`].
+    pub async fn open_session_for(&self, owner: Owner) -> Result<Session, ProposeError> {
+        let owner = Some(owner); // UPGRADE
+        self.request(|caller| Control::OpenSession(owner, caller)).await
+    }
+
+    /// Ends a session, and frees its stored results.
+    ///
+    /// # Errors
+    /// [`ProposeError::NoSession`] if it is not open. Else as for [`Self::execute`].
+    pub async fn close_session(&self, session: Session) -> Result<(), ProposeError> {
+        self.request(|caller| Control::CloseSession(session, caller)).await
     }
 
     /// Proposes raw bytes, for a program that manages its own sessions. Raft and Paxos only.

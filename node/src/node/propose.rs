@@ -52,6 +52,9 @@ pub enum ProposeError {
     /// Refused: the client has acknowledged this number, so its result is gone.
     #[error("this request number is acknowledged or precedes the session; use a higher one")]
     Forgotten,
+    /// Refused: the session has used this number for another request.
+    #[error("the session has used this request number for another request; use a higher one")]
+    NumberReused,
     /// Refused: the session holds too many results.
     #[error("the session holds too many results; acknowledge some")]
     Unacknowledged,
@@ -75,6 +78,7 @@ impl ProposeError {
     pub fn is_refusal(&self) -> bool {
         match self {
             Self::NotLeader { .. } | Self::Overloaded | Self::TooLarge { .. } | Self::Waits => true,
+            Self::NumberReused => true,
             Self::DiskFull | Self::NoSession | Self::Forgotten | Self::Unacknowledged => true,
             Self::LeadershipLost | Self::TimedOut | Self::Storage(_) | Self::Stopped => false,
         }

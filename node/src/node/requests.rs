@@ -39,9 +39,13 @@ impl<P: Native> EventLoop<P> {
         match control {
             Control::Execute(operation, session, caller) => self.execute(now, &operation, session, caller),
             Control::Read(key, how, caller) => self.read(now, key, how, caller),
-            Control::OpenSession(caller) => match self.refusal() {
+            Control::OpenSession(owner, caller) => match self.refusal() {
                 Some(why) => drop(caller.send(Err(why))),
-                None => self.gateway.open_session(now, caller),
+                None => self.gateway.open_session(now, owner, caller),
+            },
+            Control::CloseSession(session, caller) => match self.refusal() {
+                Some(why) => drop(caller.send(Err(why))),
+                None => self.gateway.close_session(now, session, caller),
             },
             Control::Propose(proposal, caller) => match self.refusal() {
                 Some(why) => drop(caller.send(Err(why))),

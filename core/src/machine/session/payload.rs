@@ -5,6 +5,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::{Fingerprint, Owner};
 use crate::entry::{Proposal, Tags};
 use crate::machine::{StateMachine, encode};
 use crate::types::{ClientId, LogIndex, RequestNumber};
@@ -24,6 +25,11 @@ pub enum Payload {
         acknowledged: RequestNumber,
         /// For the state machine.
         command: Bytes,
+    },
+    /// Opens a session that counts against its owner's limit, and whose results are [`SessionAnswer::Bound`].
+    OpenFor {
+        /// The subject that the session belongs to.
+        owner: Owner,
     },
 }
 
@@ -47,6 +53,13 @@ pub enum SessionAnswer {
     Malformed,
     /// This node holds a part of the state, and what was asked does not lie in it.
     NotHere,
+    /// The state machine's answer in a session with an owner.
+    Bound {
+        /// The command that first used this number. Another command has not been executed.
+        request: Fingerprint,
+        /// The answer to that command.
+        result: Bytes,
+    },
 }
 
 /// A payload as it is looked at without copying the command.
@@ -55,6 +68,7 @@ pub(super) enum Head<'a> {
     Open,
     Close,
     Command { session: LogIndex, acknowledged: RequestNumber, command: &'a [u8] },
+    OpenFor { owner: Owner },
 }
 
 impl<'a> Head<'a> {
@@ -69,7 +83,7 @@ impl<'a> Head<'a> {
 pub fn session_of(payload: &[u8]) -> Option<(LogIndex, RequestNumber)> {
     match Head::read(payload)? {
         Head::Command { session, acknowledged, .. } => Some((session, acknowledged)),
-        Head::Open | Head::Close => None,
+        Head::Open | Head::OpenFor { .. } | Head::Close => None,
     }
 }
 
@@ -78,7 +92,7 @@ pub fn session_of(payload: &[u8]) -> Option<(LogIndex, RequestNumber)> {
 pub fn ranges<S: StateMachine>(payload: &[u8]) -> Tags {
     match Head::read(payload) {
         Some(Head::Command { command, .. }) => S::ranges(command),
-        Some(Head::Open | Head::Close) | None => Tags::new(),
+        Some(Head::Open | Head::OpenFor { .. } | Head::Close) | None => Tags::new(),
     }
 }
 

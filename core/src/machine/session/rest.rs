@@ -1,53 +1,63 @@
 //! The trailer of a snapshot, after sessions and machine state.
 //!
-//! The trailer is usually empty. Otherwise it lists the ranges of a partial state. If there are convictions, a flag
-//! follows that says whether the ranges apply, and then the convictions.
+//! The trailer has up to three parts, and ends after the last that is not empty: the ranges of a partial state; a flag
+//! that says whether the ranges apply, with the convictions; the owners of the sessions.
+
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::Owner;
 use crate::conviction::Conviction;
 use crate::machine::{NotAState, read_state};
+use crate::types::ClientId;
 
 /// The rest of a snapshot.
-pub(super) struct Rest<'a> {
-    pub(super) ranges: Option<&'a [u64]>,
-    pub(super) convicted: &'a [Conviction],
+#[derive(Default)]
+pub(super) struct Rest {
+    pub(super) ranges: Option<Vec<u64>>,
+    pub(super) convicted: Vec<Conviction>,
+    pub(super) owners: BTreeMap<ClientId, Owner>,
 }
 
 /// The convictions, which follow the ranges.
 #[derive(Serialize, Deserialize)]
-struct Verdicts<C> {
+struct Verdicts {
     is_a_part: bool,
-    convicted: C,
+    convicted: Vec<Conviction>,
 }
 
-impl Rest<'_> {
+impl Rest {
     /// Writes it behind the bytes.
-    pub(super) fn write(&self, bytes: Vec<u8>) -> Vec<u8> {
-        let Self { ranges, convicted } = *self;
-        if ranges.is_none() && convicted.is_empty() {
-            return bytes;
+    pub(super) fn write(self, mut bytes: Vec<u8>) -> Vec<u8> {
+        let Self { ranges, convicted, owners } = self;
+        let (is_a_part, goes_on) = (ranges.is_some(), !convicted.is_empty() || !owners.is_empty());
+        if is_a_part || goes_on {
+            bytes = postcard::to_extend(&ranges.unwrap_or_default(), bytes).expect("numbers always encode");
         }
-        let bytes = postcard::to_extend(ranges.unwrap_or_default(), bytes).expect("numbers always encode");
-        if convicted.is_empty() {
-            return bytes;
+        if goes_on {
+            let verdicts = Verdicts { is_a_part, convicted };
+            bytes = postcard::to_extend(&verdicts, bytes).expect("numbers and hashes always encode");
         }
-        let verdicts = Verdicts { is_a_part: ranges.is_some(), convicted };
-        postcard::to_extend(&verdicts, bytes).expect("numbers and hashes always encode")
+        if owners.is_empty() { bytes } else { postcard::to_extend(&owners, bytes).expect("numbers always encode") }
     }
 
     /// Reads it back, to the last byte.
-    pub(super) fn read(bytes: &[u8]) -> Result<(Option<Vec<u64>>, Vec<Conviction>), NotAState> {
+    pub(super) fn read(bytes: &[u8]) -> Result<Self, NotAState> {
         if bytes.is_empty() {
-            return Ok((None, Vec::new()));
+            return Ok(Self::default());
         }
         let (ranges, bytes): (Vec<u64>, &[u8]) = postcard::take_from_bytes(bytes).map_err(|_| NotAState)?;
         if bytes.is_empty() {
-            return Ok((Some(ranges), Vec::new()));
+            return Ok(Self { ranges: Some(ranges), ..Self::default() });
         }
-        let Verdicts { is_a_part, convicted }: Verdicts<Vec<Conviction>> = read_state(bytes)?;
+        let (Verdicts { is_a_part, convicted }, bytes) = postcard::take_from_bytes(bytes).map_err(|_| NotAState)?;
+        let owners: BTreeMap<_, _> = if bytes.is_empty() { BTreeMap::new() } else { read_state(bytes)? };
         // One state has one form.
-        let has_one_form = !convicted.is_empty() && (is_a_part || ranges.is_empty());
-        if has_one_form { Ok((is_a_part.then_some(ranges), convicted)) } else { Err(NotAState) }
+        let last_is_empty = if bytes.is_empty() { convicted.is_empty() } else { owners.is_empty() };
+        if last_is_empty || !is_a_part && !ranges.is_empty() {
+            return Err(NotAState);
+        }
+        Ok(Self { ranges: is_a_part.then_some(ranges), convicted, owners })
     }
 }

@@ -88,7 +88,7 @@ fn command(entry: &Entry) -> EntryFace {
         return EntryFace { class: EntryClass::Configuration, label: "members".into(), text };
     }
     match Payload::decode(&entry.payload) {
-        Some(Payload::Open) => session("open {client}", "{client} opens its session"),
+        Some(Payload::Open | Payload::OpenFor { .. }) => session("open {client}", "{client} opens its session"),
         Some(Payload::Close) => session("close {client}", "{client} closes its session"),
         Some(Payload::Command { command, .. }) => match AnyCommand::decode(&command) {
             Some(operation) => EntryFace {

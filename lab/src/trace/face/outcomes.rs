@@ -60,7 +60,8 @@ fn applied(result: &[u8]) -> OutcomeFace {
     let (sign, words) = match SessionAnswer::decode(result) {
         Some(SessionAnswer::Opened(_)) => (Sign::Plus, "session opened".into()),
         Some(SessionAnswer::Closed) => (Sign::Plus, "session closed".into()),
-        Some(SessionAnswer::Result(bytes)) => match Answer::decode(&bytes) {
+        Some(SessionAnswer::Result(bytes) | SessionAnswer::Bound { result: bytes, .. }) => match Answer::decode(&bytes)
+        {
             Some(Answer::Value(Some(value))) => (Sign::Plus, value),
             Some(Answer::Value(None)) => (Sign::Plus, Recorded::Nothing.to_string()),
             Some(Answer::Refused(refusal)) => (Sign::Minus, text!("refused: {reason}", reason = refusal.to_string())),

@@ -1,7 +1,7 @@
 //! The gateway against the real session layer.
 
 use quorumscope_core::machine::kv::KeyValue;
-use quorumscope_core::machine::session::{SESSION_IDLE_LIMIT, Sessions};
+use quorumscope_core::machine::session::{Owner, SESSION_IDLE_LIMIT, Sessions};
 use quorumscope_core::types::Wall;
 use tokio::sync::oneshot;
 
@@ -109,7 +109,7 @@ fn a_repeated_command_executes_once_and_its_refusal_promises_nothing() {
 fn a_retry_takes_over_the_attempt_under_way() {
     let mut cluster = Cluster::new();
     let (caller, mut opened) = oneshot::channel();
-    cluster.gateway.open_session(Mono(0), caller);
+    cluster.gateway.open_session(Mono(0), None, caller);
     cluster.settle();
     let session = opened.try_recv().unwrap().unwrap();
     assert!(session.is_valid() && home(session.client) == Some(NodeId(1)));
@@ -118,6 +118,36 @@ fn a_retry_takes_over_the_attempt_under_way() {
     cluster.settle();
     assert_eq!(first.try_recv().unwrap(), Err(ProposeError::TimedOut));
     assert_eq!((previous(second), cluster.index), (None, LogIndex(2)));
+}
+
+#[test]
+fn a_session_serves_only_its_owner_and_a_number_only_its_first_request() {
+    let (mut cluster, owner) = (Cluster::new(), Owner::named("writer"));
+    let (caller, mut opened) = oneshot::channel();
+    cluster.gateway.open_session(Mono(0), Some(owner), caller);
+    cluster.settle();
+    let name = opened.try_recv().unwrap().unwrap();
+    let by =
+        |owner| Some(InSession { session: name.of(owner), number: RequestNumber(2), acknowledged: RequestNumber(1) });
+    let (first, mut meanwhile) = (cluster.set(1, by(owner)), cluster.set(2, by(owner)));
+    cluster.settle();
+    assert_eq!((previous(first), meanwhile.try_recv().unwrap()), (None, Err(ProposeError::NumberReused)));
+    let mut refusal = |value, place| {
+        let mut result = cluster.set(value, place);
+        cluster.settle();
+        result.try_recv().unwrap().err()
+    };
+    assert_eq!(refusal(1, by(owner)), None);
+    assert_eq!(refusal(2, by(owner)), Some(ProposeError::NumberReused));
+    assert_eq!(refusal(1, by(Owner::named("reader"))), Some(ProposeError::NoSession));
+
+    for (owner, expected) in [(Owner::named("reader"), Err(ProposeError::NoSession)), (owner, Ok(()))] {
+        let (caller, mut closed) = oneshot::channel();
+        cluster.gateway.close_session(Mono(0), name.of(owner), caller);
+        cluster.settle();
+        assert_eq!(closed.try_recv().unwrap(), expected);
+    }
+    assert_eq!(cluster.machine.open_count(), 0);
 }
 
 #[test]

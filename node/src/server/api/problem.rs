@@ -122,6 +122,7 @@ impl From<ProposeError> for Problem {
             ProposeError::TooLarge { .. } => (StatusCode::PAYLOAD_TOO_LARGE, "too-large"),
             ProposeError::DiskFull => (StatusCode::SERVICE_UNAVAILABLE, "disk-full"),
             ProposeError::NoSession => (StatusCode::CONFLICT, "no-session"),
+            ProposeError::NumberReused => (StatusCode::CONFLICT, "number-reused"),
             ProposeError::Forgotten => (StatusCode::CONFLICT, "forgotten"),
             ProposeError::Waits => {
                 let detail = "an earlier attempt of this request still waits and may happen; repeat it later";

@@ -194,11 +194,13 @@ impl Client {
         let opened = if let Some(SessionAnswer::Opened(entry)) = said { Some(entry) } else { None };
         let (verdict, result) = match said {
             Some(SessionAnswer::Opened(_) | SessionAnswer::Closed) => (Verdict::Ok, "done".into()),
-            Some(SessionAnswer::Result(bytes)) => match Answer::decode(&bytes) {
-                Some(Answer::Value(value)) => (Verdict::Ok, value.unwrap_or_else(|| "nothing".into()) + remark),
-                Some(Answer::Refused(refusal)) => (Verdict::Ok, format!("refused: {refusal}")),
-                Some(Answer::Malformed) | None => (Verdict::Unknown, "unreadable answer".into()),
-            },
+            Some(SessionAnswer::Result(bytes) | SessionAnswer::Bound { result: bytes, .. }) => {
+                match Answer::decode(&bytes) {
+                    Some(Answer::Value(value)) => (Verdict::Ok, value.unwrap_or_else(|| "nothing".into()) + remark),
+                    Some(Answer::Refused(refusal)) => (Verdict::Ok, format!("refused: {refusal}")),
+                    Some(Answer::Malformed) | None => (Verdict::Unknown, "unreadable answer".into()),
+                }
+            }
             Some(SessionAnswer::NoSession) => {
                 self.session = Session::Closed; // evicted: the next wish opens a new one
                 (Verdict::Unknown, "no session".into())

@@ -1,0 +1,150 @@
+//! Whose is a session, and which request does a stored result answer?
+//!
+//! A server opens each session for an [`Owner`]. An owner's further sessions push out its own, so it cannot end those of
+//! others. Such a session also stores a [`Fingerprint`] with each result. The server compares it with the request at
+//! hand, so a number that is used again for another request gets no result.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::{MAX_SESSIONS, Session};
+use crate::crypto::Hasher256;
+use crate::types::ClientId;
+
+/// How many sessions one owner keeps.
+pub const MAX_OWNED_SESSIONS: usize = MAX_SESSIONS / 4;
+
+/// The subject that a session belongs to, as a hash of its name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Owner(pub u64);
+
+impl Owner {
+    /// The owner with this name.
+    #[must_use]
+    pub fn named(subject: &str) -> Self {
+        Self(u64::from_le_bytes(hash(0, subject.as_bytes())))
+    }
+
+    /// A number that depends on the owner and on `number`. No other owner can choose a number with the same result.
+    #[must_use]
+    pub fn bind(self, number: u64) -> u64 {
+        u64::from_le_bytes(hash(self.0, &number.to_le_bytes()))
+    }
+}
+
+/// The first 128 bits of a command's SHA-256.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Fingerprint(pub [u8; 16]);
+
+impl Fingerprint {
+    /// The fingerprint of a command for the state machine.
+    #[must_use]
+    pub fn of(command: &[u8]) -> Self {
+        Self(hash(0, command))
+    }
+
+    /// A result as an owned session stores it.
+    pub(super) fn before(self, result: &[u8]) -> Bytes {
+        [&self.0, result].concat().into()
+    }
+
+    /// Reads what [`Self::before`] wrote.
+    pub(super) fn split(stored: &Bytes) -> Option<(Self, Bytes)> {
+        let request = *stored.first_chunk()?;
+        Some((Self(request), stored.slice(size_of::<Self>()..)))
+    }
+}
+
+fn hash<const N: usize>(key: u64, bytes: &[u8]) -> [u8; N] {
+    let hash = Hasher256::new().number(key).update(bytes).finish();
+    core::array::from_fn(|at| hash.0[at])
+}
+
+/// The session that must end before `owner` opens another. It is the owner's least recently used one, if the owner is at
+/// its limit. In a full table it is that of the owner with the most sessions. All sessions without an owner count as
+/// one owner's, and have no limit of their own.
+pub(super) fn to_evict(
+    sessions: &BTreeMap<ClientId, Session>,
+    owners: &BTreeMap<ClientId, Owner>,
+    owner: Option<Owner>,
+) -> Option<ClientId> {
+    let held = |owner: Owner| owners.values().filter(|known| **known == owner).count();
+    let loser = if owner.is_some_and(|owner| held(owner) >= MAX_OWNED_SESSIONS) {
+        owner
+    } else if sessions.len() >= MAX_SESSIONS {
+        let mut counts = BTreeMap::new();
+        owners.values().for_each(|owner| *counts.entry(*owner).or_insert(0) += 1);
+        let most = counts.into_iter().max_by_key(|(_, count)| *count);
+        most.filter(|(_, count)| *count > sessions.len().saturating_sub(owners.len())).map(|(owner, _)| owner)
+    } else {
+        return None;
+    };
+    let candidates = sessions.iter().filter(|(client, _)| owners.get(client).copied() == loser);
+    candidates.min_by_key(|(client, session)| (session.last_used, **client)).map(|(client, _)| *client)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::machine::kv::{KeyValue, Operation};
+    use crate::machine::session::{Payload, SessionAnswer, Sessions};
+    use crate::types::{LogIndex, RequestNumber, Span, Wall};
+
+    /// Opens the session of client `number` at the entry of that number.
+    fn open(sessions: &mut Sessions<KeyValue>, number: usize, owner: u64) {
+        let (number, payload) = (number as u64, Payload::OpenFor { owner: Owner(owner) }.encode());
+        sessions.apply(LogIndex(number), Wall(0), ClientId(number), RequestNumber(1), &payload);
+    }
+
+    fn set(sessions: &mut Sessions<KeyValue>, key: &str) -> (Fingerprint, SessionAnswer) {
+        let command = Operation::Set { key: key.into(), value: "v".into() }.encode();
+        let request = Fingerprint::of(&command);
+        let payload = Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(0), command }.encode();
+        (request, sessions.apply(LogIndex(9), Wall(0), ClientId(1), RequestNumber(2), &payload))
+    }
+
+    #[test]
+    fn a_stored_result_names_its_request_also_after_a_snapshot() {
+        let mut sessions = Sessions::default();
+        open(&mut sessions, 1, 7);
+        let (first, answer) = set(&mut sessions, "x");
+        assert!(matches!(&answer, SessionAnswer::Bound { request, .. } if *request == first));
+        let mut restored = Sessions::default();
+        restored.restore(&sessions.snapshot()).expect("its own snapshot");
+        assert_eq!(restored.digest(), sessions.digest());
+        let (second, replayed) = set(&mut restored, "y");
+        assert!(second != first && replayed == answer);
+        assert_eq!(restored.machine().get("y"), None);
+    }
+
+    #[test]
+    fn an_owner_at_its_limit_pushes_out_its_own_sessions() {
+        let mut sessions = Sessions::default();
+        open(&mut sessions, 1, 7);
+        (2..MAX_OWNED_SESSIONS + 4).for_each(|number| open(&mut sessions, number, 8));
+        assert_eq!(sessions.open_count(), MAX_OWNED_SESSIONS as u64 + 1);
+        let first: Vec<_> = sessions.sessions.keys().take(2).collect();
+        assert_eq!(first, [&ClientId(1), &ClientId(4)]);
+    }
+
+    #[test]
+    fn a_full_table_takes_a_session_from_the_owner_with_the_most() {
+        let session = |number: u64| (ClientId(number), Session { last_used: LogIndex(number), ..Session::default() });
+        let sessions: BTreeMap<_, _> = (0..MAX_SESSIONS as u64).map(session).collect();
+        let owner = |client: &ClientId| (*client, Owner(if client.0 < 9 { 0 } else { 1 + client.0 / 1_000 }));
+        let owners = sessions.keys().map(owner).collect();
+        assert_eq!(to_evict(&sessions, &owners, Some(Owner(99))), Some(ClientId(3_000)));
+    }
+
+    #[test]
+    fn an_owner_is_forgotten_with_its_session() {
+        let mut sessions = Sessions::default();
+        (1..=2).for_each(|number| open(&mut sessions, number, 7));
+        sessions.apply(LogIndex(3), Wall(0), ClientId(1), RequestNumber(2), &Payload::Close.encode());
+        assert_eq!(sessions.owners.len(), 1);
+        sessions.advance(Wall(0) + Span::from_secs(600));
+        assert!(sessions.owners.is_empty());
+    }
+}
