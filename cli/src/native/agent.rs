@@ -13,7 +13,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use quorumscope_core::types::NodeId;
 use quorumscope_federation::agent::MAX_PROGRAM_BYTES;
 use quorumscope_federation::types::Epoch;
-use quorumscope_node::api::client::Client;
+use quorumscope_node::api::client::{Client, ClientError};
 use serde_json::{Value, json};
 
 use super::kv::Target;
@@ -30,6 +30,7 @@ const EXAMPLES: &str = "Examples:
   quorumscope agent run counter.wasm --replicas 3
   quorumscope agent call counter --number 1
   quorumscope agent migrate counter --to n2
+  quorumscope agent upgrade counter better.wasm
   quorumscope agent run counter --global
 
 Exit codes: 0 done, 1 the move was aborted, 2 refused, 3 the cluster is unavailable.";
@@ -71,6 +72,13 @@ enum Command {
         /// Stop the agent before its state is copied
         #[arg(long)]
         stop_start: bool,
+    },
+    /// Give an agent another program. It keeps its state
+    Upgrade {
+        /// The agent's name or id
+        agent: String,
+        /// A .wasm or .wat file, the digest of an uploaded one, or counter, queue, cache or relay
+        program: String,
     },
     /// Explain why an agent runs where it does
     Why {
@@ -149,6 +157,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             Command::Migrate { agent, to, stop_start } => {
                 return migrate(&mut client, agent, to.as_deref(), *stop_start).await;
             }
+            Command::Upgrade { agent, program } => upgrade(&mut client, agent, program).await?,
             Command::Why { agent } => why(&client.request(Method::GET, &path(agent, "/why"), "").await?),
             Command::Stop { agent } => {
                 format!("{} has ended\n", text(&client.request(Method::DELETE, &path(agent, ""), "").await?["id"]))
@@ -167,17 +176,29 @@ fn on_level(path: &str, global: bool) -> String {
     format!("{path}{}", if global { "?global=true" } else { "" })
 }
 
-async fn start(client: &mut Client, run: &Run) -> Result<String, Failure> {
-    let (file, mut program) = (Path::new(&run.program), run.program.clone());
-    if run.program.contains(['.', '/']) {
-        let mut bytes = Vec::new();
-        let read = File::open(file).and_then(|file| file.take(MAX_PROGRAM_BYTES as u64 + 1).read_to_end(&mut bytes));
-        if read.map_err(|error| Failure::reading(file, &error))? > MAX_PROGRAM_BYTES {
-            return Err(Failure::input(format!("{} is longer than 1 MiB: make it smaller", file.display())));
-        }
-        program =
-            text(&client.request(Method::POST, &on_level("/federation/programs", run.global), bytes).await?["program"]);
+/// Uploads the program if it is a file. Returns its name in the cluster.
+async fn stored(client: &mut Client, program: &str, global: bool) -> Result<String, Failure> {
+    if !program.contains(['.', '/']) {
+        return Ok(program.into());
     }
+    let (file, mut bytes) = (Path::new(program), Vec::new());
+    let read = File::open(file).and_then(|file| file.take(MAX_PROGRAM_BYTES as u64 + 1).read_to_end(&mut bytes));
+    if read.map_err(|error| Failure::reading(file, &error))? > MAX_PROGRAM_BYTES {
+        return Err(Failure::input(format!("{} is longer than 1 MiB: make it smaller", file.display())));
+    }
+    Ok(text(&client.request(Method::POST, &on_level("/federation/programs", global), bytes).await?["program"]))
+}
+
+async fn upgrade(client: &mut Client, agent: &str, program: &str) -> Result<String, Failure> {
+    let id = text(&client.request(Method::GET, &path(agent, ""), "").await?["id"]);
+    let asked = json!({ "program": stored(client, program, id.starts_with('g')).await? });
+    let now = client.request(Method::POST, &path(&id, "/upgrade"), asked.to_string()).await?;
+    let program: String = text(&now["program"]).chars().take(12).collect();
+    Ok(format!("{id} runs {program}, epoch {}\n", now["epoch"]))
+}
+
+async fn start(client: &mut Client, run: &Run) -> Result<String, Failure> {
+    let (file, program) = (Path::new(&run.program), stored(client, &run.program, run.global).await?);
     let spawn = json!({
         "name": run.name.clone().unwrap_or_else(|| file.file_stem().unwrap_or_default().to_string_lossy().into()),
         "program": program,
@@ -199,7 +220,13 @@ async fn call(client: &mut Client, call: &Call) -> Result<String, Failure> {
         let agent = client.request(Method::GET, &path(&call.agent, ""), "").await?;
         request["session"] = json!({ "id": id, "number": 1, "seen": agent["record"] });
     }
-    let answer = client.request(Method::POST, &path(&call.agent, "/call"), request.to_string()).await?;
+    let digits = call.text.as_ref().filter(|text| text.parse::<u64>().is_ok());
+    let answer = match (client.request(Method::POST, &path(&call.agent, "/call"), request.to_string()).await, digits) {
+        (Err(ClientError::Refused { status: 422, detail, .. }), Some(digits)) => {
+            return Err(Failure::input(format!("{detail}; the request was text, and `--number {digits}` sends a number")));
+        }
+        (answer, _) => answer?,
+    };
     let shown = ["text", "number", "base64"].into_iter().map(|form| &answer[form]).find(|form| !form.is_null());
     Ok(format!("{}\n", shown.filter(|_| !call.json).map_or_else(|| answer.to_string(), text)))
 }

@@ -326,6 +326,12 @@ impl DataGroup {
         self.histories.contains_key(&agent)
     }
 
+    /// The latest epoch of an agent that a host has acquired.
+    #[must_use]
+    pub fn epoch(&self, agent: AgentId) -> Epoch {
+        self.histories.get(&agent).map_or(Epoch(0), |history| history.epoch)
+    }
+
     /// The last record of an agent.
     #[must_use]
     pub fn seq(&self, agent: AgentId) -> Seq {

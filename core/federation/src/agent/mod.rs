@@ -44,6 +44,11 @@ pub const MAX_NAME_BYTES: usize = 64;
 pub trait Runtime: Debug + Send + Sync {
     /// Runs one request on this state.
     fn call(&self, program: &str, state: &State, request: &Bytes) -> Ran;
+
+    /// Whether the program is still on its way to this host. Requests wait until it has arrived.
+    fn awaits(&self, _program: &str) -> bool {
+        false
+    }
 }
 
 /// What one request has done.

@@ -92,6 +92,20 @@ fn a_program_that_is_no_agent_is_refused_in_one_line() {
 }
 
 #[test]
+fn a_mistake_in_the_text_is_named_by_its_line() {
+    for padding in [0, 1_000] {
+        let text = format!("(module\n  (func (export \"handle\") (i32.cons 1)){})", " ".repeat(padding));
+        let error = Wasm::empty().install("test", text.as_bytes()).unwrap_err().to_string();
+        assert!(error.contains("line 2, column 28: ") && error.lines().count() == 1, "{error}");
+    }
+}
+
+#[test]
+fn the_counter_refuses_a_request_that_is_no_number() {
+    assert_eq!(session(&Wasm::shipped(), "counter", &[b"5", b"123456789"]).0, [Err(Fault::Trap), Err(Fault::Trap)]);
+}
+
+#[test]
 fn equal_states_have_equal_digests_whatever_their_history() {
     let runtime = Wasm::shipped();
     let state = |requests: &[&[u8]]| session(&runtime, "cache", requests).1;

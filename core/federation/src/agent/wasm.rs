@@ -49,6 +49,9 @@ pub enum ProgramError {
     /// It is longer than 1 MiB.
     #[error("the program is longer than 1 MiB: make it smaller")]
     TooLong,
+    /// Its text has a mistake. The message names the line and the column.
+    #[error("this is not WebAssembly text: {0}")]
+    Text(String),
     /// It cannot be read, validated or instantiated.
     #[error("this is not a WebAssembly agent that exports `handle` and imports only from `agent`: {0}")]
     Invalid(String),
@@ -120,7 +123,7 @@ impl Wasm {
             return Err(ProgramError::TooLong);
         }
         let invalid = |error: &dyn ToString| ProgramError::Invalid(error.to_string().lines().take(1).collect());
-        let binary = wat::parse_bytes(program).map_err(|error| invalid(&error))?;
+        let binary = wat::parse_bytes(program).map_err(|error| in_one_line(&error))?;
         let module = Module::new(self.linker.engine(), &binary[..]).map_err(|error| invalid(&error))?;
         self.instantiate(&module, State::default(), Bytes::new()).map_err(|error| invalid(&error))?;
         self.programs.insert(name.into(), (module, binary.len()));
@@ -146,6 +149,17 @@ impl Wasm {
         let (handle, memory) = (instance.get_typed_func(&store, "handle")?, instance.get_memory(&store, "memory"));
         Ok((store, handle, memory))
     }
+}
+
+/// `wat` gives the position only in its text: on a line of its own, or after the message if the source line is long.
+fn in_one_line(error: &wat::Error) -> ProgramError {
+    let text = error.to_string();
+    let (before, after) = text.split_once("<anon>:").unwrap_or((&text, ""));
+    let message = before.lines().next().unwrap_or_default().trim_end_matches(" at ");
+    ProgramError::Text(match after.lines().next().and_then(|position| position.split_once(':')) {
+        Some((line, column)) => format!("line {line}, column {column}: {message}"),
+        None => message.into(),
+    })
 }
 
 impl Runtime for Wasm {

@@ -11,7 +11,7 @@ use super::{
 use crate::agent::MAX_NAME_BYTES;
 use crate::join::Departure;
 use crate::rules::Rule;
-use crate::types::{AgentId, Kind, ProcessId};
+use crate::types::{AgentId, Epoch, Kind, ProcessId};
 
 /// The bounds on a [`Spec`]. Each replica keeps all specs in memory. [`Refusal::BadSpec`] quotes the numbers.
 const MAX_REPLICAS: u8 = 9;
@@ -63,6 +63,7 @@ impl ClusterGroup {
                 }
             }
             Command::End(agent) => self.on_end(agent)?,
+            Command::Upgrade(agent, epoch, program) => self.on_upgrade(agent, epoch, program)?,
             Command::Mirror(mirror) => self.on_mirror(mirror)?,
             Command::Leave(node) => self.on_leave(node)?,
             Command::Promote(node) => self.on_promote(node)?,
@@ -164,6 +165,20 @@ impl ClusterGroup {
                 state.due.insert((Want::Holder, id));
             }
         }
+        Ok(())
+    }
+
+    /// The new epoch fences the records of the old program. A repeated command succeeds.
+    fn on_upgrade(&mut self, id: AgentId, epoch: Epoch, program: String) -> Result<(), Refusal> {
+        let agent = self.living(id)?;
+        match agent.moving {
+            _ if self.state.adopts(id) => return Err(Refusal::Global(id)),
+            _ if !(1..=MAX_NAME_BYTES).contains(&program.len()) => return Err(Refusal::BadSpec),
+            _ if agent.spec.program == program => return Ok(()),
+            Some(_) => return Err(Refusal::NotSettled(id)),
+            None => require(agent.epoch == epoch)?,
+        }
+        self.edit(id, |agent| (agent.spec.program, agent.epoch) = (program, epoch.next()));
         Ok(())
     }
 

@@ -60,6 +60,8 @@ pub enum Command {
     Demote(NodeId),
     /// A leader reports that its group has the voters that the entry at this index has decided.
     Aligned(NodeId, LogIndex, u8),
+    /// An operator gives an agent in this epoch another program. The agent keeps its state, and begins a new epoch.
+    Upgrade(AgentId, Epoch, String),
 }
 
 /// A decision that the data group must learn. Each voter that is up tells it, so no single node can hold it back.

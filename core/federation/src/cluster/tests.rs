@@ -54,6 +54,20 @@ fn a_spawn_creates_all_its_agents_or_none_and_may_be_repeated() {
 }
 
 #[test]
+fn an_upgrade_begins_an_epoch_and_a_late_copy_does_not_undo_the_next() {
+    let mut group = group(9);
+    run(&mut group, Command::Spawn(vec![spec("a")])).unwrap();
+    let upgrade = |epoch, program: &str| Command::Upgrade(FIRST, Epoch(epoch), program.into());
+    (0..2).for_each(|_| run(&mut group, upgrade(1, "cache")).unwrap());
+    run(&mut group, upgrade(2, "queue")).unwrap();
+    assert_eq!(run(&mut group, upgrade(1, "cache")), Err(Refusal::Outdated));
+    let agent = &group.state.agents[&FIRST];
+    assert_eq!((agent.spec.program.as_str(), agent.epoch), ("queue", Epoch(3)));
+    run(&mut group, Command::Migrate { agent: FIRST, epoch: Epoch(3), to: None, mode: Mode::Live }).unwrap();
+    assert_eq!(run(&mut group, upgrade(3, "cache")), Err(Refusal::NotSettled(FIRST)));
+}
+
+#[test]
 fn an_entry_places_1024_agents_and_asks_for_a_tick_to_place_the_rest() {
     let mut group = group(1_000);
     let placed = |group: &ClusterGroup| group.state.agents.values().filter_map(Agent::holder).count();

@@ -277,6 +277,7 @@ impl AgentCopy {
         }
         while self.awaited.is_none()
             && self.serves()
+            && !cx.config.runtime.awaits(&self.assignment.program)
             && let Some(request) = self.queue.pop_front_if(|request| cx.turn.admits(request.agent))
         {
             self.run(request, cx);
