@@ -223,7 +223,9 @@ async fn call(client: &mut Client, call: &Call) -> Result<String, Failure> {
     let digits = call.text.as_ref().filter(|text| text.parse::<u64>().is_ok());
     let answer = match (client.request(Method::POST, &path(&call.agent, "/call"), request.to_string()).await, digits) {
         (Err(ClientError::Refused { status: 422, detail, .. }), Some(digits)) => {
-            return Err(Failure::input(format!("{detail}; the request was text, and `--number {digits}` sends a number")));
+            return Err(Failure::input(format!(
+                "{detail}; the request was text, and `--number {digits}` sends a number"
+            )));
         }
         (answer, _) => answer?,
     };

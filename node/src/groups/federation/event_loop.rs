@@ -357,6 +357,7 @@ fn may_ask(from: NodeId, votes: bool, trusted: bool, ask: &Ask) -> bool {
             | Command::Quarantine(_)
             | Command::Mirror(_)
             | Command::End(_)
+            | Command::Upgrade(..)
             | Command::Leave(_) => false,
         }),
         (Group::Data, true) => trusted,

@@ -93,6 +93,10 @@ impl Runtime for Installed {
         let uploaded = lock(&self.uploaded).get(program).cloned().flatten();
         uploaded.as_deref().unwrap_or(&self.shipped).call(program, state, request)
     }
+
+    fn awaits(&self, program: &str) -> bool {
+        !self.has(program)
+    }
 }
 
 impl EventLoop {

@@ -47,6 +47,24 @@ fn join(cluster: &Cluster, node: u16, invitation: &str) -> Result<String, String
     cluster.try_run(&format!("federation join {config} --invitation invitation {dead} {living}"))
 }
 
+/// The counter, with each request counted twice.
+pub(super) fn write_doubling_counter(cluster: &Cluster) {
+    let counter = include_str!("../../../../core/federation/agents/counter.wat");
+    let doubling = counter.replace("(i64.load (i32.const 16))", "(i64.shl (i64.load (i32.const 16)) (i64.const 1))");
+    fs::write(cluster.site.folder.join("doubling.wat"), doubling).unwrap();
+}
+
+#[test]
+fn an_agent_keeps_its_state_under_another_program() {
+    let cluster = launch(1);
+    insist(&cluster, "agent run counter");
+    assert_eq!(cluster.try_run("agent call counter --number 5 --timeout 60s").unwrap().trim(), "5");
+    assert!(cluster.try_run("agent call counter 5 --timeout 60s").unwrap_err().contains("`--number 5`"));
+    write_doubling_counter(&cluster);
+    insist(&cluster, "agent upgrade counter doubling.wat");
+    assert_eq!(cluster.try_run("agent call counter --number 1 --timeout 60s").unwrap().trim(), "7");
+}
+
 #[test]
 fn an_agent_keeps_its_state_and_its_sessions_through_a_move_a_kill_and_a_restart_of_all() {
     let mut cluster = launch(3);

@@ -157,7 +157,7 @@ impl Api {
         Ok(body::json(&json!({ "id": agent.to_string() })))
     }
 
-    async fn current(&self, id: &str) -> Result<(AgentId, Agent), Problem> {
+    pub(super) async fn current(&self, id: &str) -> Result<(AgentId, Agent), Problem> {
         self.catch_up().await?;
         let id = id.to_owned();
         self.look(move |_, cluster| find(cluster, &id).map(|(id, agent)| (id, agent.clone()))).await
@@ -170,7 +170,7 @@ impl Api {
         Ok(self.large(&self.by_region(Value::from_iter([("agents", agents)]))))
     }
 
-    async fn await_program(&self, name: &str) -> Result<(), Problem> {
+    pub(super) async fn await_program(&self, name: &str) -> Result<(), Problem> {
         for _ in 0..PROGRAM_LOOKS {
             let name = name.to_owned();
             if self.with(move |event_loop| event_loop.knows_program(&name)).await? {
@@ -241,7 +241,7 @@ pub(super) fn state(agent: &Agent) -> &'static str {
     }
 }
 
-fn describe((id, agent): (AgentId, &Agent)) -> Value {
+pub(super) fn describe((id, agent): (AgentId, &Agent)) -> Value {
     let nodes = |role| agent.nodes(role).map(|node| node.to_string());
     json!({
         "id": id.to_string(),

@@ -8,6 +8,7 @@ mod call;
 mod mailboxes;
 mod nodes;
 mod regions;
+mod upgrade;
 mod voters;
 mod watch;
 
@@ -60,6 +61,7 @@ pub(super) enum Admin {
     Spawn,
     End,
     Migrate,
+    Upgrade,
     Why,
     Mailboxes,
     Upload,
@@ -84,6 +86,7 @@ const OPERATIONS: &[Endpoint<Route>] = &[
     op("POST", "/federation/agents", Route::Admin(Admin::Spawn)).query(GLOBAL).body(),
     op("DELETE", "/federation/agents/{id}", Route::Admin(Admin::End)),
     op("POST", "/federation/agents/{id}/migrate", Route::Admin(Admin::Migrate)).body(),
+    op("POST", "/federation/agents/{id}/upgrade", Route::Admin(Admin::Upgrade)).body(),
     op("GET", "/federation/agents/{id}/why", Route::Admin(Admin::Why)),
     op("GET", "/federation/mailboxes", Route::Admin(Admin::Mailboxes)),
     op("POST", "/federation/programs", Route::Admin(Admin::Upload)).query(GLOBAL).body(),
@@ -178,6 +181,7 @@ impl Api {
             Admin::Spawn => self.spawn(body).await,
             Admin::End => self.end(id).await,
             Admin::Migrate => self.migrate(id, body).await,
+            Admin::Upgrade => self.upgrade(id, body).await,
             Admin::Upload => self.upload(body).await,
             Admin::Invite => self.invite(body).await,
             Admin::Leave => self.remove(Command::Leave, body).await,

@@ -1,0 +1,56 @@
+//! An operator gives an agent another program.
+
+use std::time::Duration;
+
+use hyper::body::Incoming;
+use quorumscope_federation::cluster::Command;
+use serde::Deserialize;
+
+use super::Api;
+use super::agents::describe;
+use crate::node::propose::ProposeError;
+use crate::server::api::body::{self, Response};
+use crate::server::api::problem::Problem;
+
+/// The first disk format of a release that knows [`Command::Upgrade`].
+const FORMAT: u8 = 3;
+
+/// How often the handler looks whether the host has begun the new epoch.
+const POLL: Duration = Duration::from_millis(10);
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Upgrade {
+    program: String,
+}
+
+impl Api {
+    /// Answers when the data group has fenced the old program, or at once if the agent has no host.
+    pub(super) async fn upgrade(&self, id: &str, body: Incoming) -> Result<Response, Problem> {
+        let Upgrade { program } = self.read_json(body, r#"{"program":"counter"}"#).await?;
+        let (agent, state) = self.current(id).await?;
+        if let Some(peer) = self.peers.list().iter().find(|peer| peer.max_format.is_some_and(|format| format < FORMAT))
+        {
+            let detail = format!("{} runs an older release, or sets node.max_format; upgrade it first", peer.node);
+            return Err(Problem::conflict("refused", detail));
+        }
+        self.await_program(&program).await?;
+        self.decide(&Command::Upgrade(agent, state.epoch, program)).await?;
+        let begun = async {
+            loop {
+                let now = self.look(move |event_loop, cluster| {
+                    let state = cluster.agents.get(&agent).ok_or_else(super::agents::no_agent)?;
+                    let acquired = event_loop.data().map(|data| data.epoch(agent));
+                    // A region acquires a global agent under an epoch of two parts.
+                    let reached = if agent.is_global() { state.epoch.in_region() } else { state.epoch };
+                    Ok((state.holder().is_none() || acquired >= Some(reached)).then(|| describe((agent, state))))
+                });
+                match now.await? {
+                    Some(shown) => return Ok(body::json(&self.by_region(shown))),
+                    None => tokio::time::sleep(POLL).await,
+                }
+            }
+        };
+        tokio::time::timeout(self.timeout(), begun).await.map_err(|_| ProposeError::TimedOut)?
+    }
+}
