@@ -101,6 +101,12 @@ fn a_global_agent_survives_its_region_and_a_regions_own_agent_survives_the_globa
 
     cluster.start(3);
     global.increment();
+    let read = || insist(&cluster, "eu", "agent call g1 --read");
+    let before: u64 = read().trim().parse().unwrap();
+    super::federation::write_doubling_counter(&cluster);
+    insist(&cluster, "eu", "agent upgrade g1 doubling.wat");
+    within(&cluster, "eu", "agent call g1 --number 1 --timeout 60s").unwrap();
+    assert_eq!(read().trim(), (before + 2).to_string());
     let _ = within(&cluster, "eu", "agent stop g1 --timeout 60s");
     eventually("the global agent is gone", || {
         (!insist(&cluster, "eu", "agent list --global").contains("g1")).then_some(())
