@@ -29,6 +29,9 @@ pub enum ProposeError {
         /// Who may know better.
         leader: Option<NodeId>,
     },
+    /// Refused: this Byzantine replica is no voter.
+    #[error("this replica has not joined yet, or was removed; ask another one")]
+    NoVote,
     /// Refused: too much is waiting.
     #[error("too much is waiting already; try again later")]
     Overloaded,
@@ -80,6 +83,7 @@ impl ProposeError {
             Self::NotLeader { .. } | Self::Overloaded | Self::TooLarge { .. } | Self::Waits => true,
             Self::NumberReused => true,
             Self::DiskFull | Self::NoSession | Self::Forgotten | Self::Unacknowledged => true,
+            Self::NoVote => true,
             Self::LeadershipLost | Self::TimedOut | Self::Storage(_) | Self::Stopped => false,
         }
     }

@@ -81,7 +81,7 @@ impl<P: Native> EventLoop<P> {
         match self.executor.broken() {
             Some(_) => Some(self.why_over()),
             None if self.is_leaving() => Some(ProposeError::NotLeader { leader: self.other_leader() }),
-            None if self.is_outsider(self.node) => Some(ProposeError::NotLeader { leader: None }),
+            None if self.is_outsider(self.node) => Some(ProposeError::NoVote),
             None => self.gateway.is_full().then_some(ProposeError::Overloaded),
         }
     }

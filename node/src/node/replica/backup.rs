@@ -15,6 +15,7 @@ use quorumscope_core::crypto::{Claim, Identity, Signature, Signer, Statement, Ve
 use quorumscope_core::executor::Frozen;
 use quorumscope_core::machine::kv::KeyValue;
 use quorumscope_core::machine::session::Sessions;
+use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::ReadHow;
 use quorumscope_core::quorum::Byzantine;
 use quorumscope_core::replica::Certificate;
@@ -112,7 +113,7 @@ impl<P: Native> EventLoop<P> {
         let (proofs, members) = self.executor.protocol().epochs()?;
         let (cluster, signer) = self.signer.clone().filter(|_| members.is_voter(self.node))?;
         let (meta, frozen) = self.executor.freeze_at(index).filter(|_| proofs.len() as u64 == epoch)?;
-        let meta = SnapshotMeta { membership: members.clone(), ..meta };
+        let meta = SnapshotMeta { membership: Membership::of(members.voters.clone()), ..meta };
         Some(Job { protocol: self.replica.as_ref()?.protocol, cluster, epoch, meta, frozen, signer })
     }
 

@@ -117,6 +117,7 @@ impl From<ProposeError> for Problem {
     fn from(error: ProposeError) -> Self {
         let (status, code) = match error {
             ProposeError::NotLeader { leader } => return Self::not_leader(leader),
+            ProposeError::NoVote => (StatusCode::SERVICE_UNAVAILABLE, "not-ready"),
             ProposeError::Overloaded => (StatusCode::TOO_MANY_REQUESTS, "overloaded"),
             ProposeError::Unacknowledged => (StatusCode::TOO_MANY_REQUESTS, "unacknowledged"),
             ProposeError::TooLarge { .. } => (StatusCode::PAYLOAD_TOO_LARGE, "too-large"),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorumscope_core::crypto::Signature;
 use quorumscope_core::membership::{Membership, MembershipChange};
-use quorumscope_core::quorum::Byzantine;
+use quorumscope_core::quorum;
 use quorumscope_core::replica::epoch::change;
 use quorumscope_core::types::NodeId;
 use serde::Deserialize;
@@ -17,6 +17,7 @@ use super::body::{self, Response};
 use super::problem::Problem;
 use super::{Api, status};
 use crate::net::peers::PeerInfo;
+use crate::node::propose::ProposeError;
 use crate::node::replica::Epoch;
 use crate::node::replica::change::VoterChange;
 use crate::setup::config::Role;
@@ -101,8 +102,7 @@ impl Api {
 
     async fn as_voter(&self) -> Result<Epoch, Problem> {
         let now = self.context.node.epoch().await.ok_or_else(Problem::stopped)?;
-        let outside = || Problem::unavailable("no-leader", "this replica has no vote; ask another one");
-        now.members.is_voter(self.context.config.node.id).then_some(now).ok_or_else(outside)
+        if now.members.is_voter(self.context.config.node.id) { Ok(now) } else { Err(ProposeError::NoVote.into()) }
     }
 }
 
@@ -133,8 +133,44 @@ fn check(
     if let Some(node) = change.add.iter().find(|node| !runs(node)) {
         return wait(format!("{node} is not connected; make it with `keys add`, start it, and try again"));
     }
-    if !Byzantine::of(&next.voters, false).is_quorum(next.voters.iter().copied().filter(runs)) {
-        return wait("the running nodes would be no quorum after this change; replace a dead voter first".into());
+    // A quorum is not enough: HotStuff never commits if one of three leaders is dead.
+    let mut absent = next.voters.iter().filter(|voter| !runs(voter));
+    if let Some(node) = absent.nth(quorum::faulty(next.voters.len() as u32) as usize) {
+        return wait(format!("the new voters would not tolerate that {node} is down; start or replace it first"));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ids(nodes: &[u32]) -> Vec<NodeId> {
+        nodes.iter().copied().map(NodeId).collect()
+    }
+
+    /// n1 judges a change of the voters n1 to n4. n2 and n3 run, and so does the new n5. n4 is dead.
+    fn judged(add: &[u32], remove: &[u32], older: u32) -> Result<(), &'static str> {
+        let peer = |node: u32| PeerInfo {
+            node: NodeId(node),
+            connected: node != 4,
+            knows_operator: node != older,
+            ..PeerInfo::default()
+        };
+        let change = VoterChange { add: ids(add), remove: ids(remove), epoch: 0, number: 1 };
+        let first = Membership::of(ids(&[1, 2, 3, 4]));
+        let next = change::judge(&change.request(), 0, &first).unwrap();
+        check(&change, &[first], &next, NodeId(1), &[2, 3, 4, 5].map(peer)).map_err(|problem| problem.code())
+    }
+
+    #[test]
+    fn a_change_leaves_no_more_dead_voters_than_the_cluster_tolerates() {
+        assert_eq!([judged(&[5], &[4], 0), judged(&[5], &[], 0), judged(&[], &[4], 0)], [Ok(()); 3]);
+        assert_eq!([judged(&[], &[3], 0), judged(&[6], &[4], 0)], [Err("not-yet"); 2]);
+    }
+
+    #[test]
+    fn a_running_voter_of_an_older_release_prevents_a_change() {
+        assert_eq!([judged(&[5], &[4], 3), judged(&[5], &[4], 4)], [Err("refused"), Ok(())]);
+    }
 }

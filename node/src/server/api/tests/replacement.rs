@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hyper::Method;
 use quorumscope_core::client::request::Bundle;
-use quorumscope_core::crypto::{Ed25519Signer, Identity};
+use quorumscope_core::crypto::{Ed25519Signer, Identity, Signature};
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::protocol::ReadHow;
 use quorumscope_core::protocols::pbft;
@@ -16,6 +16,7 @@ use super::*;
 use crate::VoterChange;
 use crate::node::gateway::client_of;
 use crate::node::packet::Packet;
+use crate::node::replica::Notice;
 use crate::setup::backup::{self, Trust};
 
 /// These clusters wait for dead leaders. An election at any moment does them no harm.
@@ -201,6 +202,26 @@ async fn only_the_operator_changes_voters_and_a_removed_key_submits_nothing() {
     cluster.client_at(0).set("x", "1", None).await.unwrap();
     let log = cluster.daemons[0].as_ref().unwrap().node().report().await.unwrap().log;
     assert!(!log.is_empty() && log.iter().all(|entry| entry.client != client));
+}
+
+#[tokio::test]
+async fn a_liars_signature_does_not_enter_a_backup() {
+    let mut cluster = Cluster::start(4, ProtocolKind::Pbft, hurry).await;
+    cluster.stop(1).await;
+    let (liar, mut packets) = Peers::start(&cluster.configs[1], Incarnation(9)).await.unwrap();
+    // The honest voters rebuild this value first, so the liar's answer usually precedes theirs.
+    cluster.client_at(0).set("x", &"v".repeat(100_000), None).await.unwrap();
+    let lies = async {
+        while let Some((from, packet)) = packets.recv().await {
+            if let Ok(Packet::<pbft::Message>::Replica(Notice::Sign(state))) = postcard::from_bytes(&packet) {
+                liar.send(from, Packet::<()>::Replica(Notice::Signed(state, Some(Signature([7; 64])))).encode());
+            }
+        }
+    };
+    tokio::select! {
+        () = lies => panic!("the liar's links ended"),
+        (_, voters) = cluster.verified_backup(0) => assert_eq!(voters, ids(&[1, 2, 3, 4])),
+    }
 }
 
 /// The release before signed backups wrote this file, after `kv set colour green` on one Paxos node.
