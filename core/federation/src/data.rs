@@ -11,6 +11,7 @@
 //!
 //! A record also holds the request's effects. `mail` keeps them until their receivers have them.
 
+mod inherit;
 mod load;
 mod mail;
 

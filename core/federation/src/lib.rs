@@ -10,7 +10,7 @@
 //! 1. [`types`] and [`rules`].
 //! 2. [`scheduler`], [`detector`], [`topology`], [`join`] and [`agent`].
 //! 3. The state machines: [`cluster`] and [`data`].
-//! 4. [`node`]: a host, a failure detector, and the leader's work.
+//! 4. [`node`]: a host, a failure detector, and the leader's work. [`backup`] joins copies of the state machines.
 //!
 //! The crate `quorumscope-federation-lab` simulates and checks all of this.
 
@@ -18,6 +18,7 @@
 #![warn(clippy::unwrap_used)]
 
 pub mod agent;
+pub mod backup;
 pub mod cluster;
 pub mod data;
 pub mod detector;

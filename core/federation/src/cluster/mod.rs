@@ -10,6 +10,7 @@ mod apply;
 mod balance;
 mod command;
 mod edit;
+mod inherit;
 mod region;
 mod settle;
 #[cfg(test)]

@@ -76,7 +76,7 @@ pub struct Mail {
     boxes: BTreeMap<String, Mailbox>,
     /// The receivers that have effects.
     pub(super) due: BTreeSet<AgentId>,
-    posted: RequestNumber,
+    pub(super) posted: RequestNumber,
     bytes: u64,
 }
 

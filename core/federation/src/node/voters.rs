@@ -51,12 +51,12 @@ struct Tenure {
 /// Whether a replica may take a message before the log has accepted its node's disk.
 ///
 /// A replica without a term belongs to a new cluster, or its node has lost its disk. So it takes part only in an
-/// election among empty logs.
+/// election among logs that no leader has written to. They are empty, or begin from a backup.
 #[must_use]
 pub fn counts_before_up(raft: &Raft, message: &raft::Message) -> bool {
     use raft::Message::{PreVote, PreVoteReply, RequestVote};
     raft.current_term() > Term(0)
-        || matches!(message, PreVote(request) | RequestVote(request) if request.last_log_index == LogIndex::ZERO)
+        || matches!(message, PreVote(request) | RequestVote(request) if request.last_log_term == Term(0))
         || matches!(message, PreVoteReply(reply) if reply.vote_granted)
 }
 

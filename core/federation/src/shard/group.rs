@@ -18,7 +18,7 @@ pub struct Group {
     settings: Settings,
     /// Its keys and sessions.
     pub store: Store,
-    map: Option<Map>,
+    pub(super) map: Option<Map>,
 }
 
 impl Group {

@@ -12,8 +12,10 @@
 //!
 //! Read `message` first, then `store`, `map` and `mover`.
 
+mod backup;
 mod group;
 mod map;
+pub mod members;
 mod message;
 mod mover;
 mod sessions;
@@ -27,6 +29,7 @@ use quorumscope_core::crypto::Hash256;
 use quorumscope_core::types::NodeId;
 use serde::{Deserialize, Serialize};
 
+pub use backup::{Torn, join};
 pub use group::Group;
 pub use map::{MAX_RANGES, Map, Move, Refusal};
 pub use message::{Answer, Chunk, Command, Cursor, MoveId, Query, Question, Usage, Value, Verdict, Write, Written};

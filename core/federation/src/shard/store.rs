@@ -45,7 +45,7 @@ pub struct Store {
     /// The revision of its latest write.
     pub revision: u64,
     sessions: Sessions,
-    latest: MoveId,
+    pub(super) latest: MoveId,
     part: Part,
 }
 

@@ -1,5 +1,7 @@
 //! The limits and the late messages, on state machines without a log.
 
+mod backup;
+
 use bytes::Bytes;
 use quorumscope_core::types::{LogIndex, Mono, RequestNumber};
 

@@ -1,0 +1,74 @@
+//! Backups whose copies are taken at any steps of moves.
+
+use super::*;
+
+/// The groups after one step, and the length of each key's latest value.
+struct Moment {
+    groups: [Group; 3],
+    index: LogIndex,
+    lengths: Vec<usize>,
+}
+
+/// A range is split, moves away, is refused on its way back, and then moves back. One key grows at each step.
+fn history(keys: &[String]) -> Vec<Moment> {
+    let mut groups = Groups::new(Settings { chunk_bytes: 1, ..Settings::new(2) });
+    let (mut moments, mut lengths) = (Vec::<Moment>::new(), vec![1; keys.len()]);
+    keys.iter().for_each(|key| drop(groups.write(key, 1, None)));
+    let mut note = |groups: &mut Groups| {
+        let place = moments.len() % keys.len();
+        if matches!(groups.write(&keys[place], lengths[place] + 1, None), Answer::Written(_)) {
+            lengths[place] += 1;
+        }
+        moments.push(Moment { groups: groups.groups.clone(), index: groups.index, lengths: lengths.clone() });
+    };
+    note(&mut groups);
+    groups.execute(GroupId::Global, Command::Split(Slot(Slot::of(&keys[1]).0 + 1)));
+    for (to, refused_at) in [(2, None), (1, Some(4)), (1, None)] {
+        note(&mut groups);
+        groups.execute(GroupId::Global, Command::Move(Slot(0), to));
+        let mut mover = Mover::new(groups.map().moves()[0], Rules::default(), Mono(0));
+        for step in 0.. {
+            note(&mut groups);
+            let now = Mono(if refused_at == Some(step) { 60_000_000 } else { 0 });
+            let Some((_, id, question)) = mover.question(now) else { break };
+            let answer = match question {
+                Question::Query(query) => groups.of(id).query(query),
+                Question::Command(command) => groups.execute(id, command),
+            };
+            mover.on_answer(Mono(0), answer);
+        }
+        assert_eq!(groups.map().group_of(Slot(0)) == GroupId::Shard(to), refused_at.is_none());
+    }
+    moments
+}
+
+#[test]
+fn copies_from_any_steps_of_moves_hold_each_key_once_with_its_earlier_writes_or_are_refused() {
+    let mut keys: Vec<_> = super::keys().take(3).chain(["abc".into()]).collect();
+    keys.sort_by_key(|key| Slot::of(key));
+    let (moments, mut torn) = (history(&keys), 0);
+    for (start, began) in moments.iter().enumerate() {
+        let later = &moments[start..];
+        for (first, second) in later.iter().flat_map(|first| later.iter().map(move |second| (first, second))) {
+            let case = (began.index, first.index, second.index);
+            let mut copies = [began.groups[0].clone(), first.groups[1].clone(), second.groups[2].clone()];
+            if join(began.index, &mut copies).is_err() {
+                assert!(first.index > began.index || second.index > began.index, "{case:?}");
+                torn += 1;
+                continue;
+            }
+            let map = copies[0].map().unwrap();
+            assert!(map.moves().is_empty() && copies.iter().all(|copy| copy.store.in_transit() == (None, None)));
+            assert_eq!(copies.iter().map(|copy| copy.usage().keys).sum::<u64>(), keys.len() as u64, "{case:?}");
+            for (key, length) in keys.iter().zip(&began.lengths) {
+                let slot = Slot::of(key);
+                let servers: Vec<_> =
+                    [1, 2].into_iter().filter(|it| copies[usize::from(*it)].store.serves(slot)).collect();
+                assert!(servers.len() == 1 && map.group_of(slot) == GroupId::Shard(servers[0]), "{case:?}");
+                let value = &copies[usize::from(servers[0])].store.keys[&(slot, key.clone())];
+                assert!(value.bytes.len() >= *length, "{key} has lost a write: {case:?}");
+            }
+        }
+    }
+    assert!(torn > 0);
+}
