@@ -24,7 +24,7 @@ use crate::storage::writer::{Writer, Written, make_snapshot};
 pub struct Group<M> {
     id: GroupId,
     pub(super) executor: Durable<Raft, M, Tally>,
-    blank: M,
+    pub(super) blank: M,
     /// The applied index, as the owner last heard it.
     announced: LogIndex,
     proposals: Vec<Proposal>,

@@ -9,6 +9,7 @@
 //!
 //! Left out: records for the page, edges, spans, and the repair of a damaged log from a peer.
 
+mod backup;
 pub mod federation;
 mod group;
 pub(crate) mod shards;

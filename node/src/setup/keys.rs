@@ -128,7 +128,7 @@ impl Plan {
     }
 
     fn check(&self) -> Result<(), KeysError> {
-        let is_plain = self.agents.is_none() && self.backup.is_none() && self.observers == 0;
+        let is_plain = self.agents.is_none() && self.observers == 0;
         crate::setup::config::shards_fit(self.shards, self.protocol, is_plain).map_err(KeysError::Input)?;
         self.regions.check(self.agents.is_some()).map_err(KeysError::Input)?;
         let (total, regions) = (self.places().len(), self.regions.0.len());
@@ -143,8 +143,8 @@ impl Plan {
             format!("a zone's name is 1 to {MAX_ZONE_BYTES} ASCII characters without spaces; write --zones a,b,c")
         } else if self.backup.is_some() && self.protocol.is_byzantine() {
             "only a raft or paxos cluster begins from a backup; change --protocol".into()
-        } else if self.agents.is_some() && (self.protocol != ProtocolKind::Raft || self.backup.is_some()) {
-            "a federation runs on raft and begins empty; leave out --protocol and --backup".into()
+        } else if self.agents.is_some() && self.protocol != ProtocolKind::Raft {
+            "a federation runs on raft; leave out --protocol".into()
         } else if self.latency.is_some() && self.zones.len().max(regions) < 2 {
             "latency applies between zones; add --zones a,b,c".into()
         } else if self.latency.is_some_and(|latency| latency > MAX_LATENCY) {
@@ -215,9 +215,6 @@ pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, KeysError> {
 pub fn add(dir: &Path, host: Option<&str>, zone: Option<&str>, region: Option<&str>) -> Result<PathBuf, KeysError> {
     let record = dir.join("cluster.toml");
     let mut cluster = Cluster::load(&record)?;
-    if cluster.shards.is_some() {
-        return Err(KeysError::Input("a sharded cluster keeps its first nodes; generate a new one".into()));
-    }
     Plan { zones: zone.iter().map(|zone| (*zone).to_owned()).collect(), ..Plan::default() }.check()?;
     let next = cluster.members.iter().max_by_key(|member| member.id).and_then(|last| {
         let (host, port) = split_address(last.api.rsplit('/').next()?)?;

@@ -10,6 +10,7 @@
 //! - `invitation` is what a joining node needs, and `figures` what metrics and health checks read.
 //! - `regions` decides what passes between a region and the global level.
 
+pub(crate) mod backup;
 mod calls;
 mod event_loop;
 mod figures;

@@ -16,7 +16,9 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
 use super::handle::{Handle, Status};
+use super::members::{self, Change, Progress, Refused, Wanted};
 use super::{groups_of, number};
+use crate::groups::backup::Copied;
 use crate::groups::{self, Event, Groups};
 use crate::os::clock::Clock;
 
@@ -45,12 +47,15 @@ pub(super) enum Told {
 pub(super) enum Control {
     Ask(GroupId, Kind, Bytes, oneshot::Sender<Told>),
     Status(oneshot::Sender<Vec<Status>>),
+    Copy(GroupId, oneshot::Sender<Option<Copied<Group>>>),
+    Members(Change, oneshot::Sender<Result<Progress, Refused>>),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 enum Packet {
     Ask(groups::GroupId, RequestNumber, Kind, Bytes),
     Told(RequestNumber, Told),
+    Members(Wanted),
 }
 
 struct Waiting {
@@ -61,7 +66,6 @@ struct Waiting {
 
 pub(super) struct EventLoop {
     node: NodeId,
-    members: Vec<NodeId>,
     shards: u16,
     groups: Groups<Group>,
     handle: Handle,
@@ -78,7 +82,6 @@ impl EventLoop {
     /// The future is the loop. It returns why it ended.
     pub(super) fn start(
         node: NodeId,
-        members: Vec<NodeId>,
         shards: u16,
         groups: Groups<Group>,
         seed: u64,
@@ -87,7 +90,7 @@ impl EventLoop {
         let (map, seen) = watch::channel((LogIndex::ZERO, Map::new(shards)));
         let (handle, asked) = (Handle { control, map: seen }, RequestNumber(seed >> 12));
         let (waiting, movers) = (BTreeMap::new(), BTreeMap::new());
-        let event_loop = Self { node, members, shards, groups, handle: handle.clone(), map, asked, waiting, movers };
+        let event_loop = Self { node, shards, groups, handle: handle.clone(), map, asked, waiting, movers };
         (handle, event_loop.run(controls))
     }
 
@@ -108,17 +111,18 @@ impl EventLoop {
             }
             for event in events.drain(..) {
                 match event {
-                    Event::Message(from, bytes) if self.members.contains(&from) => self.on_packet(from, &bytes),
+                    Event::Message(from, bytes) => self.on_packet(from, &bytes),
                     Event::Answer(_, client, number, outcome) => {
                         self.tell(NodeId(client.0 as u32), number, Told::Outcome(outcome));
                     }
                     Event::Broken(group, fact) => return format!("group {}: {fact}", group.0),
-                    Event::Message(..) | Event::Operator(..) | Event::Applied(_) => {}
+                    Event::Operator(..) | Event::Applied(_) => {}
                 }
             }
             if clock.now().mono >= sweep {
                 sweep = clock.now().mono + SWEEP;
                 self.sweep();
+                self.spread_members();
                 self.start_movers();
             }
         }
@@ -132,6 +136,10 @@ impl EventLoop {
         let (group, kind, bytes, caller) = match control {
             Control::Ask(group, kind, bytes, caller) => (number(group), kind, bytes, caller),
             Control::Status(caller) => return drop(caller.send(self.status())),
+            Control::Copy(id, caller) => {
+                return drop(caller.send(self.groups.get(number(id)).and_then(|it| it.copy())));
+            }
+            Control::Members(change, caller) => return drop(caller.send(members::change(&mut self.groups, &change))),
         };
         self.asked.0 += 1;
         let (number, refusal) = (self.asked, Told::Outcome(Outcome::NotLeader { leader: None }));
@@ -148,6 +156,7 @@ impl EventLoop {
         match decode(bytes) {
             Some(Packet::Ask(group, number, kind, bytes)) => self.submit(from, group, number, kind, bytes),
             Some(Packet::Told(number, told)) => self.tell(self.node, number, told),
+            Some(Packet::Members(wanted)) => members::follow(&mut self.groups, &wanted),
             None => {}
         }
     }
@@ -182,6 +191,15 @@ impl EventLoop {
             drop(lost.caller.send(Told::Outcome(Outcome::Unknown)));
         }
         self.waiting = waiting;
+    }
+
+    fn spread_members(&mut self) {
+        let Some((wanted, nodes)) = members::wanted(&self.groups) else { return };
+        members::follow(&mut self.groups, &wanted);
+        let packet = Packet::Members(wanted);
+        for node in nodes.into_iter().filter(|node| *node != self.node) {
+            self.groups.send(node, &packet);
+        }
     }
 
     fn publish_map(&self) {

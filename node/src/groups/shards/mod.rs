@@ -3,15 +3,19 @@
 //! Every node has a replica of the global group and of each shard group, and is the only voter of its local group. The
 //! state machines are those of `quorumscope_federation::shard`. `docs/shards.md` explains it to operators.
 //!
-//! `event_loop` is the event loop, and `handle` asks it. Left out: changing the members or the number of groups, and backups.
+//! `event_loop` is the event loop, and `handle` asks it. `members` adds and removes nodes, and `backup` saves and restores
+//! the keys. Left out: changing the number of groups.
 
+mod backup;
 mod event_loop;
 mod handle;
+mod members;
 
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::{self, HardState};
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::NodeId;
+use quorumscope_federation::shard::members::preferred_leaders;
 use quorumscope_federation::shard::{Group, GroupId, Settings};
 use tokio::task::JoinSet;
 
@@ -22,8 +26,10 @@ use crate::os::entropy::random_seed;
 use crate::setup::config::{NodeConfig, Role};
 use crate::storage::disk::{DiskSettings, DiskStore};
 use crate::storage::store::{Store as _, StoreError};
+pub(crate) use backup::restore;
 use event_loop::EventLoop;
 pub(crate) use handle::{Failed, Handle, Status};
+pub(crate) use members::{Change, Progress, Refused};
 
 /// Each of up to 66 stores keeps a spare segment and a reserve.
 const SEGMENT_BYTES: u64 = 4 << 20;
@@ -49,8 +55,6 @@ pub(crate) async fn start(config: &NodeConfig, shards: u16) -> Result<Launched<H
     let incarnation = stores.first().map(|(.., image)| image.incarnation).unwrap_or_default();
     let (listener, api) = settings::listen(config)?;
     let mut groups = Groups::new(node, Peers::start(config, incarnation).await?);
-    let members = voters(config, GroupId::Global);
-    groups.admit_only(members.clone());
     for (id, store, image) in stores {
         let blank = Group::new(id, Settings::new(shards));
         groups.add(number(id), &raft(config, id, shards)?, (store, &image), blank, random_seed()?)?;
@@ -59,7 +63,7 @@ pub(crate) async fn start(config: &NodeConfig, shards: u16) -> Result<Launched<H
     tracing::info!(%node, cluster, shards, incarnation = incarnation.0, %api, "started");
 
     let (peers, mut tasks) = (groups.peers().clone(), JoinSet::new());
-    let (handle, event_loop) = EventLoop::start(node, members, shards, groups, random_seed()?);
+    let (handle, event_loop) = EventLoop::start(node, shards, groups, random_seed()?);
     tasks.spawn(event_loop);
     Ok(Launched { handle, tasks, listener, peers })
 }
@@ -78,6 +82,7 @@ fn number(id: GroupId) -> groups::GroupId {
     })
 }
 
+/// The first voters of a group. Its log has the later ones.
 fn voters(config: &NodeConfig, id: GroupId) -> Vec<NodeId> {
     if let GroupId::Local(node) = id { vec![node] } else { config.cluster.with_role(Role::Voter) }
 }
@@ -88,7 +93,7 @@ fn raft(config: &NodeConfig, id: GroupId, shards: u16) -> Result<raft::Config, D
     raft.snapshots.threshold = raft.snapshots.threshold.div_ceil(shards.into());
     raft.snapshots.threshold_bytes = raft.snapshots.threshold_bytes.div_ceil(shards.into());
     raft.snapshots.retained_entries = raft.snapshots.retained_entries.min(raft.snapshots.threshold / 4);
-    Ok(raft::Config { leader_zones: vec![id.preferred_leader(&voters).into_iter().collect()], voters, ..raft })
+    Ok(raft::Config { leader_zones: preferred_leaders(id, &voters), voters, ..raft })
 }
 
 /// The store names the number of shards. With another number a replica would begin with other slots than its peers.

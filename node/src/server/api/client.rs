@@ -144,6 +144,22 @@ impl Client {
         Ok(Self { endpoints, authorization, tls, patience, target, turns: 0, connection: None, session: None })
     }
 
+    /// A client with the same token and authority, for other nodes of the cluster. `None` if no endpoint is left: the
+    /// token never goes from TLS to plain HTTP.
+    #[must_use]
+    pub fn with_endpoints(&self, mut endpoints: Vec<String>) -> Option<Self> {
+        endpoints.retain(|url| url.starts_with("https:") || !self.target.starts_with("https:"));
+        let (target, authorization, tls) = (endpoints.first()?.clone(), self.authorization.clone(), self.tls.clone());
+        let patience = self.patience;
+        Some(Self { endpoints, authorization, tls, patience, target, turns: 0, connection: None, session: None })
+    }
+
+    /// How long it tries each request.
+    #[must_use]
+    pub fn patience(&self) -> Duration {
+        self.patience
+    }
+
     /// The configured base URLs.
     #[must_use]
     pub fn endpoints(&self) -> &[String] {
@@ -225,7 +241,7 @@ impl Client {
         let answer =
             timeout(CONNECT_TIMEOUT, ask).await.map_err(|_| "no answer in time")?.map_err(|e| e.to_string())?;
         if answer.status() == StatusCode::NOT_FOUND {
-            return Err("it is no ordinary node: try `federation status` or `shards show`".into());
+            return Err("it belongs to a federation: try `federation status`".into());
         }
         let status = serde_json::from_slice(answer.body()).ok().filter(|_| answer.status().is_success());
         status.ok_or_else(|| format!("it answered {}", answer.status()))

@@ -21,21 +21,20 @@ pub(super) fn all(config: &NodeConfig) -> Result<(), Mistake> {
     let fits = config.cluster.agents.is_none() || config.cluster.protocol == ProtocolKind::Raft;
     require(fits, "cluster.protocol", "a federation runs on raft; change the protocol, or remove [cluster.agents]")?;
     let cluster = &config.cluster;
-    let is_plain = cluster.agents.is_none() && cluster.backup.is_none();
-    let all_vote = cluster.members.iter().all(|member| member.role == Role::Voter);
-    shards_fit(cluster.shards, cluster.protocol, is_plain && all_vote).map_err(|why| ("cluster.shards".into(), why))?;
+    let is_plain = cluster.agents.is_none() && cluster.members.iter().all(|member| member.role != Role::Observer);
+    shards_fit(cluster.shards, cluster.protocol, is_plain).map_err(|why| ("cluster.shards".into(), why))?;
     regions(config)?;
     let paired = config.relay.url.is_some() == config.relay.token_file.is_some();
     require(paired, "relay", "[relay] needs both url and token_file; set both or neither")?;
     numbers(config)
 }
 
-/// `is_plain` says that the cluster has only voters, no agents and no backup.
+/// `is_plain` says that the cluster has no observers and no agents.
 pub(crate) fn shards_fit(shards: Option<u16>, protocol: ProtocolKind, is_plain: bool) -> Result<(), String> {
     match shards {
         Some(shards) if !(1..=MAX_SHARDS).contains(&shards) => Err(format!("choose 1 to {MAX_SHARDS} shards")),
         Some(_) if protocol != ProtocolKind::Raft || !is_plain => {
-            Err("a sharded cluster runs raft on voters only, without agents or a backup; leave these out".into())
+            Err("a sharded cluster runs raft without observers or agents; leave these out".into())
         }
         Some(_) | None => Ok(()),
     }

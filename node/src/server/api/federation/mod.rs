@@ -4,6 +4,7 @@
 //! It redirects other requests to the leader. A node without a vote redirects to a voter. Read `nodes`, then `agents`.
 
 mod agents;
+mod backup;
 mod call;
 mod mailboxes;
 mod nodes;
@@ -68,6 +69,7 @@ pub(super) enum Admin {
     Quarantine,
     Promote,
     Demote,
+    Backup,
 }
 
 /// The parameter that sends a request to the global level.
@@ -92,6 +94,7 @@ const OPERATIONS: &[Endpoint<Route>] = &[
     op("POST", "/federation/quarantine", Route::Admin(Admin::Quarantine)).body(),
     op("POST", "/federation/promote", Route::Admin(Admin::Promote)).body(),
     op("POST", "/federation/demote", Route::Admin(Admin::Demote)).body(),
+    op("GET", "/raft/backup", Route::Admin(Admin::Backup)),
 ];
 
 const DOCUMENT: &str = include_str!("openapi.json");
@@ -184,6 +187,7 @@ impl Api {
             Admin::Quarantine => self.remove(Command::Quarantine, body).await,
             Admin::Promote => self.change_vote(Command::Promote, body).await,
             Admin::Demote => self.change_vote(Command::Demote, body).await,
+            Admin::Backup => self.backup().await,
         };
         shell::audit(by, route, answer)
     }

@@ -3,6 +3,7 @@
 //! Any node answers any request. `keys` serves the three kinds of keys, and this file the map. `openapi.json` in this
 //! folder describes both, with the components of an ordinary node's document.
 
+mod admin;
 mod keys;
 
 use std::io;
@@ -39,6 +40,9 @@ pub(super) enum Route {
     Split,
     Move,
     Map,
+    Status,
+    Members,
+    Backup,
 }
 
 /// The paths of sharded, global and local keys.
@@ -62,6 +66,9 @@ const OPERATIONS: &[Endpoint<Route>] = &[
     op("POST", "/shards/split", Route::Split).body(),
     op("POST", "/shards/move", Route::Move).body(),
     op("GET", "/shards", Route::Map),
+    op("GET", "/raft/status", Route::Status),
+    op("POST", "/raft/members", Route::Members).body(),
+    op("GET", "/raft/backup", Route::Backup),
 ];
 
 static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
@@ -71,6 +78,9 @@ static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
         document["paths"][path] = document["paths"][KEYS[0]].clone();
     }
     for path in ["/health", "/ready", "/metrics", "/openapi.json", "/faults"] {
+        document["paths"][path] = shared["paths"][path].take();
+    }
+    for path in ["/raft/status", "/raft/members", "/raft/backup"] {
         document["paths"][path] = shared["paths"][path].take();
     }
     for name in ["Changed", "Shards"] {
@@ -140,6 +150,16 @@ impl Routes for Shards {
                 api.map().await
             }
             Route::Map => api.map().await,
+            Route::Status => Box::pin(api.status()).await,
+            Route::Members | Route::Backup => {
+                let by = capability()?;
+                auth::permit(&by, Operation::Admin, "")?;
+                let answer = match route {
+                    Route::Members => Box::pin(api.change(body)).await,
+                    _ => Box::pin(api.backup()).await,
+                };
+                shell::audit(&by, route, answer)
+            }
         }
     }
 

@@ -1,0 +1,52 @@
+//! The parts of `quorumscope admin` for clusters with several groups.
+
+use std::time::Instant;
+
+use quorumscope_node::api::client::Client;
+use quorumscope_node::backup::groups::{Level, Saved};
+use serde_json::Value;
+
+use super::names;
+use crate::failure::Failure;
+
+/// Repeats a change of members until no group is pending, and returns the last answer.
+pub(super) async fn change(client: &mut Client, change: &Value) -> Result<Value, Failure> {
+    let deadline = Instant::now() + client.patience();
+    loop {
+        let answer = client.post("/raft/members", change).await?;
+        let pending = names(&answer["pending"]).collect::<Vec<_>>().join(", ");
+        if pending.is_empty() {
+            return Ok(answer);
+        }
+        if Instant::now() >= deadline {
+            let advice = "check `admin status`, and repeat the command to wait longer";
+            return Err(Failure::environment(format!("the change is decided and still goes on in {pending}; {advice}")));
+        }
+    }
+}
+
+/// Adds the part of each region to a gateway's backup, except for the `skipped` ones.
+pub(super) async fn complete(client: &Client, saved: &mut Option<Saved>, skipped: &[String]) -> Result<(), Failure> {
+    let (parts, lacking) = match saved {
+        Some(Saved::Federation { parts, lacking }) => (parts, lacking),
+        Some(Saved::Shards { .. }) | None => (&mut Vec::new(), &mut Vec::new()),
+    };
+    if let Some(name) = skipped.iter().find(|name| lacking.iter().all(|(region, _)| region != *name)) {
+        return Err(Failure::input(format!("this backup would hold no other region {name}; leave out --skip-region")));
+    }
+    for (name, endpoints) in lacking.extract_if(.., |(name, _)| !skipped.contains(name)).collect::<Vec<_>>() {
+        let failed = |reason: &dyn std::fmt::Display| {
+            let advice = format!("start its voters, or pass --skip-region {name}");
+            Failure::environment(format!("the region {name} gives no backup ({reason}); {advice}"))
+        };
+        let mut region = client.with_endpoints(endpoints).ok_or_else(|| failed(&"the gateway knows none of its nodes"))?;
+        let bytes = region.backup().await.map_err(|error| failed(&error))?;
+        match Saved::decode(&bytes).map_err(|error| failed(&error))? {
+            Some(Saved::Federation { parts: own, .. }) if own.iter().all(|it| it.level == Level::Region(name.clone())) => {
+                parts.extend(own);
+            }
+            Some(_) | None => return Err(failed(&"another cluster answers")),
+        }
+    }
+    Ok(())
+}

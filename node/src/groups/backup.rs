@@ -1,0 +1,63 @@
+//! How does a replica's state get into a backup, and from there into a new store?
+
+use std::sync::Arc;
+
+use quorumscope_core::executor::{Frozen, Machine};
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::raft::HardState;
+use quorumscope_core::snapshot::{Base, Snapshot, SnapshotMeta};
+use quorumscope_core::storage::DiskImage;
+use quorumscope_core::types::{LogIndex, NodeId, Term};
+
+use super::Group;
+use crate::node::DaemonError;
+use crate::setup::backup::{BackupError, RESTORED_ABOVE};
+use crate::setup::config::NodeConfig;
+
+/// The applied state of a replica. Taking it copies nothing, so the event loop goes on at once.
+#[derive(Debug)]
+pub(crate) struct Copied<M> {
+    meta: SnapshotMeta,
+    state: Frozen<M>,
+    blank: M,
+}
+
+impl<M: Machine + Clone> Group<M> {
+    /// `None` before the first entry, and while a snapshot is installed.
+    pub(super) fn copy(&self) -> Option<Copied<M>> {
+        Some(Copied { meta: self.executor.applied_meta()?, state: self.executor.freeze(), blank: self.blank.clone() })
+    }
+}
+
+impl<M: Machine> Copied<M> {
+    /// Blocks for a time proportional to the state. `None`: the machine cannot read its own last snapshot.
+    pub(super) fn make(self) -> Option<Snapshot> {
+        let made = self.state.make(self.blank).ok()?;
+        Some(Snapshot { meta: SnapshotMeta { digest: made.digest, ..self.meta }, data: made.data })
+    }
+}
+
+/// Gives a blank machine the state of a backup's snapshot.
+pub(super) fn read<M: Machine>(mut blank: M, saved: &Snapshot) -> Result<M, DaemonError> {
+    blank.restore(saved).map(|()| blank).map_err(|_| damaged())
+}
+
+pub(super) fn damaged() -> DaemonError {
+    DaemonError::input(BackupError::Damaged)
+}
+
+/// The first snapshot of a new cluster's group. It holds `machine`, and continues above the backup's snapshot.
+pub(super) fn first_snapshot(saved: &Snapshot, machine: &impl Machine, voters: Vec<NodeId>) -> Snapshot {
+    let (index, (digest, data)) = (LogIndex(saved.meta.index.0.saturating_add(RESTORED_ABOVE)), machine.snapshot(None));
+    let meta = SnapshotMeta { index, term: Term(0), membership: Membership::of(voters), digest, ..saved.meta.clone() };
+    Snapshot { meta, data }
+}
+
+/// The content of a new store.
+pub(super) fn image(config: &NodeConfig, voters: Vec<NodeId>, first: Option<Snapshot>) -> DiskImage<HardState> {
+    DiskImage {
+        base: first.as_ref().map_or(Base::NONE, |snapshot| snapshot.meta.base()),
+        snapshot: first.map(Arc::new),
+        ..DiskImage::formatted(config.cluster.id, config.node.id, Membership::of(voters))
+    }
+}

@@ -1,0 +1,88 @@
+//! Backup and restore of a federation. `quorumscope_federation::backup` says why the copies fit together.
+//!
+//! A voter copies its own level. A gateway also names the regions' nodes, so that its client can fetch their parts.
+
+use quorumscope_core::snapshot::Snapshot;
+use quorumscope_federation::backup::join;
+use quorumscope_federation::cluster::ClusterGroup;
+use quorumscope_federation::data::DataGroup;
+use quorumscope_federation::rules::Rules;
+
+use super::{CLUSTER, DATA, EventLoop, GROUPS, PROGRAMS, Programs, Replica, disk, genesis, regions};
+use crate::groups::GroupId;
+use crate::groups::backup::{self, Copied};
+use crate::net::peers::Peers;
+use crate::node::DaemonError;
+use crate::setup::backup::groups::{Level, Part, Saved};
+use crate::setup::config::{NodeConfig, Role};
+use crate::storage::disk::DiskStore;
+
+/// The groups in the order in which a backup must copy them.
+pub(crate) const COPIED: [GroupId; 3] = [DATA, CLUSTER, PROGRAMS];
+
+/// The applied state of one of this node's replicas.
+pub(crate) struct Taken(Copied<Replica>);
+
+impl EventLoop {
+    /// `None` while the replica installs a snapshot.
+    pub(crate) fn copy(&self, group: GroupId) -> Option<Taken> {
+        self.groups.get(group)?.copy().map(Taken)
+    }
+}
+
+/// Makes a backup from copies in the order of [`COPIED`]. It blocks. `None`: a machine cannot read its own snapshot.
+pub(crate) fn save(config: &NodeConfig, peers: &Peers, copies: Vec<Taken>) -> Option<Saved> {
+    let made: Option<Vec<_>> = copies.into_iter().map(|copy| copy.0.make()).collect();
+    let [data, cluster, programs] = made?.try_into().ok()?;
+    let agents = backup::read(blank(config).ok()?, &cluster).ok()?.state().own_agents().count() as u64;
+    let (level, regions, peers) = (level(config), &config.cluster.regions, peers.list());
+    let region = |(gateway, name): (_, &String)| {
+        let nodes = peers.iter().filter(|peer| peer.node != gateway && regions.gateway_of(peer.node) == Some(gateway));
+        (name.clone(), nodes.filter_map(|peer| peer.api.clone()).collect())
+    };
+    let lacking = regions.gateways().zip(&regions.0).filter(|_| level == Level::Global).map(region).collect();
+    Some(Saved::Federation { parts: vec![Part { level, agents, groups: [cluster, data, programs] }], lacking })
+}
+
+/// Formats the data folder of a new federation's node. A node without a vote begins empty, as does a level without a part.
+pub(crate) fn restore(config: &NodeConfig, parts: &[Part]) -> Result<(), DaemonError> {
+    let (own, voters) = (level(config), config.cluster.with_role(Role::Voter));
+    // A federation without regions also takes the backup of one region.
+    let part = parts.iter().find(|part| part.level == own || own == Level::Whole);
+    let firsts = match part.filter(|_| voters.contains(&config.node.id)) {
+        Some(part) => first_snapshots(config, part)?.map(Some),
+        None => [None, None, None],
+    };
+    let genesis = genesis(config)?.id();
+    for ((_, name), first) in GROUPS.into_iter().zip(firsts) {
+        DiskStore::init(&disk(config, name, genesis), &backup::image(config, voters.clone(), first))?;
+    }
+    Ok(())
+}
+
+fn first_snapshots(config: &NodeConfig, part: &Part) -> Result<[Snapshot; 3], DaemonError> {
+    let ([saved_cluster, saved_data, saved_programs], mut cluster) = (&part.groups, blank(config)?);
+    let mut data = backup::read(DataGroup::new(Rules::default()), saved_data)?;
+    let programs = backup::read(Programs::default(), saved_programs)?;
+    let old = backup::read(cluster.clone(), saved_cluster)?;
+    join(old.state(), &mut cluster, &mut data).map_err(|_| backup::damaged())?;
+    let voters = || config.cluster.with_role(Role::Voter);
+    Ok([
+        backup::first_snapshot(saved_cluster, &cluster, voters()),
+        backup::first_snapshot(saved_data, &data, voters()),
+        backup::first_snapshot(saved_programs, &programs, voters()),
+    ])
+}
+
+fn blank(config: &NodeConfig) -> Result<ClusterGroup, DaemonError> {
+    Ok(regions::on_its_level(ClusterGroup::new(&genesis(config)?, Rules::default()), config))
+}
+
+fn level(config: &NodeConfig) -> Level {
+    let (regions, node) = (&config.cluster.regions, config.node.id);
+    match regions.name_of(node) {
+        None => Level::Whole,
+        Some(_) if regions.is_gateway(node) => Level::Global,
+        Some(name) => Level::Region(name.into()),
+    }
+}

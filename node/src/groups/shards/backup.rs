@@ -1,0 +1,61 @@
+//! Backup and restore of a sharded cluster.
+//!
+//! Any node makes the backup from its own replicas. `shard::join` decides whether the copies fit together, and joins them
+//! at the restore. Local keys belong to one node, and a new cluster has other nodes, so no backup holds them.
+
+use futures_util::future::try_join_all;
+use quorumscope_core::snapshot::Snapshot;
+use quorumscope_federation::shard::{self, Group, GroupId, Query, Question, Settings};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::event_loop::Control;
+use super::{Failed, Handle, disk, groups_of, voters};
+use crate::groups::backup::{self, Copied};
+use crate::node::DaemonError;
+use crate::setup::backup::groups::Saved;
+use crate::setup::config::NodeConfig;
+use crate::storage::disk::DiskStore;
+
+impl Handle {
+    /// One attempt at a backup. [`Failed::Moving`] means that a move has torn the copies, and the next attempt may do.
+    pub(crate) async fn back_up(&self, shards: u16, deadline: Instant) -> Result<Saved, Failed> {
+        let global = self.copy(GroupId::Global, deadline).await?;
+        let others = try_join_all((1..=shards).map(|number| self.copy(GroupId::Shard(number), deadline))).await?;
+        let save = move || {
+            let groups: Option<Vec<_>> = [global].into_iter().chain(others).map(Copied::make).collect();
+            let groups = groups.ok_or(Failed::Stopped)?;
+            let joined = join(&groups, shards).map_err(|_| Failed::Moving)?;
+            Ok(Saved::Shards { keys: joined.iter().map(|group| group.usage().keys).sum(), groups })
+        };
+        tokio::task::spawn_blocking(save).await.map_err(|_| Failed::Stopped)?
+    }
+
+    /// This node's replica answers a read once it has applied all earlier writes. The answer itself does not matter.
+    async fn copy(&self, id: GroupId, deadline: Instant) -> Result<Copied<Group>, Failed> {
+        self.ask(|_| id, Question::Query(Query::Map), deadline).await?;
+        let (caller, answer) = oneshot::channel();
+        self.control.send(Control::Copy(id, caller)).await.map_err(|_| Failed::Stopped)?;
+        answer.await.map_err(|_| Failed::Stopped)?.ok_or(Failed::Overloaded)
+    }
+}
+
+/// Formats the data folder of a new cluster's node with the snapshots of the global group and of each shard group.
+pub(crate) fn restore(config: &NodeConfig, shards: u16, saved: &[Snapshot]) -> Result<(), DaemonError> {
+    let mut groups = join(saved, shards)?;
+    groups.push(Group::new(GroupId::Local(config.node.id), Settings::new(shards)));
+    // The local group begins empty, at the index and the time of the global one.
+    for ((id, group), saved) in groups_of(config.node.id, shards).zip(groups).zip(saved.iter().cycle()) {
+        let first = backup::first_snapshot(saved, &group, voters(config, id));
+        DiskStore::init(&disk(config, id, shards), &backup::image(config, voters(config, id), Some(first)))?;
+    }
+    Ok(())
+}
+
+fn join(saved: &[Snapshot], shards: u16) -> Result<Vec<Group>, DaemonError> {
+    let ids = [GroupId::Global].into_iter().chain((1..=shards).map(GroupId::Shard));
+    let groups = ids.zip(saved).map(|(id, saved)| backup::read(Group::new(id, Settings::new(shards)), saved));
+    let mut groups = groups.collect::<Result<Vec<_>, _>>()?;
+    let index = saved.first().ok_or_else(backup::damaged)?.meta.index;
+    shard::join(index, &mut groups).map(|()| groups).map_err(|_| backup::damaged())
+}

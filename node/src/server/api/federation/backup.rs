@@ -1,0 +1,24 @@
+//! An operator's request for a backup.
+
+use super::Api;
+use crate::groups::federation::backup::{COPIED, save};
+use crate::server::api::body::{self, Response};
+use crate::server::api::problem::Problem;
+
+impl Api {
+    /// One backup at a time, because each holds a copy of the state until its client has read it.
+    pub(super) async fn backup(&self) -> Result<Response, Problem> {
+        let busy = |_| Problem::busy("another backup is under way; try again later");
+        let permit = self.backups.clone().try_acquire_owned().map_err(busy)?;
+        let mut copies = Vec::new();
+        for group in COPIED {
+            self.catch_up_with(group).await?;
+            let copy = self.with(move |event_loop| event_loop.copy(group)).await?;
+            copies.push(copy.ok_or_else(|| Problem::busy("this node installs a snapshot; try again later"))?);
+        }
+        let (config, peers) = (self.config.clone(), self.peers.clone());
+        let encode = move || Some(body::guarded(save(&config, &peers, copies)?.encode(), permit));
+        let bytes = tokio::task::spawn_blocking(encode).await.ok().flatten().ok_or_else(Problem::stopped)?;
+        Ok(body::full("application/octet-stream", bytes))
+    }
+}

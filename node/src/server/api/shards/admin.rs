@@ -1,0 +1,106 @@
+//! An operator's requests about a sharded cluster as a whole: its status, its nodes and its backup.
+
+use std::time::Duration;
+
+use hyper::body::Incoming;
+use quorumscope_core::membership::Membership;
+use quorumscope_core::types::NodeId;
+use quorumscope_federation::shard::GroupId;
+use serde::Deserialize;
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use super::Api;
+use crate::groups::shards::{Change, Failed, Progress, Refused};
+use crate::server::api::admin::Named;
+use crate::server::api::body::{self, Response};
+use crate::server::api::problem::Problem;
+use crate::server::api::status;
+
+/// How often a handler looks whether its change is complete.
+const POLL: Duration = Duration::from_millis(20);
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Members {
+    add: Vec<Named>,
+    promote: Vec<Named>,
+    remove: Vec<Named>,
+    observe: Vec<Named>,
+    demote: Vec<Named>,
+}
+
+impl Api {
+    /// The status of the global group. A node counts as a voter once it votes in all groups.
+    pub(super) async fn status(&self) -> Result<Response, Problem> {
+        let mut groups = self.node.status().await?;
+        groups.retain(|group| !matches!(group.id, GroupId::Local(_)));
+        let mut global = groups.first().ok_or_else(Problem::stopped)?.reading.clone();
+        let all = || groups.iter().map(|group| &group.reading.now.members);
+        let mut nodes: Vec<_> = all().flat_map(Membership::members).collect();
+        nodes.sort_unstable();
+        nodes.dedup();
+        let (voters, learners) = nodes.into_iter().partition(|node| all().all(|members| members.is_voter(*node)));
+        global.now.members = Membership { voters, learners, ..Membership::default() };
+        Ok(body::json(&status::of(&self.config, &self.peers, &global)))
+    }
+
+    /// Answers when all groups have changed. After the request timeout it names those that have not.
+    pub(super) async fn change(&self, body: Incoming) -> Result<Response, Problem> {
+        let asked: Members = self.read_json(body, r#"{"add":["n4"],"remove":["n1"]}"#).await?;
+        if !asked.observe.is_empty() || !asked.demote.is_empty() {
+            return Err(Problem::conflict(
+                "unsupported",
+                "each node of a sharded cluster votes; add or remove the node",
+            ));
+        }
+        let ids = |named: Vec<Named>| named.into_iter().map(|named| named.0).collect::<Vec<NodeId>>();
+        let change = Change { add: ids(asked.add), promote: ids(asked.promote), remove: ids(asked.remove) };
+        let deadline = self.deadline();
+        loop {
+            let (progress, is_late) = (self.node.change(change.clone()).await??, Instant::now() >= deadline);
+            match progress {
+                Progress::Decided { index, members, pending } if pending.is_empty() || is_late => {
+                    let mut answer = status::members(&members);
+                    answer["index"] = index.0.into();
+                    answer["pending"] = json!(pending.iter().map(GroupId::to_string).collect::<Vec<_>>());
+                    return Ok(body::json(&answer));
+                }
+                Progress::Asked if is_late => return Err(Failed::Unknown.into()),
+                Progress::Asked | Progress::Decided { .. } => sleep(POLL).await,
+            }
+        }
+    }
+
+    /// One backup at a time, because each holds a copy of the state until its client has read it.
+    pub(super) async fn backup(&self) -> Result<Response, Problem> {
+        let busy = |_| Problem::busy("another backup is under way; try again later");
+        let permit = self.backups.clone().try_acquire_owned().map_err(busy)?;
+        let (shards, last_attempt) = (self.config.cluster.shards.unwrap_or_default(), self.deadline());
+        let saved = loop {
+            match self.node.back_up(shards, self.deadline()).await {
+                Err(Failed::Moving) if Instant::now() < last_attempt => {}
+                Err(Failed::Moving) => return Err(Problem::unavailable("moving", "ranges keep moving; try again")),
+                saved => break saved?,
+            }
+        };
+        let encode = move || body::guarded(saved.encode(), permit);
+        let bytes = tokio::task::spawn_blocking(encode).await.map_err(|_| Problem::stopped())?;
+        Ok(body::full("application/octet-stream", bytes))
+    }
+}
+
+impl From<Refused> for Problem {
+    fn from(refused: Refused) -> Self {
+        let not_yet = |detail: String| Self::unavailable("not-yet", detail);
+        match refused {
+            Refused::NotLeader(leader) => Self::not_leader(leader),
+            Refused::Invalid(invalid) => Self::conflict("refused", invalid.to_string()),
+            Refused::NotConnected(node) => not_yet(format!("{node} is not connected; start it, and try again")),
+            Refused::Leaving(node, group) => not_yet(format!("{node} is still leaving {group}; try again")),
+            Refused::NoMajority(group) => not_yet(format!(
+                "the voters that stay would have no majority in {group}; start or remove the nodes that are down first"
+            )),
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! The backup of a cluster with several groups: one snapshot for each group.
+//!
+//! The crate `federation` joins the snapshots when a node restores them. Each region and the global level have groups of
+//! their own. No effect passes between them, so their parts need not be of one moment.
+
+use bytes::Bytes;
+use quorumscope_core::snapshot::Snapshot;
+use serde::{Deserialize, Serialize};
+
+use super::{BackupError, Layout};
+use crate::setup::config::Regions;
+use crate::setup::sort::Sort;
+
+/// The content of the file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Saved {
+    /// A sharded cluster, without its local keys.
+    Shards {
+        /// The number of global and sharded keys.
+        keys: u64,
+        /// The global group, then g1, g2, ….
+        groups: Vec<Snapshot>,
+    },
+    /// A federation.
+    Federation {
+        /// Each level once.
+        parts: Vec<Part>,
+        /// The regions that a gateway knows and the file lacks, each with the base URLs of its nodes.
+        lacking: Vec<(String, Vec<String>)>,
+    },
+}
+
+/// The agents of one level.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Part {
+    /// The level.
+    pub level: Level,
+    /// The number of its agents.
+    pub agents: u64,
+    /// Its cluster group, its data group and its programs.
+    pub groups: [Snapshot; 3],
+}
+
+/// A set of nodes with its own three groups.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Level {
+    /// A federation without regions.
+    Whole,
+    /// The gateways.
+    Global,
+    /// The region of this name.
+    Region(String),
+}
+
+impl Saved {
+    /// Makes the bytes of a backup file.
+    #[must_use]
+    pub fn encode(&self) -> Bytes {
+        let sort = if matches!(self, Self::Shards { .. }) { Sort::Shards } else { Sort::Federation };
+        super::seal(Layout::Groups, &(sort.name(), self))
+    }
+
+    /// Reads a backup file. Returns `None` for the backup of a cluster with one group.
+    ///
+    /// # Errors
+    /// The bytes are not a complete backup.
+    pub fn decode(bytes: &[u8]) -> Result<Option<Self>, BackupError> {
+        match super::open(bytes)? {
+            (Sort::Keys(_), _) => Ok(None),
+            (sort, rest) => match (sort, postcard::from_bytes(rest)) {
+                (Sort::Shards, Ok(saved @ Self::Shards { .. }))
+                | (Sort::Federation, Ok(saved @ Self::Federation { .. })) => Ok(Some(saved)),
+                _ => Err(BackupError::Damaged),
+            },
+        }
+    }
+
+    /// Checks that a new cluster of the same sort has a place for all that the backup holds.
+    ///
+    /// # Errors
+    /// The text names the option to change.
+    pub fn check_shape(&self, shards: Option<u16>, regions: &Regions) -> Result<(), String> {
+        let parts = match self {
+            Self::Shards { groups, .. } if shards.map(|shards| usize::from(shards) + 1) == Some(groups.len()) => {
+                return Ok(());
+            }
+            Self::Shards { groups, .. } => {
+                let count = groups.len().saturating_sub(1);
+                return Err(format!("the backup has another number of shards; generate a cluster with --shards {count}"));
+            }
+            Self::Federation { parts, .. } => parts,
+        };
+        parts.iter().try_for_each(|part| match (&part.level, regions.0.is_empty()) {
+            (Level::Whole, true) | (Level::Global, false) => Ok(()),
+            (Level::Region(_), true) if parts.len() == 1 => Ok(()),
+            (Level::Region(name), false) if regions.0.contains(name) => Ok(()),
+            (Level::Whole, false) => Err("the backup comes from a federation without regions; leave out --regions".into()),
+            (Level::Global | Level::Region(_), _) => {
+                let names = parts.iter().filter_map(|part| match &part.level {
+                    Level::Region(name) => Some(name.as_str()),
+                    Level::Whole | Level::Global => None,
+                });
+                let names = names.collect::<Vec<_>>().join(",");
+                let which = if names.is_empty() { names } else { format!(" that include {names}") };
+                Err(format!("the backup comes from a federation with regions; generate one with --regions{which}"))
+            }
+        })
+    }
+}
+
+/// As in a sentence: "12 keys in 4 shards, without local keys".
+impl std::fmt::Display for Saved {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let counted = |count: u64, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
+        match self {
+            Self::Shards { keys, groups } => {
+                let shards = counted(groups.len().saturating_sub(1) as u64, "shard");
+                write!(f, "{} of {shards}, without local keys", counted(*keys, "key"))
+            }
+            Self::Federation { parts, lacking } => {
+                let held = parts.iter().map(|Part { level, agents, .. }| match level {
+                    Level::Whole => counted(*agents, "agent"),
+                    Level::Global => counted(*agents, "global agent"),
+                    Level::Region(name) => format!("{} of {name}", counted(*agents, "agent")),
+                });
+                let lacking = lacking.iter().map(|(name, _)| format!("without {name}"));
+                f.write_str(&held.chain(lacking).collect::<Vec<_>>().join(", "))
+            }
+        }
+    }
+}
