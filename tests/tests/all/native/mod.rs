@@ -5,6 +5,7 @@
 mod chaos;
 mod effects;
 mod federation;
+mod groups;
 mod guards;
 mod logs;
 mod monitoring;

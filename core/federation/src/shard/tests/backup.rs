@@ -44,7 +44,7 @@ fn history(keys: &[String]) -> Vec<Moment> {
 
 #[test]
 fn copies_from_any_steps_of_moves_hold_each_key_once_with_its_earlier_writes_or_are_refused() {
-    let mut keys: Vec<_> = super::keys().take(3).chain(["abc".into()]).collect();
+    let mut keys: Vec<_> = keys().take(3).chain(["abc".into()]).collect();
     keys.sort_by_key(|key| Slot::of(key));
     let (moments, mut torn) = (history(&keys), 0);
     for (start, began) in moments.iter().enumerate() {
