@@ -1,17 +1,22 @@
 //! `quorumscope admin`: shows and changes a running cluster.
 
+mod groups;
+
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
+use quorumscope_core::quorum;
 use quorumscope_core::types::NodeId;
 use quorumscope_node::api::client::Client;
-use quorumscope_node::{NEWEST_FORMAT, backup};
+use quorumscope_node::backup::groups::Saved;
+use quorumscope_node::{NEWEST_FORMAT, Sort, backup};
 use serde_json::{Value, json};
 
 use super::kv::Target;
+use super::voters;
 use crate::failure::Failure;
 use crate::report;
 
@@ -35,13 +40,18 @@ enum Command {
         #[arg(long)]
         json: bool,
     },
-    /// Add a node as a learner
+    /// Add a node: under raft and paxos as a learner, and otherwise as a voter
     Add {
         /// The node, such as n4
         node: NodeId,
         /// Add it as an observer, which never votes
         #[arg(long)]
         observer: bool,
+        /// Under pbft, hotstuff and hybrid: remove this voter in the same step
+        #[arg(long, value_name = "NODE", conflicts_with = "observer")]
+        replaces: Option<NodeId>,
+        #[command(flatten)]
+        key: Key,
     },
     /// Give a learner a vote, once it has caught up
     Promote {
@@ -52,6 +62,8 @@ enum Command {
     Remove {
         /// The member
         node: NodeId,
+        #[command(flatten)]
+        key: Key,
     },
     /// Make a voter the leader
     Transfer {
@@ -64,6 +76,9 @@ enum Command {
     Backup {
         /// The file to write; it must not exist
         file: PathBuf,
+        /// In a federation with regions: leave out this region's own agents; may be repeated
+        #[arg(long, value_name = "REGION")]
+        skip_region: Vec<String>,
     },
     /// Raise the disk format, once all nodes run the new release. This cannot be undone
     Upgrade {
@@ -73,16 +88,31 @@ enum Command {
     },
 }
 
+#[derive(Debug, Args)]
+struct Key {
+    /// Under pbft, hotstuff and hybrid: the ca.key that signs the change [default: beside the cluster's ca.crt]
+    #[arg(long = "key", id = "key", value_name = "FILE")]
+    file: Option<PathBuf>,
+}
+
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     arguments.target.with_client(async |mut client| {
         let line = match &arguments.command {
             Command::Status { json } => return status(&client, *json).await,
-            Command::Add { node, observer } => {
-                change(&mut client, if *observer { "observe" } else { "add" }, *node).await?
+            Command::Add { node, observer: true, key: Key { file: None }, .. } => {
+                change(&mut client, "observe", *node).await?
             }
-            Command::Promote { node } => change(&mut client, "promote", *node).await?,
-            Command::Remove { node } => change(&mut client, "remove", *node).await?,
+            Command::Add { observer: true, .. } => return Err(Failure::input("an observer needs no --key")),
+            Command::Add { node, replaces, key, .. } => {
+                add_or_remove(&mut client, (Some(*node), *replaces), key).await?
+            }
+            Command::Promote { node } => match voters::status(&client).await {
+                Some(now) if voters::has_vote(&now, &node.to_string()) => members(&now),
+                Some(_) => return Err(Failure::input(format!("this cluster has no learners; use `admin add {node}`"))),
+                None => change(&mut client, "promote", *node).await?,
+            },
+            Command::Remove { node, key } => add_or_remove(&mut client, (None, Some(*node)), key).await?,
             Command::Transfer { node } => {
                 let answer = client.post("/raft/transfer", &json!({ "to": node.to_string() })).await?;
                 format!("{node} leads in term {}", answer["term"])
@@ -91,7 +121,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
                 let answer = client.post("/raft/snapshot", &json!({})).await?;
                 format!("snapshot at index {}, {} bytes", answer["index"], answer["bytes"])
             }
-            Command::Backup { file } => save(&mut client, file).await?,
+            Command::Backup { file, skip_region } => save(&mut client, file, skip_region).await?,
             Command::Upgrade { level } => {
                 let answer = client.post("/raft/format", &json!({ "level": level })).await?;
                 format!("disk format {level} from index {}", answer["index"])
@@ -101,11 +131,38 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     })
 }
 
+/// `nodes` are the one to add and the one to remove.
+async fn add_or_remove(
+    client: &mut Client,
+    nodes: (Option<NodeId>, Option<NodeId>),
+    key: &Key,
+) -> Result<String, Failure> {
+    let Some(now) = voters::status(client).await else {
+        return match (nodes, &key.file) {
+            ((Some(node), None), None) => change(client, "add", node).await,
+            ((None, Some(node)), None) => change(client, "remove", node).await,
+            _ => Err(Failure::input(
+                "--replaces and --key need a running voter of pbft, hotstuff or hybrid; none answers",
+            )),
+        };
+    };
+    let beside = client.ca().map(|ca| ca.with_file_name("ca.key"));
+    let file = key.file.clone().or(beside).unwrap_or_else(|| "ca.key".into());
+    let answer = voters::change(client, now, nodes, &file).await?;
+    if quorum::faulty(names(&answer["voters"]).count() as u32) == 0 {
+        eprintln!("warning: fewer than four voters tolerate no liar");
+    }
+    Ok(members(&answer))
+}
+
 async fn change(client: &mut Client, how: &str, node: NodeId) -> Result<String, Failure> {
-    let answer = client.post("/raft/members", &json!({ how: [node.to_string()] })).await?;
+    Ok(members(&groups::change(client, &json!({ how: [node.to_string()] })).await?))
+}
+
+fn members(answer: &Value) -> String {
     let groups = KINDS.iter().map(|kind| (kind, names(&answer[kind]).collect::<Vec<_>>().join(", ")));
     let groups = groups.filter(|(_, nodes)| !nodes.is_empty()).map(|(kind, nodes)| format!("{kind}: {nodes}"));
-    Ok(groups.collect::<Vec<_>>().join("; "))
+    groups.collect::<Vec<_>>().join("; ")
 }
 
 const KINDS: [&str; 3] = ["voters", "learners", "observers"];
@@ -114,14 +171,40 @@ fn names(list: &Value) -> impl Iterator<Item = &str> {
     list.as_array().into_iter().flatten().filter_map(Value::as_str)
 }
 
-async fn save(client: &mut Client, file: &Path) -> Result<String, Failure> {
+async fn save(client: &mut Client, file: &Path, skipped: &[String]) -> Result<String, Failure> {
     if file.exists() {
         return Err(Failure::input(format!("{} exists; choose another name", file.display())));
     }
     let bytes = client.backup().await?;
-    let (_, snapshot) = backup::decode(&bytes).map_err(|error| Failure::environment(error.to_string()))?;
+    let unusable = |error: backup::BackupError| Failure::environment(error.to_string());
+    let mut saved = Saved::decode(&bytes).map_err(unusable)?;
+    verify(client, &bytes)?;
+    groups::complete(client, &mut saved, skipped).await?;
+    let (content, bytes) = match saved {
+        Some(saved) => (saved.to_string(), saved.encode()),
+        None => (format!("the state at index {}", backup::decode(&bytes).map_err(unusable)?.1.meta.index), bytes),
+    };
     write_durably(file, &bytes).map_err(|error| Failure::writing(file, &error))?;
-    Ok(format!("{}: the state at index {}, {} bytes", file.display(), snapshot.meta.index, bytes.len()))
+    Ok(format!("{}: {content}, {} bytes", file.display(), bytes.len()))
+}
+
+/// The replica that made a signed backup may lie. Say so now, and not on the day of the restore.
+fn verify(client: &Client, bytes: &[u8]) -> Result<(), Failure> {
+    if !backup::sort(bytes).is_ok_and(Sort::is_byzantine)
+        && trusted(client).is_none_or(|it| !it.cluster.sort().is_byzantine())
+    {
+        return Ok(());
+    }
+    let Some(trust) = trusted(client) else {
+        eprintln!("warning: the signatures are not verified, because no cluster.toml is beside the cluster's ca.crt");
+        return Ok(());
+    };
+    let forged = |error| Failure::environment(format!("{error}. Ask another replica with --endpoint"));
+    backup::verify(bytes, Some(&trust)).map(drop).map_err(forged)
+}
+
+fn trusted(client: &Client) -> Option<backup::Trust> {
+    backup::Trust::load(&client.ca()?.with_file_name("cluster.toml")).ok()
 }
 
 /// The name appears only once the content is on disk. Only the owner may read it, because it holds every value.

@@ -24,6 +24,7 @@ mod shell;
 mod status;
 #[cfg(test)]
 mod tests;
+mod voters;
 
 use std::io;
 use std::sync::Arc;

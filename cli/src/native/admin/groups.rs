@@ -20,7 +20,9 @@ pub(super) async fn change(client: &mut Client, change: &Value) -> Result<Value,
         }
         if Instant::now() >= deadline {
             let advice = "check `admin status`, and repeat the command to wait longer";
-            return Err(Failure::environment(format!("the change is decided and still goes on in {pending}; {advice}")));
+            return Err(Failure::environment(format!(
+                "the change is decided and still goes on in {pending}; {advice}"
+            )));
         }
     }
 }
@@ -39,10 +41,13 @@ pub(super) async fn complete(client: &Client, saved: &mut Option<Saved>, skipped
             let advice = format!("start its voters, or pass --skip-region {name}");
             Failure::environment(format!("the region {name} gives no backup ({reason}); {advice}"))
         };
-        let mut region = client.with_endpoints(endpoints).ok_or_else(|| failed(&"the gateway knows none of its nodes"))?;
+        let mut region =
+            client.with_endpoints(endpoints).ok_or_else(|| failed(&"the gateway knows none of its nodes"))?;
         let bytes = region.backup().await.map_err(|error| failed(&error))?;
         match Saved::decode(&bytes).map_err(|error| failed(&error))? {
-            Some(Saved::Federation { parts: own, .. }) if own.iter().all(|it| it.level == Level::Region(name.clone())) => {
+            Some(Saved::Federation { parts: own, .. })
+                if own.iter().all(|it| it.level == Level::Region(name.clone())) =>
+            {
                 parts.extend(own);
             }
             Some(_) | None => return Err(failed(&"another cluster answers")),

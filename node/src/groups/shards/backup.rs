@@ -41,7 +41,8 @@ impl Handle {
 }
 
 /// Formats the data folder of a new cluster's node with the snapshots of the global group and of each shard group.
-pub(crate) fn restore(config: &NodeConfig, shards: u16, saved: &[Snapshot]) -> Result<(), DaemonError> {
+pub(crate) fn restore(config: &NodeConfig, saved: &[Snapshot]) -> Result<(), DaemonError> {
+    let shards = config.cluster.shards.ok_or_else(backup::damaged)?;
     let mut groups = join(saved, shards)?;
     groups.push(Group::new(GroupId::Local(config.node.id), Settings::new(shards)));
     // The local group begins empty, at the index and the time of the global one.

@@ -86,7 +86,9 @@ impl Saved {
             }
             Self::Shards { groups, .. } => {
                 let count = groups.len().saturating_sub(1);
-                return Err(format!("the backup has another number of shards; generate a cluster with --shards {count}"));
+                return Err(format!(
+                    "the backup has another number of shards; generate a cluster with --shards {count}"
+                ));
             }
             Self::Federation { parts, .. } => parts,
         };
@@ -94,7 +96,9 @@ impl Saved {
             (Level::Whole, true) | (Level::Global, false) => Ok(()),
             (Level::Region(_), true) if parts.len() == 1 => Ok(()),
             (Level::Region(name), false) if regions.0.contains(name) => Ok(()),
-            (Level::Whole, false) => Err("the backup comes from a federation without regions; leave out --regions".into()),
+            (Level::Whole, false) => {
+                Err("the backup comes from a federation without regions; leave out --regions".into())
+            }
             (Level::Global | Level::Region(_), _) => {
                 let names = parts.iter().filter_map(|part| match &part.level {
                     Level::Region(name) => Some(name.as_str()),
