@@ -1,18 +1,13 @@
 //! How does a replica's state get into a backup, and from there into a new store?
 
-use std::sync::Arc;
-
 use quorumscope_core::executor::{Frozen, Machine};
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocols::raft::HardState;
-use quorumscope_core::snapshot::{Base, Snapshot, SnapshotMeta};
-use quorumscope_core::storage::DiskImage;
+use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use super::Group;
 use crate::node::DaemonError;
 use crate::setup::backup::{BackupError, RESTORED_ABOVE};
-use crate::setup::config::NodeConfig;
 
 /// The applied state of a replica. Taking it copies nothing, so the event loop goes on at once.
 #[derive(Debug)]
@@ -51,13 +46,4 @@ pub(super) fn first_snapshot(saved: &Snapshot, machine: &impl Machine, voters: V
     let (index, (digest, data)) = (LogIndex(saved.meta.index.0.saturating_add(RESTORED_ABOVE)), machine.snapshot(None));
     let meta = SnapshotMeta { index, term: Term(0), membership: Membership::of(voters), digest, ..saved.meta.clone() };
     Snapshot { meta, data }
-}
-
-/// The content of a new store.
-pub(super) fn image(config: &NodeConfig, voters: Vec<NodeId>, first: Option<Snapshot>) -> DiskImage<HardState> {
-    DiskImage {
-        base: first.as_ref().map_or(Base::NONE, |snapshot| snapshot.meta.base()),
-        snapshot: first.map(Arc::new),
-        ..DiskImage::formatted(config.cluster.id, config.node.id, Membership::of(voters))
-    }
 }

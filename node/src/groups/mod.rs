@@ -11,6 +11,7 @@
 
 mod backup;
 pub mod federation;
+mod format;
 mod group;
 pub(crate) mod shards;
 mod tally;

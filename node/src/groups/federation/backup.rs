@@ -9,13 +9,12 @@ use quorumscope_federation::data::DataGroup;
 use quorumscope_federation::rules::Rules;
 
 use super::{CLUSTER, DATA, EventLoop, GROUPS, PROGRAMS, Programs, Replica, disk, genesis, regions};
-use crate::groups::GroupId;
 use crate::groups::backup::{self, Copied};
+use crate::groups::{GroupId, format};
 use crate::net::peers::Peers;
 use crate::node::DaemonError;
 use crate::setup::backup::groups::{Level, Part, Saved};
 use crate::setup::config::{NodeConfig, Role};
-use crate::storage::disk::DiskStore;
 
 /// The groups in the order in which a backup must copy them.
 pub(crate) const COPIED: [GroupId; 3] = [DATA, CLUSTER, PROGRAMS];
@@ -54,10 +53,8 @@ pub(crate) fn restore(config: &NodeConfig, parts: &[Part]) -> Result<(), DaemonE
         None => [None, None, None],
     };
     let genesis = genesis(config)?.id();
-    for ((_, name), first) in GROUPS.into_iter().zip(firsts) {
-        DiskStore::init(&disk(config, name, genesis), &backup::image(config, voters.clone(), first))?;
-    }
-    Ok(())
+    let stores = GROUPS.into_iter().zip(firsts);
+    Ok(format::all(stores.map(|((_, name), first)| (disk(config, name, genesis), voters.clone(), first)))?)
 }
 
 fn first_snapshots(config: &NodeConfig, part: &Part) -> Result<[Snapshot; 3], DaemonError> {

@@ -25,9 +25,7 @@ mod voters;
 use std::sync::Arc;
 
 use quorumscope_core::crypto::Hash256;
-use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::HardState;
-use quorumscope_core::storage::DiskImage;
 use quorumscope_federation::cluster::ClusterGroup;
 use quorumscope_federation::data::DataGroup;
 use quorumscope_federation::join::Genesis;
@@ -35,7 +33,7 @@ use quorumscope_federation::node::{Config, Node};
 use quorumscope_federation::rules::Rules;
 use tokio::task::JoinSet;
 
-use crate::groups::{self, GroupId, Groups, Launched};
+use crate::groups::{self, GroupId, Groups, Launched, format};
 use crate::net::peers::Peers;
 use crate::node::{DaemonError, settings};
 use crate::os::clock::Clock;
@@ -63,9 +61,7 @@ pub(crate) const GROUPS: [(GroupId, &str); 3] = [(CLUSTER, "cluster"), (DATA, "d
 /// Formats the data folder of a node that has never run.
 pub(crate) fn init(config: &NodeConfig) -> Result<(), DaemonError> {
     let (genesis, voters) = (genesis(config)?.id(), config.cluster.with_role(Role::Voter));
-    let image = DiskImage::<HardState>::formatted(config.cluster.id, config.node.id, Membership::of(voters));
-    let format = |(_, name): &(GroupId, &str)| DiskStore::init(&disk(config, name, genesis), &image);
-    Ok(GROUPS.iter().try_for_each(format)?)
+    Ok(format::all(GROUPS.map(|(_, name)| (disk(config, name, genesis), voters.clone(), None)))?)
 }
 
 /// Starts a node from its formatted data folder.

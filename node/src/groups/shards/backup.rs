@@ -12,10 +12,10 @@ use tokio::time::Instant;
 use super::event_loop::Control;
 use super::{Failed, Handle, disk, groups_of, voters};
 use crate::groups::backup::{self, Copied};
+use crate::groups::format;
 use crate::node::DaemonError;
 use crate::setup::backup::groups::Saved;
 use crate::setup::config::NodeConfig;
-use crate::storage::disk::DiskStore;
 
 impl Handle {
     /// One attempt at a backup. [`Failed::Moving`] means that a move has torn the copies, and the next attempt may do.
@@ -46,11 +46,10 @@ pub(crate) fn restore(config: &NodeConfig, saved: &[Snapshot]) -> Result<(), Dae
     let mut groups = join(saved, shards)?;
     groups.push(Group::new(GroupId::Local(config.node.id), Settings::new(shards)));
     // The local group begins empty, at the index and the time of the global one.
-    for ((id, group), saved) in groups_of(config.node.id, shards).zip(groups).zip(saved.iter().cycle()) {
-        let first = backup::first_snapshot(saved, &group, voters(config, id));
-        DiskStore::init(&disk(config, id, shards), &backup::image(config, voters(config, id), Some(first)))?;
-    }
-    Ok(())
+    let all = groups_of(config.node.id, shards).zip(groups).zip(saved.iter().cycle());
+    Ok(format::all(all.map(|((id, group), saved)| {
+        (disk(config, id, shards), voters(config, id), Some(backup::first_snapshot(saved, &group, voters(config, id))))
+    }))?)
 }
 
 fn join(saved: &[Snapshot], shards: u16) -> Result<Vec<Group>, DaemonError> {

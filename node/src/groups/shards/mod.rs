@@ -11,15 +11,13 @@ mod event_loop;
 mod handle;
 mod members;
 
-use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::{self, HardState};
-use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::NodeId;
 use quorumscope_federation::shard::members::preferred_leaders;
 use quorumscope_federation::shard::{Group, GroupId, Settings};
 use tokio::task::JoinSet;
 
-use crate::groups::{self, Groups, Launched};
+use crate::groups::{self, Groups, Launched, format};
 use crate::net::peers::Peers;
 use crate::node::{DaemonError, settings};
 use crate::os::entropy::random_seed;
@@ -36,12 +34,7 @@ const SEGMENT_BYTES: u64 = 4 << 20;
 
 /// Formats the data folder of a node that has never run.
 pub(crate) fn init(config: &NodeConfig, shards: u16) -> Result<(), DaemonError> {
-    for id in groups_of(config.node.id, shards) {
-        let members = Membership::of(voters(config, id));
-        let image = DiskImage::<HardState>::formatted(config.cluster.id, config.node.id, members);
-        DiskStore::init(&disk(config, id, shards), &image)?;
-    }
-    Ok(())
+    Ok(format::all(groups_of(config.node.id, shards).map(|id| (disk(config, id, shards), voters(config, id), None)))?)
 }
 
 /// Starts a node from its formatted data folder.

@@ -9,7 +9,7 @@ use quorumscope_tests::federation::{self, Caller, ask};
 use quorumscope_tests::{PATIENCE, eventually};
 use serde_json::{Value, json};
 
-use super::federation::{insist, launch};
+use super::federation::{insist, invite, launch};
 use super::{binary, raft, session};
 
 fn sharded() -> Cluster {
@@ -118,11 +118,9 @@ fn a_sharded_node_is_replaced_in_all_groups_although_the_command_and_the_leader_
     insist(&cluster, "admin remove n3");
 
     add(&mut cluster, 4);
-    // n4 cannot catch up while its disks hang. Nothing repeats the request after that.
-    let faults = |cluster: &Cluster, body| {
-        eventually("n4 takes the fault", || cluster.connect(4, PATIENCE).ask("PUT /faults", body).ok());
-    };
-    faults(&cluster, r#"{"disk_hangs":true}"#);
+    // n4 cannot catch up while its disks hang. Nothing repeats the request after its restart.
+    eventually("n4 answers", || cluster.status(4));
+    cluster.inject(4, &json!({ "disk_hangs": true }));
     let mut requests = Vec::new();
     let leader = eventually("n4 is a learner", || {
         let leader = number(&cluster.status(1)?["leader"])?;
@@ -183,6 +181,47 @@ fn a_restored_federation_has_each_agent_with_its_program_its_sessions_and_its_ef
     insist(&new, "agent run queue --name jobs");
     let mut jobs = Caller::new(&new, "jobs", "s", 0);
     eventually("the waiting effect runs", || (jobs.call(json!({ "text": "-" }))["text"] == "wash").then_some(()));
+}
+
+#[test]
+fn a_voter_with_a_flipped_bit_is_replaced_as_its_error_advises() {
+    let mut cluster = Cluster::launch(federation::plan(&binary(), 3, "").with("NODE_SEGMENT_BYTES", 1 << 20));
+    insist(&cluster, "agent run cache");
+    let (mut cache, data) = (Caller::new(&cluster, "cache", "s", 0), cluster.site.folder.join("cluster/n3/data/data"));
+    let find = |text: &str| {
+        fs::read_dir(&data).unwrap().find_map(|file| {
+            let path = file.ok()?.path();
+            let bytes = fs::read(&path).ok()?;
+            Some((bytes.windows(text.len()).position(|it| it == text.as_bytes())?, path, bytes))
+        })
+    };
+    // Only a later frame tells damage from a torn write.
+    for text in ["a=damaged", "b=behind it"] {
+        cache.call(json!({ "text": text }));
+        eventually("n3 has the record", || find(text));
+    }
+    cluster.kill(&[3]);
+    let (at, path, mut bytes) = find("a=damaged").unwrap();
+    bytes[at] ^= 1;
+    fs::write(path, bytes).unwrap();
+    cluster.start(3);
+    assert!(
+        !cluster.await_exit(3).success() && cluster.log(3).contains("`federation demote n3`, `federation leave n3`")
+    );
+
+    insist(&cluster, "federation demote n3");
+    insist(&cluster, "federation leave n3");
+    cluster.run("keys add --dir cluster");
+    fs::write(cluster.site.folder.join("invitation"), invite(&cluster, "")).unwrap();
+    insist(&cluster, "federation join --config cluster/n4/node.toml --invitation invitation");
+    eventually("a promotion waits for the start", || {
+        let reply = cluster.connect(1, PATIENCE).ask("POST /federation/promote", r#"{"node":"n4"}"#).ok()?;
+        (reply.text("code")? == "not-yet").then_some(())
+    });
+    cluster.start(4);
+    insist(&cluster, "federation promote n4");
+    cluster.kill(&[1]);
+    assert_eq!(cache.call(json!({ "text": "a" }))["text"], "damaged");
 }
 
 #[test]

@@ -28,8 +28,23 @@ impl Api {
     ) -> Result<Response, Problem> {
         let Subject { node: Named(node) } = self.read_json(body, r#"{"node":"n6"}"#).await?;
         self.check_majority(&command(node)).await?;
+        self.check_started(&command(node)).await?;
         self.decide(&command(node)).await?;
         Ok(body::json(&json!({ "node": node.to_string() })))
+    }
+
+    /// A node that has just joined needs a moment to come up. The client repeats a request that gets 503.
+    async fn check_started(&self, command: &Command) -> Result<(), Problem> {
+        let &Command::Promote(node) = command else { return Ok(()) };
+        self.catch_up().await?;
+        let look = self.look(move |_, cluster| {
+            let admission = cluster.roster.members().get(&node).filter(|it| !it.quarantined && it.departure.is_none());
+            match admission.is_some() && !cluster.members.contains_key(&node) {
+                true => Err(Problem::unavailable("not-yet", format!("{node} is not up yet; start it, and try again"))),
+                false => Ok(()),
+            }
+        });
+        look.await
     }
 
     /// Before a node loses its vote, a majority of the others must store a new entry. The log checks their health too,
