@@ -42,7 +42,7 @@ fn refuses(cluster: &Cluster, options: &str, sentence: &str) {
 fn a_backup_during_moves_restores_each_key_once_on_other_nodes() {
     let mut old = sharded();
     let keys: Vec<_> = (0..30).map(|number| format!("k{number}")).collect();
-    keys.iter().for_each(|key| drop(put(&old, key, key)));
+    keys.iter().for_each(|key| _ = put(&old, key, key));
     let headers = session(&old);
     let first = old.insist("PUT /kv/abc", &headers, "first").json();
     old.insist("PUT /global/abc", "", "global");
@@ -102,7 +102,7 @@ fn add(cluster: &mut Cluster, node: u16) {
 fn a_sharded_node_is_replaced_in_all_groups_although_the_command_and_the_leader_die() {
     let mut cluster = sharded();
     let keys: Vec<_> = (0..30).map(|number| format!("k{number}")).collect();
-    keys.iter().for_each(|key| drop(put(&cluster, key, key)));
+    keys.iter().for_each(|key| _ = put(&cluster, key, key));
     cluster.kill(&[3]);
     fs::remove_dir_all(cluster.site.folder.join("cluster/n3/data")).unwrap();
     assert!(cluster.try_run("admin status").is_err());
