@@ -45,6 +45,8 @@ pub(crate) fn restore(config: &NodeConfig, saved: &[Snapshot]) -> Result<(), Dae
     let shards = config.cluster.shards.ok_or_else(backup::damaged)?;
     let mut groups = join(saved, shards)?;
     groups.push(Group::new(GroupId::Local(config.node.id), Settings::new(shards)));
+    let highest = groups.iter().map(|group| group.store.revision).max().unwrap_or(0);
+    groups.iter_mut().for_each(|group| group.store.revision = highest.saturating_add(1 << 32));
     // The local group begins empty, at the index and the time of the global one.
     let all = groups_of(config.node.id, shards).zip(groups).zip(saved.iter().cycle());
     Ok(format::all(all.map(|((id, group), saved)| {
