@@ -50,7 +50,7 @@ pub struct Entry {
     pub term: Term,
     /// What it is for.
     pub kind: EntryKind,
-    /// max(previous entry's log time, the leader's wall clock) when it was created.
+    /// max(previous entry's log time, the leader's [agreed time](crate::clocks)) when it was created.
     pub log_time: Wall,
     /// Whose command it is; `ClientId(0)` for entries of the protocol itself.
     pub client: ClientId,
@@ -65,15 +65,8 @@ pub struct Entry {
     pub payload: Bytes,
 }
 
-/// How far log time may move from one entry to the next: ten minutes.
-pub const MAX_LOG_TIME_JUMP: Span = Span::from_secs(600);
-
-/// The log time of an entry that a leader appends after one of `previous`.
-#[inline]
-#[must_use]
-pub fn stamp(previous: Option<Wall>, wall: Wall) -> Wall {
-    previous.map_or(wall, |previous| previous.max(wall).min(previous + MAX_LOG_TIME_JUMP))
-}
+/// An idle leader appends a tick once log time is this far behind: ten minutes.
+pub const TICK_INTERVAL: Span = Span::from_secs(600);
 
 /// A run of consecutive entries, cheap to clone. One entry needs no allocation of its own.
 pub type Entries = SmallVec<[Arc<Entry>; 1]>;

@@ -48,7 +48,7 @@
 //! Each layer imports only the layers before it.
 //!
 //! 1. Data: [`types`], [`entry`], [`log`], [`membership`], [`storage`], [`crypto`], [`client`], [`rules`].
-//!    [`sim`] has the clocks, disks and events of simulators.
+//!    [`clocks`] finds the time that a majority confirms. [`sim`] has the clocks, disks and events of simulators.
 //! 2. [`protocol`]: the interface between a node and its executor.
 //! 3. [`replica`]: what the Byzantine protocols share.
 //! 4. [`machine`]: state machines and client sessions.
@@ -60,6 +60,7 @@
 #![warn(clippy::unwrap_used)]
 
 pub mod client;
+pub mod clocks;
 pub mod conviction;
 pub mod crypto;
 pub mod digest;

@@ -53,6 +53,12 @@ pub fn majority(voters: u32) -> u32 {
     voters / 2 + 1
 }
 
+/// Half of the voters, rounded up. They include an honest one.
+#[must_use]
+pub fn half(voters: u32) -> u32 {
+    voters.div_ceil(2)
+}
+
 impl Half {
     fn of(voters: &[NodeId], weakened: bool) -> Self {
         let count = u32::try_from(voters.len()).unwrap_or(u32::MAX);

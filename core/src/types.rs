@@ -214,7 +214,7 @@ clock!(Wall);
 pub struct Now {
     /// Drives deadlines.
     pub mono: Mono,
-    /// Stamps log time.
+    /// Stamps log time. A protocol gets the time that a majority confirms ([`clocks`](crate::clocks)).
     pub wall: Wall,
 }
 

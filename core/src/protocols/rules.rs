@@ -1,6 +1,6 @@
 //! Which rules exist?
 //!
-//! One table joins the rules of all protocols, of sessions and of epochs. The compiler checks their numbers.
+//! One table joins the rules of all protocols, of sessions, epochs and clocks. The compiler checks their numbers.
 
 use core::fmt;
 
@@ -8,7 +8,8 @@ use crate::rules::{Definition, Rule, RuleKind, Rules as _, Switches};
 
 macro_rules! groups {
     ($($variant:ident $module:ident,)+) => {
-        &[$(super::$module::rules::RULES,)+ crate::machine::rules::RULES, crate::replica::epoch::rules::RULES]
+        &[$(super::$module::rules::RULES,)+ crate::machine::rules::RULES, crate::replica::epoch::rules::RULES,
+            crate::clocks::rules::RULES]
     };
 }
 

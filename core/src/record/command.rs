@@ -207,6 +207,15 @@ pub enum CommandOf<A: Addressing> {
     },
     /// A node sends each answer to a client twice, until the next `Heal`.
     AnswerTwice(A::Each),
+    /// Set a node's wall clock ahead or back. Its monotonic clock stays.
+    Jump {
+        /// Which node.
+        node: A::Each,
+        /// By how much.
+        by: Span,
+        /// Whether the clock goes back.
+        back: bool,
+    },
 }
 
 /// Translates targets from one addressing to another. An error says in one line why a target has no translation.
@@ -250,6 +259,7 @@ impl<A: Addressing> CommandOf<A> {
             Self::Snapshot(nodes) => return each(nodes, &To::Snapshot),
             Self::AnswerTwice(nodes) => return each(nodes, &To::AnswerTwice),
             Self::Skew { node, by } => return each(node, &|node| To::Skew { node, by: *by }),
+            Self::Jump { node, by, back } => return each(node, &|node| To::Jump { node, by: *by, back: *back }),
             Self::Drift { node, rate_ppm } => return each(node, &|node| To::Drift { node, rate_ppm: *rate_ppm }),
             Self::Disk { node, latency } => return each(node, &|node| To::Disk { node, latency: *latency }),
             Self::Cut(which) => return links(which, To::Cut),

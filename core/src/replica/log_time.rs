@@ -1,47 +1,41 @@
 //! Validation of log time.
 //!
 //! A lying proposer could advance log time to end leases and expire values. A replica therefore accepts a stamp only if
-//! it is close to its own wall clock. If log time is far behind or ahead, only the one stamp that corrects it is valid,
-//! so honest nodes agree.
+//! it is close to its own time, which a majority has confirmed ([`clocks`](crate::clocks)). While log time is ahead of
+//! that, only the previous stamp is valid, so honest nodes agree.
 
 use serde::{Deserialize, Serialize};
 
+use crate::clocks;
 use crate::types::{Span, Wall};
 
 /// How far a stamp may be off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Tolerance {
-    /// Δ: the largest skew between the wall clocks of two honest nodes.
+    /// Δ: the largest difference between a stamp and the time of an honest node that accepts it.
     pub clocks: Span,
-    /// J: the largest step of log time from one batch to the next.
+    /// J: an idle leader moves log time in steps of this size.
     pub jump: Span,
 }
 
 impl Tolerance {
-    /// Whether a node whose wall clock shows `clock` accepts `stamp` after `previous`.
+    /// Whether a node whose time is `clock` accepts `stamp` after `previous`.
+    ///
+    /// A step of J towards the clock is valid too. Proposers of earlier releases catch up by such steps.
     #[must_use]
     pub fn believes(&self, clock: Wall, previous: Wall, stamp: Wall) -> bool {
-        match self.only(clock, previous) {
-            Some(only) => stamp == only,
-            None => {
-                let close = stamp - clock <= self.clocks && clock - stamp <= self.clocks;
-                close && stamp >= previous && stamp - previous <= self.jump
-            }
+        if previous - clock > self.clocks {
+            return stamp == previous;
         }
+        let not_behind = clock - stamp <= self.clocks || stamp == previous + self.jump;
+        stamp >= previous && stamp - clock <= self.clocks && not_behind
     }
 
-    /// The stamp that an honest proposer uses after `previous`.
+    /// The stamp that an honest proposer uses after `previous`. A tick that is slightly late takes exactly one step,
+    /// which replicas of earlier releases accept.
     #[must_use]
     pub fn stamp(&self, clock: Wall, previous: Wall) -> Wall {
-        self.only(clock, previous).unwrap_or_else(|| clock.max(previous).min(previous + self.jump))
-    }
-
-    /// The only valid stamp while log time is ahead of the clock, or far behind it.
-    fn only(&self, clock: Wall, previous: Wall) -> Option<Wall> {
-        if previous - clock > self.clocks {
-            return Some(previous);
-        }
-        let reach = previous + self.jump;
-        (clock - reach > self.clocks).then_some(reach)
+        let step = previous + self.jump;
+        if clock - step > self.clocks.min(clocks::TOLERANCE) { clock } else { clock.max(previous).min(step) }
     }
 }

@@ -6,6 +6,7 @@
 //! * [`RaftChecks`]: the five safety properties of the Raft paper's Figure 3,
 //!   and the nodes' commit indexes against the oracle of `oracle`;
 //! * [`ByzantineChecks`]: agreement, validity and integrity among honest nodes;
+//! * log time against the wall clocks of a majority (`log_time`);
 //! * each edge's state against the full state (`edge`);
 //! * [`linearizable`]: the clients' history against a single store;
 //! * [`early`]: the outcomes of commands that were answered before a quorum had them;
@@ -20,6 +21,7 @@ pub(crate) mod execution;
 mod history;
 pub mod linearizable;
 pub mod liveness;
+pub(crate) mod log_time;
 mod oracle;
 mod order;
 pub mod property;

@@ -22,7 +22,7 @@ pub const DECIDED_IS_FINAL: &str = "Decided is final";
 pub const DURABILITY: &str = "Durability";
 /// An edge holds its part of the state at the index that it has applied, and nothing else.
 pub const EDGE_STATE: &str = "Edge state";
-/// Log time never falls along a log, and rises by one jump at the most from one entry to the next.
+/// Log time never falls along a log, and never runs ahead of what a majority's wall clocks have shown.
 pub const LOG_TIME: &str = "Log time passes";
 /// No two honest nodes decide different entries at one index.
 pub const AGREEMENT: &str = "Agreement";

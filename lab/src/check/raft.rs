@@ -17,7 +17,6 @@ use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::log::Log;
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
-use quorumscope_core::protocols::raft::MAX_LOG_TIME_JUMP;
 use quorumscope_core::record::Role;
 
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Term, Time};
@@ -240,14 +239,13 @@ impl RaftChecks {
     fn log_time_after(&self, node: NodeId, entry: &Entry, before: Term) -> Option<Finding> {
         let earlier = self.seen.get(position(entry.index).checked_sub(1)?)?;
         let previous = earlier.iter().find(|seen| seen.entry.term == before)?.entry.log_time;
-        if previous <= entry.log_time && entry.log_time <= previous + MAX_LOG_TIME_JUMP {
+        if previous <= entry.log_time {
             return None;
         }
         let (index, at) = (entry.index, entry.log_time);
         let detail = format!(
             "index {index} in the log of {node} has log time {at} µs, and the entry before it {previous} µs: log time \
-             never falls, and rises by {} µs at the most",
-            MAX_LOG_TIME_JUMP.0
+             never falls"
         );
         Some((LOG_TIME, detail))
     }

@@ -238,11 +238,8 @@ fn a_second_commit_at_an_index_is_found() {
 }
 
 #[test]
-fn log_time_that_falls_or_jumps_too_far_is_found() {
-    let jump = MAX_LOG_TIME_JUMP.0;
-    for (first, second, breaks) in
-        [(5, 5, false), (5, 4, true), (5, 5 + jump, false), (5, 6 + jump, true), (9 * jump, 9 * jump, false)]
-    {
+fn log_time_that_falls_is_found() {
+    for (first, second, breaks) in [(5, 5, false), (5, 4, true), (5, 1 << 40, false)] {
         let mut story = Story::new();
         let dated = |index: u64, at| Arc::new(Entry { log_time: Wall(at), ..(*entry(index, 1)).clone() });
         let entries = [dated(1, first), dated(2, second)];

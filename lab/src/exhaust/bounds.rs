@@ -55,6 +55,7 @@ impl Bounds {
             Rule::ExactlyOnce,
             Rule::EachNumberByItself,
             Rule::NamedByItsOpening,
+            Rule::MajorityConfirmsTime,
             Rule::JointConsensus,
             Rule::OneChangeAtATime,
             Rule::ChangeAfterOwnCommit,

@@ -37,6 +37,7 @@ pub(crate) fn heavy() -> Plan {
         zones: false,
         hung_disks: 0,
         hangs_on: false,
+        jumps: false,
         settings: Profile::None.settings(),
         attempts: [0; 4],
         classes: [Class::Critical; 4],

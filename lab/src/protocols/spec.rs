@@ -244,7 +244,9 @@ impl ProtocolName {
     #[must_use]
     pub fn has(self, rule: Rule) -> bool {
         let family = rule.name().split('.').next();
-        family == Some("session") || family == Some(self.name()) || (family == Some("epoch") && self.has_epochs())
+        matches!(family, Some("session" | "clock"))
+            || family == Some(self.name())
+            || (family == Some("epoch") && self.has_epochs())
     }
 
     /// The protocol that best shows the effect of switching a rule off.

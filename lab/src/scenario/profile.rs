@@ -28,7 +28,7 @@ pub enum Profile {
     Light,
     /// All kinds of faults.
     Heavy,
-    /// All kinds of faults, and Byzantine nodes.
+    /// All kinds of faults but jumps of wall clocks, and Byzantine nodes.
     Byzantine,
 }
 
@@ -99,6 +99,7 @@ impl Profile {
                 zones: true,
                 drifts: 2,
                 skews: 1,
+                jumps: true,
                 transfers: 2,
                 reads: MIXED_READS,
                 attempts: [0, 0, 2, 0],
@@ -106,7 +107,7 @@ impl Profile {
                 varied: true,
                 ..calm
             },
-            Self::Byzantine => Plan { liars: Liars::UpToFaulty, ..Self::Heavy.plan() },
+            Self::Byzantine => Plan { liars: Liars::UpToFaulty, jumps: false, ..Self::Heavy.plan() },
         }
     }
 }
@@ -190,6 +191,8 @@ pub struct Plan {
     pub drift_ppm: u32,
     /// Clocks that jump forward.
     pub skews: u32,
+    /// Whether wall clocks jump by hours, or all nodes are down for days, in half of the seeds.
+    pub jumps: bool,
     /// Election timers that are forced to fire.
     pub timeouts: u32,
     /// Requests to transfer leadership.
@@ -301,6 +304,7 @@ impl Default for Plan {
             drifts: 0,
             drift_ppm: 20_000,
             skews: 0,
+            jumps: false,
             timeouts: 0,
             transfers: 0,
             reads: [None; 4],

@@ -111,6 +111,7 @@ impl<P: Subject> World<P> {
     /// Gives a node one input, then every input that results from it, and executes the effects.
     pub(crate) fn step_node(&mut self, index: usize, first: RecordId, input: Input<P::Message>) {
         let mut effects = self.effects.take().unwrap_or_else(|| Box::new(Effects::listening()));
+        self.review_time(index);
         let mut next = self.react(index, first, input, &mut effects);
         while let Some(input) = next {
             next = self.react(index, first, input, &mut effects);
@@ -128,7 +129,8 @@ impl<P: Subject> World<P> {
         effects: &mut EffectsOf<P>,
     ) -> Option<Input<P::Message>> {
         let node = self.nodes.get_mut(index).filter(|node| node.liveness == Liveness::Up && !node.is_broken_liar())?;
-        node.protocol.as_mut()?.step(node.clock.read(self.now), input, effects);
+        let now = node.agreed_time(self.now);
+        node.protocol.as_mut()?.step(now, input, effects);
         self.watch_role(index);
         if let Some((through, results)) = self.execute(index, first, effects) {
             return Some(Input::Applied { through, results });

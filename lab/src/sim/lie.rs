@@ -60,7 +60,7 @@ impl<P: Subject> World<P> {
         let Some(liar) = &mut node.liar else { return };
         let seed =
             Rng::new(self.setup.seed, concern::LIARS + u64::from(node.id.0)).bits() ^ u64::from(node.incarnation.0);
-        let now = node.clock.read(self.now);
+        let now = node.agreed_time(self.now);
         liar.broken = false;
         liar.copy = liar
             .plan
@@ -135,7 +135,7 @@ impl<P: Subject> World<P> {
     /// Gives an input to the node's second copy, if it has one.
     pub(super) fn step_second(&mut self, index: usize, first: RecordId, input: Input<P::Message>) {
         let Some(node) = self.nodes.get_mut(index) else { return };
-        let now = node.clock.read(self.now);
+        let now = node.agreed_time(self.now);
         let Some(copy) = node.liar.as_mut().and_then(|liar| liar.copy.as_mut()) else { return };
         for output in copy.step(now, input) {
             match output {

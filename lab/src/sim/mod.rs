@@ -26,6 +26,7 @@ mod snapshot;
 mod subject;
 #[cfg(test)]
 mod tests;
+mod time;
 mod transit;
 mod trust;
 mod watch;

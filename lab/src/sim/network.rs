@@ -95,6 +95,8 @@ pub(crate) struct Flight<M> {
     pub(crate) to: Endpoint,
     /// The payload.
     pub(crate) packet: Packet<M>,
+    /// The clocks of the node that sent it.
+    pub(crate) reading: quorumscope_core::clocks::Reading,
     /// When it left.
     pub(crate) departed: Time,
     /// When it arrives.

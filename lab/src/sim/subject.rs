@@ -3,6 +3,7 @@
 //! Everything else in `sim` is generic over this trait, and instantiated here,
 //! so that the optimization level chosen for this crate applies.
 
+use quorumscope_core::clocks;
 use quorumscope_core::log::Log;
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
@@ -11,7 +12,7 @@ use quorumscope_core::quorum::Byzantine;
 use quorumscope_core::record::Role;
 use quorumscope_core::replica::epoch::{Epochs, Instance, Seen};
 use quorumscope_core::rules::{Rule, Rules as _, Switches};
-use quorumscope_core::types::{LogIndex, NodeId, Term};
+use quorumscope_core::types::{LogIndex, NodeId, Span, Term};
 
 use super::coverage::Coverage;
 use super::setup::MachineSetup;
@@ -44,6 +45,11 @@ pub(crate) trait Subject: Deceive {
 
     /// The rules that are on.
     fn rules(config: &Self::Config) -> Switches;
+
+    /// How far log time may be ahead of a majority's clocks.
+    fn time_tolerance(_config: &Self::Config) -> Span {
+        clocks::TOLERANCE
+    }
 
     /// The machine that its log drives.
     fn machine(config: &Self::Config, setup: MachineSetup) -> Sessions<AnyMachine> {
@@ -115,6 +121,9 @@ pub(crate) trait Replica: Instance + Deceive {
     /// The rules that are on.
     fn rules(config: &Self::Config) -> Switches;
 
+    /// How far a stamp may be from the time of a replica that accepts it.
+    fn clock_tolerance(config: &Self::Config) -> Span;
+
     /// The number that selects the leader of a view.
     fn turn(view: Term) -> Term {
         view
@@ -142,6 +151,10 @@ impl<P: Replica> Subject for Epochs<P> {
 
     fn rules(config: &Self::Config) -> Switches {
         P::rules(config)
+    }
+
+    fn time_tolerance(config: &Self::Config) -> Span {
+        Span(P::clock_tolerance(config).0.saturating_add(clocks::TOLERANCE.0))
     }
 
     fn voters(config: &Self::Config) -> &[NodeId] {

@@ -85,6 +85,7 @@ impl<P: Subject> World<P> {
                         from,
                         to,
                         packet,
+                        reading: self.reading_of(from),
                         departed: self.now,
                         arrives,
                         held: false,
@@ -185,6 +186,7 @@ impl<P: Subject> World<P> {
                 self.coverage.delivered += 1;
                 self.pass(name, ends, &flight.packet, true);
                 let first = self.recorder.emit(self.stamp(index, Some(cause)), || Body::Delivered { message });
+                self.hear_clock(index, flight.from, flight.reading);
                 self.receive(index, flight.from, flight.number, flight.packet, first);
             }
         }

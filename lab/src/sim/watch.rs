@@ -198,6 +198,7 @@ impl<P: Subject> World<P> {
             self.coverage.commits += 1;
             Arc::make_mut(&mut self.decided).insert(index, term);
             self.recorder.emit(stamp, || Body::Decided { index, term });
+            self.watch_log_time(index, cause);
             for judged in self.early.committed(index, &*self.checks) {
                 self.judge_early(judged, cause);
             }

@@ -5,6 +5,7 @@
 //! deadline event, set again only when it comes up. Read `execute` next for
 //! effects, `transit` for messages, `serve` for clients, `fault` for commands.
 
+use quorumscope_core::clocks::Clocks;
 use quorumscope_core::edge::Edge;
 use quorumscope_core::few;
 use quorumscope_core::sim::{Clock, Disk};
@@ -37,6 +38,7 @@ use crate::adversary::Liar;
 use crate::check::Checks;
 use crate::check::early::EarlyAnswers;
 use crate::check::linearizable::History;
+use crate::check::log_time::TimeBound;
 use crate::view::{ConvictedView, Liveness, Violation};
 
 /// The one cluster of a world.
@@ -82,6 +84,9 @@ pub(crate) struct Node<P: Subject> {
     pub(crate) liveness: Liveness,
     pub(crate) incarnation: Incarnation,
     pub(crate) clock: Clock,
+    /// How far its wall clock has jumped, in microseconds.
+    pub(crate) jumped_us: i64,
+    pub(crate) clocks: Clocks,
     /// `None` while it is down.
     pub(crate) protocol: Option<P>,
     /// The last hard state that it wrote, durable or not.
@@ -151,6 +156,7 @@ pub(crate) struct World<P: Subject> {
     /// Whether the checkers are on.
     pub(crate) checking: bool,
     pub(crate) checks: Box<dyn Checks>,
+    pub(crate) time_bound: TimeBound,
     pub(crate) disks: Rng,
     pub(crate) faults: Rng,
     pub(crate) seeds: Rng,
@@ -188,6 +194,8 @@ where
             liveness: Liveness::Down,
             incarnation: Incarnation(0),
             clock: own(*id).map_or_else(Clock::default, |own| Clock::of(own.skew, own.rate_ppm)),
+            jumped_us: 0,
+            clocks: Clocks::new(*id, false, &setup.rules, Default::default()),
             protocol: None,
             hard: None,
             disk: disk(*id),
@@ -231,6 +239,7 @@ where
             early: EarlyAnswers::default(),
             checking: true,
             checks: P::checks(&config),
+            time_bound: TimeBound::new(nodes.len(), P::time_tolerance(&config)),
             disks: Rng::new(setup.seed, concern::DISK),
             faults: Rng::new(setup.seed, concern::FAULTS),
             seeds: Rng::new(setup.seed, concern::NODES),
@@ -280,11 +289,12 @@ where
     pub(crate) fn start(&mut self, index: usize, cause: Option<RecordId>) {
         let seed = self.seeds.bits();
         let machine = P::machine(&self.config, self.setup.machine);
+        self.start_clocks(index);
         let Some(node) = self.nodes.get_mut(index) else { return };
         node.incarnation = Incarnation(node.incarnation.0 + 1);
         Arc::make_mut(&mut node.disk.image).incarnation = node.incarnation;
         node.disk.durable = None;
-        let now = node.clock.read(self.now);
+        let now = node.agreed_time(self.now);
         let config = node.config.as_ref().unwrap_or(&self.config);
         let protocol = P::recover(config, node.id, &node.disk.image, seed, now);
         node.role_and_term = protocol.role_and_term();

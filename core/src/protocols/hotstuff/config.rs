@@ -59,7 +59,7 @@ impl Default for Settings {
             chunk_bytes: 64 << 10,
             max_snapshot_bytes: 64 << 20,
             pool: pool::Limits::default(),
-            tolerance: Tolerance { clocks: Span::from_secs(10), jump: crate::protocols::raft::MAX_LOG_TIME_JUMP },
+            tolerance: Tolerance { clocks: Span::from_secs(10), jump: crate::entry::TICK_INTERVAL },
             evidence: true,
         }
     }

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 
 use super::{Ballot, Body, Effects, Event, Origin, Paxos, StepDown};
-use crate::entry::{EntryKind, MAX_LOG_TIME_JUMP};
+use crate::entry::{EntryKind, TICK_INTERVAL};
 use crate::protocol::{Outcome, ReadHow, ReadRequest, TimerKind};
 use crate::rules::{Rule, Rules};
 use crate::types::{LogIndex, Mono, NodeId};
@@ -109,11 +109,11 @@ impl<R: Rules> Paxos<R> {
         }
     }
 
-    /// An idle leader proposes a tick when something expires, or when log time is a whole jump behind its clock.
+    /// An idle leader proposes a tick when something expires, or when log time is a whole interval behind its clock.
     fn tick_if_due(&mut self, out: &mut Effects) {
         let (Some(last), Some(instance)) = (self.log_time(), self.open_instance()) else { return };
         let expired = self.expiry.is_some_and(|at| last < at && at <= self.now.wall);
-        if instance == self.chosen().next() && (expired || self.now.wall - last >= MAX_LOG_TIME_JUMP) {
+        if instance == self.chosen().next() && (expired || self.now.wall - last >= TICK_INTERVAL) {
             self.propose(self.own_value(instance, EntryKind::Tick, Bytes::new()), Origin::Free, out);
         }
     }

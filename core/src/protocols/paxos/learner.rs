@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use super::members::is_quorum;
-use super::{Ballot, Body, Change, Effects, Event, Paxos, StepDown};
-use crate::entry::{Entries, Entry, stamp};
+use super::{Ballot, Body, Change, Effects, Event, Paxos, StepDown, log_time_after};
+use crate::entry::{Entries, Entry};
 use crate::few;
 use crate::protocol::{Applied, ChangeFate, OperatorAnswer, Outcome};
 use crate::rules::{Rule, Rules};
@@ -78,7 +78,7 @@ impl<R: Rules> Paxos<R> {
     /// A value as the next entry of the log. Its proposer did not know the entry before it, so each replica corrects
     /// the log time here, in the same way.
     fn next_entry(&self, value: &Arc<Entry>) -> Arc<Entry> {
-        let (index, log_time) = (self.chosen().next(), stamp(self.log_time(), value.log_time));
+        let (index, log_time) = (self.chosen().next(), log_time_after(self.log_time(), value));
         if (index, log_time) == (value.index, value.log_time) {
             return Arc::clone(value);
         }

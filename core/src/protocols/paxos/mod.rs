@@ -24,6 +24,7 @@ mod catch_up;
 mod config;
 mod event;
 mod leader;
+mod leap;
 mod learner;
 mod members;
 mod message;
@@ -34,6 +35,7 @@ mod tests;
 
 pub use config::{Config, ConfigError, Settings};
 pub use event::{Change, Event, Origin, Replica, StepDown};
+pub use leap::log_time_after;
 pub use message::{Ballot, Body, HardState, Message, Vote};
 
 use crate::log::Log;

@@ -190,6 +190,10 @@ impl<R: Rules> Paxos<R> {
         if instance <= proposer.reported || instance < self.members.newest_from() {
             return Some((self.own_value(instance, EntryKind::NoOp, Bytes::new()), Origin::Filler));
         }
+        if let Some(leap) = self.leap_if_due(instance) {
+            return Some((leap, Origin::Free));
+        }
+        let proposer = self.proposer.as_mut()?;
         let proposal = (!proposer.queue.is_empty()).then(|| proposer.queue.remove(0))?;
         Some((self.value(instance, EntryKind::Command, proposal), Origin::Free))
     }

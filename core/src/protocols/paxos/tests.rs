@@ -253,3 +253,13 @@ fn an_immediate_executor_reports_only_results() {
     node.step(node.now, Input::Applied { through: index, results }, &mut out);
     assert!(matches!(out.as_slice().last(), Some(Effect::Answer { outcome: Outcome::Applied { .. }, .. })));
 }
+
+#[test]
+fn after_days_one_leap_gives_the_next_command_the_time_of_today() {
+    let mut cluster = Cluster::led(3);
+    cluster.propose(1, "x").run(ALL);
+    cluster.now.wall = cluster.now.wall + Span::from_secs(3 * 86_400);
+    cluster.propose(1, "yz").run(ALL);
+    assert_eq!(cluster.log(2), "x-yz");
+    assert!(cluster.node(2).log().iter().skip(1).all(|entry| entry.log_time == cluster.now.wall));
+}

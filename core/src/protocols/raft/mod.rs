@@ -72,7 +72,6 @@ pub use message::{
 pub use profile::Profile;
 pub use reason::{CommitReason, FollowerReason, IgnoreReason, Limit, Refusal, SnapshotReason, TimerReason};
 
-pub use crate::entry::MAX_LOG_TIME_JUMP;
 pub use crate::log::Log;
 pub use crate::rules::{AllOn, Rule, RuleKind, Rules, Switches};
 

@@ -85,7 +85,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         proposals: impl IntoIterator<Item = Proposal>,
         out: &mut Effects,
     ) {
-        let mut log_time = crate::entry::stamp(self.last_log_time(), now.wall);
+        let mut log_time = self.last_log_time().unwrap_or_default().max(now.wall);
         let Role::Leader(leader) = &mut self.role else { return };
         let first = self.log.last_index().next();
         let proposals = proposals.into_iter();

@@ -1,17 +1,16 @@
 //! How does log time pass, and how fast?
 //!
-//! Each entry's log time is the leader's wall clock, but never before the previous entry and at most
-//! [`MAX_LOG_TIME_JUMP`] after it. One leader with a wrong clock thus cannot expire everything at once. Only entries
-//! expire values, so all replicas expire them at the same index.
+//! Each entry's log time is the leader's time, but never before the previous entry. The executor passes the time that a
+//! majority confirms ([`clocks`](crate::clocks)). Only entries expire values, so all replicas expire them at the same
+//! index.
 //!
-//! In an idle cluster, the leader appends a *tick* when a value is due to expire, or when its clock is a whole jump
-//! ahead. The next command then gets the leader's wall clock, so no time to live starts in the past. Only one tick is
-//! pending at a time, so a leader that cannot commit adds only one.
+//! In an idle cluster, the leader appends a *tick* when a value is due to expire, or after [`TICK_INTERVAL`]. Only one
+//! tick is pending at a time, so a leader that cannot commit adds only one.
 //!
 //! The leader checks at each heartbeat, so an expiry can be late by one heartbeat interval.
 
 use super::{Effects, Raft};
-use crate::entry::{Class, EntryKind, MAX_LOG_TIME_JUMP, Proposal, Tags};
+use crate::entry::{Class, EntryKind, Proposal, TICK_INTERVAL, Tags};
 use crate::quorum::QuorumSystem;
 use crate::rules::Rules;
 use crate::types::{ClientId, Now, RequestNumber, Wall};
@@ -30,27 +29,12 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             return;
         }
         let due = self.expiry.is_some_and(|at| last_time < at && at <= now.wall);
-        let behind = now.wall - last_time >= MAX_LOG_TIME_JUMP;
+        let behind = now.wall - last_time >= TICK_INTERVAL;
         if due || behind {
             let (client, number, class) = (ClientId(0), RequestNumber(0), Class::Critical);
             let tick = Proposal { client, number, class, tags: Tags::new(), payload: bytes::Bytes::new() };
             self.append_as_leader(now, EntryKind::Tick, [tick], out);
             self.replicate_to_all(out);
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::entry::stamp;
-
-    #[test]
-    fn log_time_never_falls_and_rises_by_one_jump_at_the_most() {
-        let jump = MAX_LOG_TIME_JUMP.0;
-        assert_eq!(stamp(None, Wall(9_999 * jump)), Wall(9_999 * jump), "the first entry has nothing before it");
-        assert_eq!(stamp(Some(Wall(5)), Wall(3)), Wall(5));
-        assert_eq!(stamp(Some(Wall(5)), Wall(7)), Wall(7));
-        assert_eq!(stamp(Some(Wall(5)), Wall(6 + jump)), Wall(5 + jump));
     }
 }

@@ -6,7 +6,7 @@ use quorumscope_core::protocols::pbft;
 use quorumscope_core::record::Role;
 use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_core::rules::Switches;
-use quorumscope_core::types::Term;
+use quorumscope_core::types::{Span, Term};
 
 pub(crate) use crate::check::property::BYZANTINE as PROPERTIES;
 use crate::sim::{Coverage, Replica, Routing};
@@ -20,6 +20,10 @@ impl Replica for Hybrid<Switches> {
 
     fn rules(config: &Self::Config) -> Switches {
         config.rules
+    }
+
+    fn clock_tolerance(config: &Self::Config) -> Span {
+        config.settings.bft.tolerance.clocks
     }
 
     fn turn(view: Term) -> Term {

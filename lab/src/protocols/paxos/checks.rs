@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use quorumscope_core::entry::{Entry, EntryKind, Proposal, stamp};
+use quorumscope_core::entry::{Entry, EntryKind, Proposal};
 use quorumscope_core::log::Log;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::paxos::Vote;
@@ -65,7 +65,7 @@ impl PaxosChecks {
                 self.voters.push((value.index.0 + self.window, members.voters));
             }
             self.fresh.push((value.index, value.term));
-            let log_time = stamp(self.chosen.last().map(|last| last.log_time), value.log_time);
+            let log_time = log_time_after(self.chosen.last().map(|last| last.log_time), &value);
             Arc::make_mut(&mut self.chosen).push(Arc::new(Entry { log_time, ..Entry::clone(&value) }));
             position += 1;
         }

@@ -5,7 +5,7 @@ use quorumscope_core::protocols::pbft::{Event, Message, Pbft};
 use quorumscope_core::record::Role;
 use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_core::rules::Switches;
-use quorumscope_core::types::Term;
+use quorumscope_core::types::{Span, Term};
 
 pub(crate) use crate::check::property::BYZANTINE as PROPERTIES;
 use crate::sim::{Coverage, Replica, Routing};
@@ -19,6 +19,10 @@ impl Replica for Pbft<Switches> {
 
     fn rules(config: &Self::Config) -> Switches {
         config.rules
+    }
+
+    fn clock_tolerance(config: &Self::Config) -> Span {
+        config.settings.tolerance.clocks
     }
 
     fn observe(&self) -> ((Role, Term), &Log) {

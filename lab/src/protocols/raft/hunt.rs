@@ -248,6 +248,7 @@ fn reads(rule: Rule) -> Plan {
         },
         // Two requests must be in flight at once, and the first must be lost. A run sends two after its faults end.
         Rule::EachNumberByItself | Rule::NamedByItsOpening => busy(),
+        Rule::MajorityConfirmsTime => Plan { jumps: true, ..heavy() },
         // Every early answer is checked.
         Rule::EarlyAnswerIsDurable => Plan { classes: [Class::Relaxed; 4], ..busy() },
         // A voter with entries that no other node has must be asked for what it missed.

@@ -5,6 +5,7 @@
 //! be checked. `members` draws membership changes and joining nodes, and the plan (`profile`) sets the number of
 //! faults.
 
+mod clocks;
 pub(super) mod kind;
 mod liars;
 mod members;
@@ -84,6 +85,9 @@ pub fn generate(
         plan,
     };
     draw.faults(scenario.nodes.contains(&spare).then_some(spare));
+    if plan.jumps {
+        draw.clocks(seed);
+    }
     let mut steps = draw.steps;
     // Without learners, a node joins by its promotion alone.
     steps.retain(|step| step.command.as_ref().is_none_or(|command| unsupported(command, protocol).is_none()));

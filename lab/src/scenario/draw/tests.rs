@@ -54,7 +54,8 @@ fn two_hundred_operations_are_shared_by_three_clients() {
 
 #[test]
 fn heavy_runs_have_two_partitions_and_two_cuts_in_one_direction() {
-    let steps = heavy(3).steps;
+    let plan = Plan { jumps: false, ..Profile::Heavy.plan() };
+    let steps = generate(ProtocolName::Raft, 5, 3, &plan, SHORTEST_RUN, &[]).steps;
     let count = |wanted: fn(&StepCommand) -> bool| {
         steps.iter().filter_map(|s| s.command.as_ref()).filter(|a| wanted(a)).count()
     };

@@ -53,6 +53,13 @@ enum Syntax {
         #[serde(with = "forms::duration")]
         by: Span,
     },
+    Jump {
+        node: Targets,
+        #[serde(with = "forms::duration")]
+        by: Span,
+        #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+        back: bool,
+    },
     Drift {
         node: Targets,
         #[serde(rename = "rate", with = "forms::clock_rate")]

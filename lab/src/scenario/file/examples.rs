@@ -1,12 +1,13 @@
 //! Examples for errors about the shape of a table.
 
 /// Keys of a step, each with a valid value.
-const STEPS: [(&str, &str); 11] = [
+const STEPS: [(&str, &str); 12] = [
     ("bind", r#"{ old = "leader" }"#),
     ("cut", r#"{ from = "n1", to = "n2" }"#),
     ("mend", r#"{ from = "n1", to = "n2" }"#),
     ("disk", r#"{ node = "n1", latency = "5ms" }"#),
     ("skew", r#"{ node = "n1", by = "50ms" }"#),
+    ("jump", r#"{ node = "n1", by = "1h", back = true }"#),
     ("drift", r#"{ node = "n1", rate = 1.0002 }"#),
     ("propose", r#"{ set = { key = "x", value = "1" } }"#),
     ("read", r#"{ key = "x" }"#),

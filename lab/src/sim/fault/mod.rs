@@ -116,6 +116,7 @@ impl<P: Subject> World<P> {
                 self.set_clock(index, |clock| clock.skew(now, *by));
                 self.say(Some(index), format!("clocks of {node} move forward by {} ms", millis(*by)));
             }
+            Command::Jump { node, by, back } => self.jump(*node, *by, *back, command)?,
             Command::Drift { node, rate_ppm } => self.drift(*node, *rate_ppm, command)?,
             Command::Disk { node, latency } => self.slow_disk(*node, *latency, command)?,
             Command::Loss { ppm } => {

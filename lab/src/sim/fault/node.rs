@@ -131,11 +131,25 @@ impl<P: Subject> World<P> {
 
     pub(super) fn set_clock(&mut self, index: usize, change: impl FnOnce(&mut Clock)) {
         self.coverage.clock_faults += 1;
+        self.watch_clocks();
         change(&mut self.nodes[index].clock);
+        self.watch_clocks();
         let clock = self.nodes[index].clock;
         let stamp = self.stamp(index, None);
         self.recorder.emit(stamp, || Body::ClockChanged { mono: clock.mono, rate_ppm: clock.rate_ppm });
         self.arm(index);
+    }
+
+    pub(super) fn jump(&mut self, node: NodeId, by: Span, back: bool, command: &Command) -> Result<(), CommandError> {
+        let index = self.known(node)?;
+        self.admit(command);
+        self.coverage.clock_faults += 1;
+        let jumped = &mut self.nodes[index].jumped_us;
+        *jumped = if back { jumped.saturating_sub_unsigned(by.0) } else { jumped.saturating_add_unsigned(by.0) };
+        self.watch_clocks();
+        let way = if back { "back" } else { "ahead" };
+        self.say(Some(index), format!("the wall clock of {node} jumps {way} by {} ms", millis(by)));
+        Ok(())
     }
 
     pub(super) fn drift(&mut self, node: NodeId, rate_ppm: u32, command: &Command) -> Result<(), CommandError> {

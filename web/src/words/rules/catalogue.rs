@@ -242,6 +242,9 @@ pub const TOPICS: &[(&str, &[Said])] = &[
             "A command names the opening of its session, so a late copy of an opening changes nothing.",
             "thesis §6.3"),
     ]),
+    ("Clocks", &[
+        (Rule::MajorityConfirmsTime, "Log time moves only as far as the wall clocks of a majority confirm.", ""),
+    ]),
 ];
 
 #[cfg(test)]

@@ -1,9 +1,8 @@
 //! Log time passes by entries alone (a leader with a due expiry appends a tick).
 
 use super::cluster::{Cluster, n};
-use crate::entry::EntryKind;
+use crate::entry::{EntryKind, TICK_INTERVAL};
 use crate::protocol::Input;
-use crate::protocols::raft::MAX_LOG_TIME_JUMP;
 use crate::types::{Span, Wall};
 
 /// A cluster whose leader goes on although time passes in leaps, with nobody heard in between.
@@ -60,7 +59,7 @@ fn a_command_that_comes_late_enough_spares_the_tick() {
 fn a_leader_that_cannot_commit_keeps_one_tick_in_its_log_and_no_more() {
     let mut cluster = expecting();
     for _ in 0..20 {
-        cluster.advance(MAX_LOG_TIME_JUMP);
+        cluster.advance(TICK_INTERVAL);
         cluster.time_out(1);
         cluster.deliver_among(&[1]);
     }
@@ -68,25 +67,24 @@ fn a_leader_that_cannot_commit_keeps_one_tick_in_its_log_and_no_more() {
 }
 
 #[test]
-fn a_leader_whose_clock_jumped_moves_log_time_by_one_jump_a_tick() {
+fn one_tick_makes_up_for_any_time_without_entries() {
     let mut cluster = patient();
     cluster.elect(1);
     let before = cluster.node(1).protocol().log().last().expect("a no-op").log_time;
-    cluster.advance(Span(3 * MAX_LOG_TIME_JUMP.0 + 1));
-    for jumps in 1..=3 {
+    cluster.advance(Span(3 * TICK_INTERVAL.0 + 1));
+    for _ in 0..3 {
         cluster.time_out(1);
         cluster.deliver();
-        let last = cluster.node(1).protocol().log().last().expect("a tick").log_time;
-        assert_eq!(last, Wall(before.0 + jumps * MAX_LOG_TIME_JUMP.0));
     }
-    cluster.time_out(1);
-    assert_eq!(ticks(&cluster, 1), 3, "log time has caught up");
+    let last = cluster.node(1).protocol().log().last().expect("a tick").log_time;
+    assert!(last > Wall(before.0 + 3 * TICK_INTERVAL.0));
+    assert_eq!(ticks(&cluster, 1), 1);
 }
 
 #[test]
 fn a_follower_appends_no_ticks() {
     let mut cluster = expecting();
-    cluster.advance(MAX_LOG_TIME_JUMP);
+    cluster.advance(TICK_INTERVAL);
     cluster.step(n(2), Input::DeadlineReached);
     assert_eq!(ticks(&cluster, 2), 0);
 }

@@ -1,0 +1,46 @@
+//! Which clocks are off, and does that stop progress?
+//!
+//! Operators read the answer. No step of a protocol depends on it.
+
+use super::{Clocks, FRESH, TOLERANCE, ahead_us, apart, latest};
+use crate::quorum::{faulty, majority};
+use crate::types::{NodeId, Now, Span, Wall};
+
+/// The clocks of a cluster, as one node sees them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Survey {
+    /// The time of day by the majority's wall clocks.
+    pub wall: Wall,
+    /// How far each clock is ahead of that, in microseconds; negative if it is behind. This node comes first. Silent
+    /// peers are left out.
+    pub skews_us: Vec<(NodeId, i64)>,
+    /// How far the agreed time is ahead of that, after a majority has jumped back.
+    pub lead: Span,
+    /// The voters that agreed on another time, if they are so many that no quorum accepts this node's stamps.
+    pub opposed_by: Vec<NodeId>,
+}
+
+impl Clocks {
+    /// Compares all clocks with those of a majority of `voters`. `None` while no majority is heard.
+    #[must_use]
+    pub fn survey(&self, now: Now, voters: &[NodeId]) -> Option<Survey> {
+        let alone = [self.node];
+        let voters = if voters.is_empty() { &alone } else { voters };
+        let heard = |node: &NodeId| Some((*node, self.reading_of(*node, now, FRESH)?));
+        let walls = || voters.iter().filter_map(heard).map(|(_, reading)| reading.wall);
+        let (needed, time) = (majority(voters.len() as u32), self.agreed().read(now).wall);
+        // If the clocks are split evenly, the side that stayed with the agreed time is right.
+        let earliest = latest(needed, walls())?;
+        let wall = time.min(latest(walls().count() as u32 + 1 - needed, walls())?).max(earliest);
+
+        let nodes = alone.iter().chain(self.peers.iter().map(|(peer, ..)| peer));
+        let skews_us = nodes.filter_map(heard).map(|(node, reading)| (node, ahead_us(reading.wall, wall))).collect();
+        let others = voters.iter().filter(|voter| **voter != self.node).filter_map(heard);
+        let mut opposed_by: Vec<_> =
+            others.filter(|(_, reading)| apart(reading.floor, time) > TOLERANCE).map(|(node, _)| node).collect();
+        if !self.stamps_are_checked || opposed_by.len() as u32 <= faulty(voters.len() as u32) {
+            opposed_by.clear();
+        }
+        Some(Survey { wall, skews_us, lead: time - wall, opposed_by })
+    }
+}

@@ -1,0 +1,178 @@
+//! Does the agreed time follow the majority, and only the majority?
+
+use proptest::prelude::*;
+
+use super::*;
+use crate::rules::{AllOn, Switches};
+
+const SECOND: i64 = 1_000_000;
+const HOUR: i64 = 3_600 * SECOND;
+const START: u64 = 1_000 * HOUR as u64;
+
+/// Nodes that all hear each other ten times a second.
+struct Room {
+    mono: Mono,
+    offsets: Vec<i64>,
+    /// `None` for a node that is down.
+    nodes: Vec<Option<Clocks>>,
+    voters: Vec<NodeId>,
+}
+
+impl Room {
+    fn of(offsets: &[i64]) -> Self {
+        let voters: Vec<_> = (0..offsets.len() as u32).map(NodeId).collect();
+        let mut room = Self { mono: Mono(0), offsets: offsets.to_vec(), nodes: vec![None; offsets.len()], voters };
+        (0..offsets.len()).for_each(|node| room.start(node, Wall(0)));
+        room.pass(1);
+        room
+    }
+
+    fn start(&mut self, node: usize, log_time: Wall) {
+        let mut clocks = Clocks::new(self.voters[node], true, &AllOn, self.now(node));
+        clocks.resume(self.mono, log_time);
+        self.nodes[node] = Some(clocks);
+    }
+
+    fn now(&self, node: usize) -> Now {
+        Now { mono: self.mono, wall: Wall((START + self.mono.0).saturating_add_signed(self.offsets[node])) }
+    }
+
+    fn pass(&mut self, seconds: u64) {
+        for _ in 0..seconds * 10 {
+            self.mono = self.mono + REVIEW_EVERY;
+            let read = |node: usize| Some((self.voters[node], self.nodes[node].as_ref()?.reading(self.now(node))));
+            let readings: Vec<_> = (0..self.nodes.len()).filter_map(read).collect();
+            for node in 0..self.nodes.len() {
+                let now = self.now(node);
+                let Some(clocks) = &mut self.nodes[node] else { continue };
+                let others = readings.iter().filter(|(from, _)| *from != self.voters[node]);
+                others.for_each(|(from, reading)| clocks.hear(now.mono, *from, *reading));
+                clocks.review(now, &self.voters);
+            }
+        }
+    }
+
+    /// How far each running node's time is ahead of the true time, in microseconds.
+    fn errors(&self) -> Vec<i64> {
+        let time = |node: usize| Some(self.nodes[node].as_ref()?.agreed().read(self.now(node)).wall);
+        (0..self.nodes.len()).filter_map(time).map(|time| ahead_us(time, Wall(START + self.mono.0))).collect()
+    }
+
+    fn survey(&self, node: usize) -> Survey {
+        self.nodes[node].as_ref().unwrap().survey(self.now(node), &self.voters).unwrap()
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(48))]
+
+    #[test]
+    fn one_wrong_clock_moves_no_nodes_time_by_more_than_half_the_tolerance(
+        voters in 3usize..=5,
+        offsets in prop::collection::vec(prop_oneof![-99 * HOUR..99 * HOUR, -2 * SECOND..2 * SECOND], 1..5),
+    ) {
+        let mut all = vec![0; voters];
+        all[0] = offsets[0];
+        let mut room = Room::of(&all);
+        for offset in offsets {
+            room.offsets[0] = offset;
+            room.pass(2);
+            prop_assert!(room.errors().iter().all(|error| error.unsigned_abs() <= SLACK.0), "{:?}", room.errors());
+        }
+    }
+}
+
+#[test]
+fn a_wrong_clock_is_outvoted_also_while_a_voter_is_down() {
+    for (voters, offset) in [(3, HOUR), (3, -HOUR), (4, HOUR), (4, -HOUR)] {
+        let mut room = Room::of(&vec![0; voters]);
+        room.nodes[1] = None;
+        room.pass(5);
+        room.offsets[0] = offset;
+        room.pass(20);
+        assert_eq!(room.errors(), vec![0; voters - 1]);
+        assert_eq!(room.survey(2).skews_us[..2], [(NodeId(2), 0), (NodeId(0), offset)]);
+    }
+}
+
+#[test]
+fn a_replica_that_starts_with_a_clock_behind_learns_the_time_from_half_of_the_voters() {
+    let mut room = Room::of(&[-HOUR, 0, 0, 0]);
+    room.nodes[1] = None;
+    room.start(0, Wall(0));
+    room.pass(5);
+    assert!(room.errors().iter().all(|error| error.unsigned_abs() <= SLACK.0), "{:?}", room.errors());
+}
+
+#[test]
+fn clocks_that_are_split_evenly_agree_on_the_earlier_time() {
+    let room = Room::of(&[0, 0, 3 * SECOND, 3 * SECOND]);
+    assert_eq!(room.errors(), [0; 4]);
+    assert_eq!((room.survey(3).skews_us[0], room.survey(3).opposed_by), ((NodeId(3), 3 * SECOND), vec![]));
+}
+
+#[test]
+fn a_majoritys_jump_ahead_is_followed_at_once() {
+    let mut room = Room::of(&[0; 3]);
+    room.offsets = vec![72 * HOUR, 72 * HOUR, 0];
+    room.pass(1);
+    assert_eq!(room.errors(), [72 * HOUR; 3]);
+}
+
+#[test]
+fn after_a_majoritys_jump_back_the_time_runs_at_nine_tenths_until_the_clocks_catch_up() {
+    let mut room = Room::of(&[10 * SECOND; 4]);
+    room.offsets = vec![0; 4];
+    room.pass(20);
+    room.start(0, Wall(START));
+    room.pass(30);
+    assert_eq!(room.errors(), [5 * SECOND; 4]);
+    assert_eq!(room.survey(0).lead, Span::from_secs(5));
+    room.pass(50);
+    assert_eq!(room.errors(), [0; 4]);
+}
+
+#[test]
+fn a_cluster_whose_log_is_ahead_of_its_clocks_goes_on_from_the_log() {
+    let mut room = Room::of(&[0; 3]);
+    (0..3).for_each(|node| room.start(node, Wall(START + room.mono.0 + HOUR as u64)));
+    room.pass(10);
+    assert_eq!(room.errors(), [HOUR - SECOND; 3]);
+}
+
+#[test]
+fn readings_that_waited_during_a_stall_do_not_turn_the_time_back() {
+    let mut room = Room::of(&[0; 3]);
+    let late = room.nodes[1].as_ref().unwrap().reading(room.now(1));
+    room.mono = room.mono + Span::from_secs(20);
+    let now = room.now(0);
+    let clocks = room.nodes[0].as_mut().unwrap();
+    room.voters[1..].iter().for_each(|peer| clocks.hear(now.mono, *peer, late));
+    clocks.review(now, &room.voters);
+    assert_eq!(clocks.agreed().read(now), now);
+}
+
+#[test]
+fn a_leader_that_has_heard_no_majority_stays_at_the_time_of_its_log() {
+    let (now, voters) = (Now { mono: Mono(7), wall: Wall(START) }, [1, 2, 3].map(NodeId));
+    let time = |rules: Switches| {
+        let mut clocks = Clocks::new(NodeId(1), false, &rules, now);
+        clocks.resume(now.mono, Wall(5));
+        clocks.review(now, &voters);
+        assert_eq!(clocks.survey(now, &voters), None);
+        clocks.agreed().read(now).wall
+    };
+    assert_eq!(time(Switches::all_on()), Wall(5));
+    assert_eq!(time(Switches::all_on().without(Rule::MajorityConfirmsTime)), now.wall);
+}
+
+#[test]
+fn a_replica_names_the_voters_that_keep_it_from_a_quorum() {
+    let mut room = Room::of(&[0; 4]);
+    let now = room.now(0);
+    let other = Reading { wall: now.wall, floor: Wall(START - HOUR as u64) };
+    for (peer, opposed) in [(1, vec![]), (2, vec![NodeId(1), NodeId(2)])] {
+        room.nodes[0].as_mut().unwrap().hear(now.mono, NodeId(peer), other);
+        assert_eq!(room.survey(0).opposed_by, opposed);
+    }
+}

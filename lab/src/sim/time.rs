@@ -1,0 +1,77 @@
+//! The wall clocks of simulated nodes, and the time that they agree on.
+//!
+//! Each message between nodes carries its sender's reading. The core's `Clocks` sees a monotonic clock without the
+//! skips of timers that a user has fired.
+
+use quorumscope_core::clocks::{Clocks, Reading};
+use quorumscope_core::record::Endpoint;
+use quorumscope_core::types::{LogIndex, Mono, Now, RecordId, Span, Time, Wall};
+
+use super::subject::Subject;
+use super::world::{Node, World};
+use crate::check::property::LOG_TIME;
+
+impl<P: Subject> Node<P> {
+    /// Its own clocks. A wall clock that has jumped to before the start of the run shows 0.
+    fn own_time(&self, steady: Wall) -> Now {
+        Now { mono: Mono(steady.0), wall: Wall(steady.0.saturating_add_signed(self.jumped_us)) }
+    }
+
+    /// Its clocks for a step of the protocol, as of the last review.
+    pub(crate) fn agreed_time(&self, at: Time) -> Now {
+        let read = self.clock.read(at);
+        Now { mono: read.mono, wall: self.clocks.agreed().read(self.own_time(read.wall)).wall }
+    }
+}
+
+impl<P: Subject> World<P> {
+    /// A node that starts knows only its own clock and its store.
+    pub(crate) fn start_clocks(&mut self, index: usize) {
+        let Some(node) = self.nodes.get_mut(index) else { return };
+        let (now, image) = (node.own_time(node.clock.read(self.now).wall), &node.disk.image);
+        node.clocks = Clocks::new(node.id, self.trust.is_some(), &P::rules(&self.config), now);
+        let of_snapshot = image.snapshot.as_ref().map(|snapshot| snapshot.meta.log_time);
+        node.clocks.resume(now.mono, image.log.last().map(|last| last.log_time).max(of_snapshot).unwrap_or_default());
+    }
+
+    /// The reading on a message that leaves now.
+    pub(crate) fn reading_of(&self, from: Endpoint) -> Reading {
+        let Endpoint::Node(from) = from else { return Reading::default() };
+        let node = self.position(from).and_then(|index| self.nodes.get(index));
+        node.map(|node| node.clocks.reading(node.own_time(node.clock.read(self.now).wall))).unwrap_or_default()
+    }
+
+    /// A message with this reading arrives at a node.
+    pub(crate) fn hear_clock(&mut self, index: usize, from: Endpoint, reading: Reading) {
+        if let (Endpoint::Node(from), Some(node)) = (from, self.nodes.get_mut(index)) {
+            node.clocks.hear(Mono(node.clock.read(self.now).wall.0), from, reading);
+        }
+    }
+
+    /// Reviews a node's time before a step, if that is due.
+    pub(crate) fn review_time(&mut self, index: usize) {
+        let Some(node) = self.nodes.get_mut(index) else { return };
+        let now = node.own_time(node.clock.read(self.now).wall);
+        if node.clocks.is_due(now) {
+            let voters = &node.protocol.as_ref().and_then(Subject::members).unwrap_or(&self.members).voters;
+            node.clocks.review(now, voters);
+            self.time_bound.voters(voters.len());
+        }
+    }
+
+    /// Shows the checker all clocks. A change of a clock calls this before and after.
+    pub(crate) fn watch_clocks(&mut self) {
+        let ahead = |node: &Node<P>| Span(node.jumped_us.try_into().unwrap_or_default());
+        self.time_bound.see(&mut self.nodes.iter().map(|node| (node.clock.read(self.now).wall, ahead(node))));
+    }
+
+    /// Checks the log time of an entry that has committed. One that is not ahead of the true time needs no check.
+    pub(crate) fn watch_log_time(&mut self, index: LogIndex, cause: RecordId) {
+        if self.checks.decided_entry(index).is_some_and(|entry| entry.log_time.0 > self.now.0) {
+            self.watch_clocks();
+            if let Some(detail) = self.checks.decided_entry(index).and_then(|entry| self.time_bound.judge(entry)) {
+                self.violate(None, Some(cause), LOG_TIME, detail);
+            }
+        }
+    }
+}
