@@ -8,6 +8,8 @@ mod act;
 mod agreement;
 #[cfg(test)]
 mod byzantine_tests;
+#[cfg(test)]
+mod clock_tests;
 mod document;
 mod draw;
 mod error;

@@ -200,6 +200,12 @@ macro_rules! one_of {
                 }
             }
 
+            fn time_tolerance(config: &AnyConfig) -> Span {
+                match config {
+                    $(AnyConfig::$name(config) => <$protocol>::time_tolerance(config),)+
+                }
+            }
+
             fn voters(config: &AnyConfig) -> &[NodeId] {
                 match config {
                     $(AnyConfig::$name(config) => <$protocol>::voters(config),)+

@@ -57,10 +57,10 @@ impl<P: Subject> World<P> {
     pub(crate) fn start_liar(&mut self, index: usize) {
         let blank = P::machine(&self.config, self.setup.machine);
         let Some(node) = self.nodes.get_mut(index) else { return };
+        let now = node.agreed_time(self.now);
         let Some(liar) = &mut node.liar else { return };
         let seed =
             Rng::new(self.setup.seed, concern::LIARS + u64::from(node.id.0)).bits() ^ u64::from(node.incarnation.0);
-        let now = node.agreed_time(self.now);
         liar.broken = false;
         liar.copy = liar
             .plan

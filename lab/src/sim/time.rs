@@ -7,6 +7,7 @@ use quorumscope_core::clocks::{Clocks, Reading};
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{LogIndex, Mono, Now, RecordId, Span, Time, Wall};
 
+use super::recorder::Stamp;
 use super::subject::Subject;
 use super::world::{Node, World};
 use crate::check::property::LOG_TIME;
@@ -25,6 +26,13 @@ impl<P: Subject> Node<P> {
 }
 
 impl<P: Subject> World<P> {
+    /// The stamp for a record at a node. Reads the node's clock only if recording is on.
+    pub(crate) fn stamp(&self, index: usize, cause: Option<RecordId>) -> Stamp {
+        let node = self.nodes.get(index).filter(|_| self.recorder.is_on());
+        let node = node.map(|node| (node.id, node.clock.read(self.now).mono));
+        Stamp { at: self.now, cause, node }
+    }
+
     /// A node that starts knows only its own clock and its store.
     pub(crate) fn start_clocks(&mut self, index: usize) {
         let Some(node) = self.nodes.get_mut(index) else { return };

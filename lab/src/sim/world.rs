@@ -343,13 +343,6 @@ where
         })
     }
 
-    /// The stamp for a record at a node. Reads the node's clock only if recording is on.
-    pub(crate) fn stamp(&self, index: usize, cause: Option<RecordId>) -> Stamp {
-        let node = self.nodes.get(index).filter(|_| self.recorder.is_on());
-        let node = node.map(|node| (node.id, node.clock.read(self.now).mono));
-        Stamp { at: self.now, cause, node }
-    }
-
     /// A node's position.
     pub(crate) fn position(&self, id: NodeId) -> Option<usize> {
         let guess = (id.0 as usize).wrapping_sub(1);

@@ -232,8 +232,17 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
         tokio::task::yield_now().await;
     }
 
+    /// All groups share one time. The admitted nodes vote on it, or else the voters of the first group.
+    fn agree_on_time(&mut self) {
+        let first = self.groups.values().next().map(|group| &group.raft().membership().voters);
+        let voters = self.admitted.as_ref().or(first).map_or(&[][..], Vec::as_slice);
+        let log_time = || self.groups.values().map(|group| group.executor.last_log_time()).max().unwrap_or_default();
+        self.peers.agree_on_time(&mut self.clock, voters, log_time);
+    }
+
     /// Handles all that is ready, starts writes and sends messages. It never blocks.
     pub fn turn(&mut self, events: &mut Vec<Event>) {
+        self.agree_on_time();
         for _ in 0..PACKETS_PER_TURN {
             let Some((from, packet)) = self.first.take().or_else(|| self.packets.try_recv().ok()) else { break };
             match packet.split_first() {

@@ -104,6 +104,7 @@ impl<P: Native> EventLoop<P> {
         let (mut timer, mut armed) = (std::pin::pin!(timer), Mono(0));
         loop {
             self.carry_out();
+            self.agree_on_time();
             if self.may_stop() {
                 return;
             }
@@ -142,6 +143,15 @@ impl<P: Native> EventLoop<P> {
             let ready = std::iter::from_fn(|| controls.try_recv().ok());
             ready.take(EVENTS_PER_TURN).for_each(|control| self.on_control(control));
             self.submit();
+        }
+    }
+
+    /// A node that has only the relay uses its own wall clock.
+    fn agree_on_time(&mut self) {
+        if let Some(peers) = &self.peers {
+            let voters = self.executor.protocol().latest_voters();
+            peers.agree_on_time(&mut self.clock, voters, || self.executor.last_log_time());
+            self.executor.set_clock(self.clock);
         }
     }
 

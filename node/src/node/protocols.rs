@@ -4,7 +4,7 @@ use quorumscope_core::protocols::raft::{self, AllOn, Raft};
 use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft};
 use quorumscope_core::record::{AnyMessage, Recordable};
 use quorumscope_core::replica::epoch::Epochs;
-use quorumscope_core::types::LogIndex;
+use quorumscope_core::types::{LogIndex, NodeId};
 
 /// A protocol that the native node runs.
 pub(crate) trait Native:
@@ -18,6 +18,9 @@ pub(crate) trait Native:
         None
     }
 
+    /// The voters of the newest configuration that it knows.
+    fn latest_voters(&self) -> &[NodeId];
+
     /// Unwraps a message that came through the relay. Only Raft nodes talk through it.
     fn own(_message: AnyMessage) -> Option<Self::Message> {
         None
@@ -25,6 +28,10 @@ pub(crate) trait Native:
 }
 
 impl Native for Raft<AllOn> {
+    fn latest_voters(&self) -> &[NodeId] {
+        &self.membership().voters
+    }
+
     fn leader_commit(message: &raft::Message) -> Option<LogIndex> {
         if let raft::Message::InstallSnapshot(part) = message {
             return Some(part.meta.index);
@@ -37,12 +44,28 @@ impl Native for Raft<AllOn> {
     }
 }
 
-impl Native for paxos::Paxos<AllOn> {}
+impl Native for paxos::Paxos<AllOn> {
+    fn latest_voters(&self) -> &[NodeId] {
+        &self.membership().voters
+    }
+}
 
-impl Native for Epochs<pbft::Pbft<AllOn>> {}
+impl Native for Epochs<pbft::Pbft<AllOn>> {
+    fn latest_voters(&self) -> &[NodeId] {
+        &self.members().voters
+    }
+}
 
-impl Native for Epochs<hybrid::Hybrid<AllOn>> {}
+impl Native for Epochs<hybrid::Hybrid<AllOn>> {
+    fn latest_voters(&self) -> &[NodeId] {
+        &self.members().voters
+    }
+}
 
 impl Native for Epochs<hotstuff::HotStuff<AllOn>> {
     const LEADERS_ROTATE: bool = true;
+
+    fn latest_voters(&self) -> &[NodeId] {
+        &self.members().voters
+    }
 }

@@ -5,6 +5,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use quorumscope_core::clocks::Agreed;
 use quorumscope_core::executor;
 use quorumscope_core::types::{Mono, Now, Time, Wall};
 
@@ -14,19 +15,28 @@ pub struct Clock {
     started: Mono,
     started_at: Time,
     epoch_unix_us: u64,
+    agreed: Agreed,
+    /// The latest time that a protocol may see.
+    limit: Option<Wall>,
 }
 
 impl Clock {
     /// A clock whose global time counts from this moment of unix time.
     #[must_use]
     pub fn since_epoch(epoch_unix_us: u64) -> Self {
-        Self { started: mono(), started_at: Time(unix_now_us().saturating_sub(epoch_unix_us)), epoch_unix_us }
+        let started_at = Time(unix_now_us().saturating_sub(epoch_unix_us));
+        Self { started: mono(), started_at, epoch_unix_us, agreed: Agreed::default(), limit: None }
     }
 
-    /// Both readings for one step.
+    /// Both readings for one step. The wall time is the one that a majority confirms, once the node has direct links.
     #[must_use]
     pub fn now(&self) -> Now {
-        Now { mono: mono(), wall: Wall(unix_now_us()) }
+        let now = self.agreed.read(own_now());
+        Now { wall: self.limit.map_or(now.wall, |limit| now.wall.min(limit)), ..now }
+    }
+
+    pub(crate) fn follow(&mut self, agreed: Agreed, limit: Option<Wall>) {
+        (self.agreed, self.limit) = (agreed, limit);
     }
 
     /// The estimate of global time that belongs to a reading of the monotonic clock. It never steps back.
@@ -55,6 +65,11 @@ impl executor::Clock for Clock {
     fn global(&self, mono: Mono) -> Time {
         self.global(mono)
     }
+}
+
+/// This machine's own clocks.
+pub(crate) fn own_now() -> Now {
+    Now { mono: mono(), wall: Wall(unix_now_us()) }
 }
 
 /// The wall clock in microseconds of unix time; 0 before 1970.

@@ -8,6 +8,7 @@ mod admin;
 mod auth;
 mod body;
 pub mod client;
+mod clock;
 mod commits;
 mod connections;
 mod elsewhere;

@@ -75,7 +75,7 @@ fn honest(scenario: &mut Scenario) {
     scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Byzantine { .. })));
 }
 
-const CASES: [Case; 73] = [
+const CASES: [Case; 74] = [
     ("late-heartbeat", "followers that keep what follows", |scenario| {
         scenario.rules_off.push(Rule::KeepMatchingSuffix);
     }),
@@ -251,6 +251,7 @@ const CASES: [Case; 73] = [
     ("answer-twice", "a leader that answers once", |scenario| {
         scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::AnswerTwice(_))));
     }),
+    ("wrong-clock", "a leader that trusts its clock", |scenario| scenario.rules_off.push(Rule::MajorityConfirmsTime)),
     ("unknown-outcome", "a client that never gives up", |scenario| scenario.clients[0].attempts = 0),
     ("overload", "no bound on what is uncommitted", |scenario| {
         scenario.settings.raft.config.max_uncommitted_bytes = 1 << 20

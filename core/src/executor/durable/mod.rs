@@ -331,6 +331,12 @@ impl<P: Protocol, M, H> Durable<P, M, H> {
         &self.log
     }
 
+    /// The log time of the last entry, which a snapshot may have replaced. 0 before the first.
+    pub fn last_log_time(&self) -> Wall {
+        let of_snapshot = self.snapshot.as_ref().map(|snapshot| snapshot.meta.log_time);
+        self.log.last().map(|last| last.log_time).max(of_snapshot).unwrap_or_default()
+    }
+
     /// The newest snapshot. It may not be durable yet.
     pub fn snapshot(&self) -> Option<&Arc<Snapshot>> {
         self.snapshot.as_ref()

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use quorumscope_core::entry::{Entry, EntryKind, Proposal};
 use quorumscope_core::log::Log;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocols::paxos::Vote;
+use quorumscope_core::protocols::paxos::{Vote, log_time_after};
 use quorumscope_core::quorum::majority;
 use quorumscope_core::record::{AnyHard, Role};
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Term, Time};

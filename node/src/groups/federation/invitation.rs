@@ -5,16 +5,14 @@
 
 use std::fmt;
 use std::str::FromStr;
-use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use quorumscope_core::crypto::{Ed25519Signer, Hash256, Identity};
-use quorumscope_core::types::{Span, Wall};
+use quorumscope_core::types::Wall;
 use quorumscope_federation::join::{Application, Grant, Permissions, Token};
 use quorumscope_federation::types::{decode, encode};
 
-use crate::os::clock::unix_now_us;
 use crate::os::entropy::NoEntropy;
 use crate::setup::config::{Capacity, Member, NodeConfig, applicant};
 use crate::setup::keys::SecretKey;
@@ -29,15 +27,14 @@ pub struct Invitation(Token, [u8; 32]);
 pub struct NotAnInvitation;
 
 impl Invitation {
-    /// Signs an invitation to the federation `cluster` with this node's key.
+    /// Signs an invitation to the federation `cluster` with this node's key. It ends at the log time `expires`.
     pub(crate) fn issue(
         config: &NodeConfig,
         cluster: Hash256,
-        lasts: Duration,
+        expires: Wall,
         permissions: Permissions,
     ) -> Result<Self, NoEntropy> {
         let (issuer, secret) = (config.node.id, SecretKey::generate()?.bytes());
-        let expires = Wall(unix_now_us()) + Span(lasts.as_micros().try_into().unwrap_or(u64::MAX));
         let signer = Ed25519Signer::new(Identity::Node(issuer), config.secret());
         Ok(Self(Token::issue(Grant { cluster, issuer, expires, permissions }, &signer, secret), secret))
     }

@@ -168,7 +168,7 @@ async fn greet(
     session: &Session,
     dialled: Option<NodeId>,
 ) -> Result<Hello, Failure> {
-    let own = &shared.hello;
+    let own = &Hello { clock: Some(shared.time.reading()), ..shared.hello.clone() };
     let theirs = exchange(socket, own.seal(shared.config.key(), &session.nonce)).await?;
     let opened = Hello::open(&theirs, session, own.cluster);
     let node = opened.as_ref().ok().map(|(hello, _)| hello.node);
@@ -208,8 +208,9 @@ async fn serve(shared: Arc<Shared>, socket: Socket, hello: Hello, dialled: bool)
         _ => shared.hello.zone.as_ref().zip(hello.zone.as_ref()).is_some_and(|(own, theirs)| own != theirs),
     };
     let link = Arc::new(Link::new(shared.config.node.emulated_latency.filter(|_| far)));
+    shared.time.on_hello(hello.node, hello.clock);
     if shared.table().attach(&hello, dialled, &link) {
-        let reason = link.run(socket, hello.node, &shared.inbox).await;
+        let reason = link.run(socket, hello.node, &shared.inbox, &shared.time).await;
         shared.table().detach(hello.node, &link, &reason);
     }
 }

@@ -6,6 +6,7 @@
 //! The signature covers the sender's key and a value exported from the TLS session (RFC 8446 §7.5). That value is the
 //! nonce: both ends contribute to it, so a hello holds on one connection only.
 
+use quorumscope_core::clocks::Reading;
 use quorumscope_core::crypto::{Hash256, Hasher256, PublicKey, Signature};
 use quorumscope_core::types::{Incarnation, NodeId};
 use quorumscope_core::wire;
@@ -40,6 +41,8 @@ pub(super) struct Hello {
     pub max_format: Option<u8>,
     pub api: Option<String>,
     pub zone: Option<String>,
+    /// Its clocks when it sent the hello. Earlier releases send none.
+    pub clock: Option<Reading>,
 }
 
 /// What TLS established.
@@ -107,6 +110,7 @@ impl Hello {
             max_format: Some(config.offered_format()),
             api: own.map(|own| own.api.clone()),
             zone: own.and_then(|own| own.zone.clone()),
+            clock: None,
         })
     }
 

@@ -27,6 +27,7 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::tungstenite::{Error, Message};
 
+use super::clocks::Time;
 use super::{INBOX_PAYLOADS, MAX_PAYLOAD_BYTES, lock};
 
 /// What one link may hold unsent: three of the largest payloads.
@@ -124,29 +125,40 @@ impl Link {
         true
     }
 
+    pub(super) fn ping(&self) {
+        self.ping_due.store(true, Relaxed);
+        self.work.notify_one();
+    }
+
     pub(super) fn close(&self) {
         self.closed.notify_one();
     }
 
     /// Serves the connection until it ends, and returns the reason.
-    pub(super) async fn run(&self, socket: Socket, from: NodeId, inbox: &mpsc::Sender<(NodeId, Bytes)>) -> String {
+    pub(super) async fn run(
+        &self,
+        socket: Socket,
+        from: NodeId,
+        inbox: &mpsc::Sender<(NodeId, Bytes)>,
+        time: &Time,
+    ) -> String {
         let (transport, _) = socket.get_ref().get_ref();
         let heard = Arc::clone(&transport.reader().get_ref().heard);
         let (sink, stream) = socket.split();
         tokio::select! {
             biased;
             () = self.closed.notified() => "a newer connection replaced it".into(),
-            Err(error) = self.write(sink) => error.to_string(),
-            reason = self.read(stream, from, inbox) => reason,
+            Err(error) = self.write(sink, time) => error.to_string(),
+            reason = self.read(stream, from, inbox, time) => reason,
             () = self.watch(&heard) => "it answers no ping".into(),
         }
     }
 
-    async fn write(&self, mut sink: SplitSink<Socket, Message>) -> Result<Infallible, Error> {
+    async fn write(&self, mut sink: SplitSink<Socket, Message>, time: &Time) -> Result<Infallible, Error> {
         loop {
             let next_due = loop {
                 if self.ping_due.swap(false, Relaxed) {
-                    sink.feed(Message::Ping(Bytes::new())).await?;
+                    sink.feed(Message::Ping(time.ping().into())).await?;
                 }
                 match self.pop() {
                     Ok(payload) => sink.feed(Message::Binary(payload)).await?,
@@ -178,6 +190,7 @@ impl Link {
         mut stream: SplitStream<Socket>,
         from: NodeId,
         inbox: &mpsc::Sender<(NodeId, Bytes)>,
+        time: &Time,
     ) -> String {
         loop {
             match stream.next().await {
@@ -186,7 +199,8 @@ impl Link {
                     deliver(inbox, from, payload).await;
                     self.stalled.store(false, Relaxed);
                 }
-                Some(Ok(Message::Ping(_) | Message::Pong(_))) => {}
+                Some(Ok(Message::Ping(payload))) => time.on_ping(from, &payload),
+                Some(Ok(Message::Pong(_))) => {}
                 Some(Ok(Message::Text(_) | Message::Frame(_))) => return "it sent a frame that is not binary".into(),
                 Some(Err(Error::Io(error))) if error.kind() == io::ErrorKind::UnexpectedEof => break,
                 Some(Err(error)) => return error.to_string(),
@@ -201,8 +215,7 @@ impl Link {
         while silent < SILENT_INTERVALS {
             sleep(PING_INTERVAL).await;
             silent = if heard.swap(false, Relaxed) || self.stalled.load(Relaxed) { 0 } else { silent + 1 };
-            self.ping_due.store(true, Relaxed);
-            self.work.notify_one();
+            self.ping();
         }
     }
 }

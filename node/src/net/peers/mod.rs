@@ -6,11 +6,13 @@
 //! - `connect` dials every member of the configuration and accepts any node that the cluster's authority certified.
 //! - `hello` decides whether the two ends belong together.
 //! - `link` moves the bytes.
+//! - `clocks` compares the nodes' wall clocks.
 //! - `table` holds what this node knows of each peer.
 //!
 //! Two nodes that list each other have two links. Both send over the one that the lower id dialled, so that TCP
 //! acknowledgements travel with the replies. The other link takes over when that one fails.
 
+mod clocks;
 mod connect;
 mod hello;
 mod link;
@@ -33,6 +35,7 @@ use crate::os::entropy::NoEntropy;
 use crate::os::lock;
 use crate::setup::config::NodeConfig;
 use crate::setup::tls::{self, TlsAcceptor, TlsConnector, TlsError};
+pub(crate) use clocks::{ClockReport, Finding};
 use hello::Hello;
 use table::Table;
 
@@ -96,6 +99,7 @@ struct Shared {
     connector: TlsConnector,
     inbox: mpsc::Sender<(NodeId, Bytes)>,
     table: Mutex<Table>,
+    time: clocks::Time,
 }
 
 impl Peers {
@@ -142,7 +146,8 @@ impl Peers {
         let (acceptor, connector) = tls::peer_ends(config)?;
         let (inbox, receiver) = mpsc::channel(INBOX_PAYLOADS);
         let table = Mutex::new(Table::new(config));
-        let shared = Arc::new(Shared { config: config.clone(), hello, acceptor, connector, inbox, table });
+        let time = clocks::Time::new(config.node.id, config.cluster.protocol);
+        let shared = Arc::new(Shared { config: config.clone(), hello, acceptor, connector, inbox, table, time });
         let mut tasks = JoinSet::new();
         tasks.spawn(connect::accept(Arc::clone(&shared), listener));
         for member in config.cluster.dialled().filter(|member| member.id != config.node.id) {

@@ -63,6 +63,10 @@ impl Table {
         queued
     }
 
+    pub(super) fn ping_all(&self) {
+        self.peers.values().filter_map(Peer::link).for_each(|link| link.ping());
+    }
+
     pub(super) fn list(&self) -> Vec<PeerInfo> {
         let info = |(node, peer): (&NodeId, &Peer)| PeerInfo {
             node: *node,

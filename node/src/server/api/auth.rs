@@ -15,8 +15,8 @@ use quorumscope_core::crypto::Signature;
 use super::kv;
 use super::problem::Problem;
 use super::shell::Api;
+use crate::net::peers::Peers;
 use crate::node::handle::InSession;
-use crate::os::clock::unix_now_us;
 use crate::os::lock;
 use crate::setup::config::{NodeConfig, Signer};
 use crate::setup::keys;
@@ -41,22 +41,27 @@ pub(super) struct Signed<'a> {
 
 impl<S> Api<S> {
     pub(super) fn authenticate(&self, headers: &HeaderMap) -> Result<Arc<Capability>, Problem> {
-        self.tokens.authenticate(&self.config, headers)
+        self.tokens.authenticate(&self.config, &self.peers, headers)
     }
 }
 
 impl Tokens {
-    pub(super) fn authenticate(&self, config: &NodeConfig, headers: &HeaderMap) -> Result<Arc<Capability>, Problem> {
+    pub(super) fn authenticate(
+        &self,
+        config: &NodeConfig,
+        peers: &Peers,
+        headers: &HeaderMap,
+    ) -> Result<Arc<Capability>, Problem> {
         let value = headers.get(AUTHORIZATION).and_then(|value| value.as_bytes().split_at_checked("Bearer ".len()));
         let Some((_, token)) = value.filter(|(scheme, _)| scheme.eq_ignore_ascii_case(b"Bearer ")) else {
             return Err(Problem::unauthorized("send a token in the header `Authorization: Bearer TOKEN`"));
         };
         let mut tokens = lock(&self.0);
         if let Some(capability) = tokens.get(token) {
-            return check_expiry(capability).map(|()| capability.clone());
+            return check_expiry(capability, peers).map(|()| capability.clone());
         }
         let text = str::from_utf8(token).map_err(|_| TokenError::Malformed)?;
-        let verified = Capability::verify(text, &config.federation.security.token_key, config.cluster.id, now_s());
+        let verified = Capability::verify(text, &config.federation.security.token_key, config.cluster.id, now_s(peers));
         let capability = Arc::new(verified?);
         if tokens.len() >= CACHED_TOKENS {
             tokens.clear();
@@ -72,8 +77,8 @@ impl From<TokenError> for Problem {
     }
 }
 
-pub(super) fn check_expiry(capability: &Capability) -> Result<(), Problem> {
-    if now_s() < capability.expires_s { Ok(()) } else { Err(TokenError::Expired.into()) }
+pub(super) fn check_expiry(capability: &Capability, peers: &Peers) -> Result<(), Problem> {
+    if now_s(peers) < capability.expires_s { Ok(()) } else { Err(TokenError::Expired.into()) }
 }
 
 pub(super) fn permit(capability: &Capability, operation: Operation, key: &str) -> Result<(), Problem> {
@@ -122,8 +127,8 @@ impl<'a> Signed<'a> {
         Ok(Capability { subject, operations, prefixes, expires_s: u64::MAX, cluster: self.cluster })
     }
 
-    pub(super) fn verify_opening(&self, signed_at: Option<u64>) -> Result<(), Problem> {
-        let recent = signed_at.filter(|at| at.abs_diff(now_s()) <= SIGNED_AT_TOLERANCE_S);
+    pub(super) fn verify_opening(&self, signed_at: Option<u64>, peers: &Peers) -> Result<(), Problem> {
+        let recent = signed_at.filter(|at| at.abs_diff(now_s(peers)) <= SIGNED_AT_TOLERANCE_S);
         let stale = || Problem::unauthorized("Signed-At must be the current unix time in seconds; check the clock");
         self.verify(&session_message(self.cluster, recent.ok_or_else(stale)?))
     }
@@ -137,6 +142,7 @@ fn refusal() -> Problem {
     Problem::unauthorized("Signed-By must hold a signer of this cluster, a colon, and its signature of this request")
 }
 
-fn now_s() -> u64 {
-    unix_now_us() / 1_000_000
+/// One wrong clock neither ends a token nor revives it.
+fn now_s(peers: &Peers) -> u64 {
+    peers.wall().0 / 1_000_000
 }

@@ -22,6 +22,7 @@ use super::body::Response;
 use super::problem::Problem;
 use super::route::{header, parameter};
 use super::{Api, auth, kv};
+use crate::net::peers::Peers;
 use crate::node::handle::{Commit, Commits, Handle};
 use crate::setup::token::{Capability, Operation as Action};
 
@@ -30,6 +31,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 struct Stream {
     node: Handle,
+    peers: Peers,
     capability: Arc<Capability>,
     after: LogIndex,
     /// The text to send before it asks for more.
@@ -49,7 +51,7 @@ impl Api {
         let permit = self.streams.clone().try_acquire_owned().map_err(busy)?;
         let applied = self.observe().await?.status.applied;
         let (node, after) = (self.context.node.clone(), asked.unwrap_or(applied));
-        let mut stream = Stream { node, capability, after, first: None, _permit: permit };
+        let mut stream = Stream { node, peers: self.peers.clone(), capability, after, first: None, _permit: permit };
         stream.first = Some(if after < applied {
             let commits = self.in_time(stream.node.commits_after(after)).await?.ok_or_else(Problem::stopped)?;
             stream.events(commits.map_err(|gone| Problem::new(StatusCode::GONE, "compacted", gone.to_string()))?)
@@ -74,7 +76,7 @@ impl Stream {
             return Some(first);
         }
         let commits = tokio::time::timeout(KEEP_ALIVE, self.node.commits_after(self.after)).await;
-        auth::check_expiry(&self.capability).ok()?;
+        auth::check_expiry(&self.capability, &self.peers).ok()?;
         let Ok(commits) = commits else { return Some(":\n\n".into()) };
         Some(self.events(commits?.ok()?))
     }

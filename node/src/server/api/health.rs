@@ -17,7 +17,7 @@ use serde_json::json;
 
 use super::body::{self, Response};
 use super::problem::Problem;
-use super::status;
+use super::{clock, status};
 use crate::net::peers::Peers;
 use crate::node::observed::{Observed, Reading};
 use crate::setup::config::NodeConfig;
@@ -70,6 +70,7 @@ const CHECKS: &[Row] = &[
     Row { name: "replication", check: |_, reading| replication(&reading.now), gates_ready: false },
     Row { name: "capacity", check: |_, reading| capacity(reading), gates_ready: false },
     Row { name: "capacity", check: |_, reading| disk_wait(reading.now.disk_wait), gates_ready: true },
+    Row { name: "clock", check: |node, _| clock::check(&node.peers.clock_report()), gates_ready: true },
 ];
 
 /// The worst result under each name, and the first reason why the node is not ready.

@@ -93,7 +93,7 @@ impl Api {
     pub(super) async fn open_session(&self, activity: &Activity, head: &Parts) -> Result<Response, Problem> {
         let signed_at = header(head, "signed-at")?;
         match Signed::of(head, &self.context.config)? {
-            Some(signed) => signed.verify_opening(signed_at)?,
+            Some(signed) => signed.verify_opening(signed_at, &self.peers)?,
             None => drop(self.authenticate(&head.headers)?),
         }
         activity.trust();

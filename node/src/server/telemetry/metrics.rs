@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use quorumscope_core::protocol::Role;
 use quorumscope_core::record::Detail;
 
-use crate::net::peers::Peers;
+use crate::net::peers::{ClockReport, Peers};
 use crate::node::observed::{Counters, LATENCY_BOUNDS_US, Observed, Reading};
 use crate::node::signatures;
 use crate::os::lock;
@@ -78,6 +78,7 @@ impl Meter {
 
     /// The metrics that every kind of node has.
     pub(crate) fn replicas(&self, peers: &Peers, readings: &[Reading]) -> Vec<Metric> {
+        let clocks = Metric::all(None, clocks(&peers.clock_report()));
         let peers = peers.list().into_iter().map(|peer| (peer.node.to_string(), f64::from(peer.connected)));
         let links =
             ("consensus.peer.connected", "", "1 if the peer is connected.", Value::Gauges("peer", peers.collect()));
@@ -85,7 +86,7 @@ impl Meter {
             let recent = self.recent(Instant::now(), reading.group.clone(), &reading.now.counters);
             Metric::all(reading.group.as_deref(), replica(reading, &recent))
         };
-        readings.iter().flat_map(rows).chain(Metric::all(None, [links])).collect()
+        readings.iter().flat_map(rows).chain(Metric::all(None, [links])).chain(clocks).collect()
     }
 
     fn recent(&self, at: Instant, group: Option<String>, now: &Counters) -> Recent {
@@ -149,6 +150,16 @@ fn replica(Reading { now, disk, .. }: &Reading, recent: &Recent) -> Vec<Row> {
         ("consensus.disk.log", "By", "The size of the log's files.", gauge(disk.log_bytes)),
         ("consensus.disk.snapshot", "By", "The size of the snapshot files.", gauge(disk.snapshot_bytes)),
         ("consensus.disk.format", "", "The disk format in use.", gauge(disk.format.into())),
+    ]
+}
+
+#[rustfmt::skip]
+fn clocks(ClockReport { survey, jumps, .. }: &ClockReport) -> Vec<Row> {
+    let skews = survey.iter().flat_map(|it| &it.skews_us).map(|(node, skew_us)| (node.to_string(), *skew_us as f64 / 1e6));
+    vec![
+        ("consensus.clock.skew", "s", "How far a node's wall clock is ahead of the majority's.", Value::Gauges("peer", skews.collect())),
+        ("consensus.clock.jumps", "", "Jumps of this node's wall clock by more than a second.", counter(*jumps)),
+        ("consensus.clock.lead", "s", "How far log time is ahead of the majority's wall clocks.", Value::Gauge(seconds(survey.as_ref().map_or(0, |it| it.lead.0)))),
     ]
 }
 

@@ -70,8 +70,8 @@ fn parameters(common_name: &str, names: Vec<String>) -> Result<CertificateParams
     parameters.distinguished_name = DistinguishedName::new();
     parameters.distinguished_name.push(DnType::CommonName, common_name);
     let now = rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(super::now_s());
-    // A machine whose clock is behind must accept a new certificate too.
-    parameters.not_before = now - DAY;
+    // A machine whose clock was reset must accept the certificate too.
+    parameters.not_before = rcgen::date_time_ymd(1970, 1, 1);
     parameters.not_after = now + DAY * VALID_DAYS;
     Ok(parameters)
 }

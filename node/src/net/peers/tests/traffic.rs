@@ -152,3 +152,28 @@ async fn a_busy_port_is_an_error_that_names_it() {
     let error = Peers::start(&config, Incarnation(1)).await.unwrap_err();
     assert!(error.to_string().contains(&format!("cannot listen for peers on {}", site.address(N1))), "{error}");
 }
+
+/// n2 and n3 are a majority. The time follows n2's ping only because n3's hello has brought a reading.
+#[tokio::test]
+async fn hellos_and_pings_carry_the_clocks() {
+    use futures_util::SinkExt as _;
+    use quorumscope_core::clocks::Reading;
+    use quorumscope_core::types::Wall;
+    use tokio_tungstenite::tungstenite::Message;
+
+    let (site, n3) = (Site::new(), NodeId(3));
+    let (n1, future) = (site.start(N1, 1), Reading { wall: Wall(1 << 60), floor: Wall(0) });
+    let mut sockets = Vec::new();
+    for (node, reading) in [(n3, future), (N2, Reading::default())] {
+        let config = site.config(node);
+        let hello = Hello { clock: Some(reading), ..hello(&config, 1) };
+        sockets.push(site.greet(&config, |nonce| hello.seal(config.key(), nonce)).await.0);
+    }
+    sockets[1].send(Message::Ping(postcard::to_allocvec(&future).unwrap().into())).await.unwrap();
+    // The first review takes readings of any age, so it waits until both have arrived.
+    while !matches!(futures_util::StreamExt::next(&mut sockets[1]).await.unwrap().unwrap(), Message::Pong(_)) {}
+    until(|| n1.info(n3).connected).await;
+    let mut clock = crate::Clock::since_epoch(0);
+    n1.peers.agree_on_time(&mut clock, &[N1, N2, n3], Wall::default);
+    assert!(clock.now().wall >= future.wall);
+}

@@ -1,16 +1,14 @@
 //! The status of a federation, and how nodes join and leave it.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
 use hyper::body::Incoming;
-use quorumscope_core::types::NodeId;
+use quorumscope_core::types::{NodeId, Span};
 use quorumscope_federation::cluster::{Cluster, Command, Health, Refusal, Role};
 use quorumscope_federation::join::{Admission, Departure, MAX_TOKEN_LIFE, Permissions};
 use quorumscope_federation::rules::Rules;
 use quorumscope_federation::types::{Kind, Resources};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
 
 use super::Api;
 use crate::groups::federation::{self, GROUPS, Invitation};
@@ -110,8 +108,8 @@ impl Api {
         }
         // A voter may grant every permission.
         self.require_vote().await?;
-        let lasts = Duration::from_millis(expires_ms);
-        let invitation = Invitation::issue(&self.config, self.genesis, lasts, Permissions { host, invite });
+        let expires = self.peers.log_time() + Span::from_millis(expires_ms);
+        let invitation = Invitation::issue(&self.config, self.genesis, expires, Permissions { host, invite });
         let invitation = invitation.map_err(|error| Problem::unavailable("stopped", error.to_string()))?;
         Ok(body::json(&json!({ "invitation": invitation.to_string() })))
     }
@@ -122,8 +120,9 @@ impl Api {
         let malformed = || Problem::malformed("this is not an application; `quorumscope federation join` makes one");
         let application = federation::read_application(&application).ok_or_else(malformed)?;
         self.catch_up().await?;
-        let judged = self.look(move |event_loop, cluster| {
-            let now = event_loop.clock.now().wall.max(cluster.log_time);
+        let now = self.peers.log_time();
+        let judged = self.look(move |_, cluster| {
+            let now = now.max(cluster.log_time);
             Ok(cluster.roster.clone().admit(&application, now, Rules::default()).map_err(Refusal::Join)?)
         });
         judged.await?;

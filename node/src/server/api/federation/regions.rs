@@ -44,7 +44,7 @@ impl Api {
             _ => return Ok(()),
         };
         if !matches!(route, Route::Join) {
-            self.tokens.authenticate(&self.config, &head.headers)?;
+            self.tokens.authenticate(&self.config, &self.peers, &head.headers)?;
         }
         Err(problem)
     }

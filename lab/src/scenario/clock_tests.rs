@@ -1,0 +1,42 @@
+//! Do the scenarios about clocks hold under every protocol?
+
+use quorumscope_core::rules::Rule;
+
+use super::{ProtocolName, Run, Scenario};
+
+const WRONG_CLOCK: &str = include_str!("../../../tests/scenarios/wrong-clock.toml");
+
+fn run(text: &str, protocol: ProtocolName, rules_off: &[Rule]) -> Run {
+    let nodes = if protocol.signs() { "nodes = 4" } else { "nodes = 3" };
+    let text = text.replace("\"raft\"", &format!("\"{}\"", protocol.name())).replace("nodes = 3", nodes);
+    let scenario = Scenario { rules_off: rules_off.to_vec(), ..Scenario::from_toml(&text).expect("it is a scenario") };
+    let mut run = Run::new(&scenario).expect("it can run");
+    run.set_recording(false);
+    run.run_to_end();
+    run
+}
+
+fn holds_under_every_protocol(text: &str) {
+    for protocol in ProtocolName::ALL {
+        let run = run(text, protocol, &[]);
+        assert!(run.succeeded(), "{}: {:?} {:?}", protocol.name(), run.error(), run.expectations());
+    }
+}
+
+#[test]
+fn one_wrong_clock_is_outvoted() {
+    holds_under_every_protocol(WRONG_CLOCK);
+    for protocol in [ProtocolName::Raft, ProtocolName::Paxos] {
+        assert!(!run(WRONG_CLOCK, protocol, &[Rule::MajorityConfirmsTime]).succeeded());
+    }
+}
+
+#[test]
+fn the_first_session_after_three_days_lasts() {
+    holds_under_every_protocol(include_str!("../../../tests/scenarios/weekend.toml"));
+}
+
+#[test]
+fn keys_still_expire_after_all_clocks_have_jumped_back() {
+    holds_under_every_protocol(include_str!("../../../tests/scenarios/clocks-jump-back.toml"));
+}

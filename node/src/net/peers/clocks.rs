@@ -1,0 +1,275 @@
+//! How do clock readings travel, and what does an operator hear of them?
+//!
+//! A hello carries the first reading, and each ping a new one. So payloads cost nothing more, an idle cluster stays
+//! informed, and a peer of an earlier release ignores both. Such a peer has no vote on the time.
+//!
+//! The core's [`Clocks`] decides. This file feeds it, and logs each finding once.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+
+use quorumscope_core::clocks::{Clocks, Reading, Survey, TOLERANCE};
+use quorumscope_core::entry::TICK_INTERVAL;
+use quorumscope_core::rules::AllOn;
+use quorumscope_core::types::{Mono, NodeId, Now, Span, Wall};
+
+use super::Peers;
+use crate::os::clock::{Clock, own_now};
+use crate::os::lock;
+use crate::setup::config::ProtocolKind;
+
+/// A finding counts once it has lasted this long. One late ping lasts half as long.
+const LASTS: Span = Span::from_secs(2);
+
+/// What a node knows about the cluster's clocks.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ClockReport {
+    /// The last comparison. `None` while the node hears no majority.
+    pub(crate) survey: Option<Survey>,
+    /// How often its own wall clock has jumped.
+    pub(crate) jumps: u64,
+    /// Each lasting finding as a sentence, the gravest first.
+    pub(crate) findings: Vec<(Finding, String)>,
+}
+
+/// Something that is wrong with the clocks, the gravest first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Finding {
+    /// No quorum accepts this replica's stamps.
+    Opposed,
+    /// Log time is ahead of the majority's clocks.
+    Lead,
+    /// This node's clock is off.
+    Skew(NodeId),
+}
+
+/// The clocks that the links and the event loop share.
+pub(super) struct Time {
+    watch: Mutex<Watch>,
+    /// The majority's wall clock minus this node's monotonic clock, wrapping. 0 until a majority is heard.
+    majority_us: AtomicU64,
+}
+
+struct Watch {
+    node: NodeId,
+    protocol: ProtocolKind,
+    clocks: Clocks,
+    has_resumed: bool,
+    /// The peers whose last hello had no reading.
+    older: BTreeSet<NodeId>,
+    /// Since when each finding has held, and whether it is logged.
+    open: BTreeMap<Finding, (Mono, bool)>,
+    report: ClockReport,
+}
+
+impl Peers {
+    /// Sets `clock` to the time that a majority of `voters` confirms. The owner calls it once a turn.
+    ///
+    /// `log_time` gives the time of the last entry in the node's store.
+    pub fn agree_on_time(&self, clock: &mut Clock, voters: &[NodeId], log_time: impl Fn() -> Wall) {
+        let mut watch = lock(&self.shared.time.watch);
+        let now = own_now();
+        if !watch.clocks.is_due(now) {
+            return;
+        }
+        let has_jumped = watch.review(now, voters, &log_time);
+        // A Paxos replica of an earlier release would give a leap another log time.
+        let must_step = watch.protocol == ProtocolKind::Paxos && !watch.older.is_empty();
+        let limit = must_step.then(log_time).filter(|last| *last > Wall(0)).map(|last| last + TICK_INTERVAL);
+        clock.follow(watch.clocks.agreed(), limit);
+        if let Some(survey) = &watch.report.survey {
+            self.shared.time.majority_us.store(survey.wall.0.wrapping_sub(now.mono.0), Relaxed);
+        }
+        drop(watch);
+        if has_jumped {
+            self.shared.table().ping_all();
+        }
+    }
+
+    /// The unix time: by this node's wall clock, or by the majority's if that differs by more than the tolerance.
+    #[must_use]
+    pub fn wall(&self) -> Wall {
+        let (now, offset) = (own_now(), self.shared.time.majority_us.load(Relaxed));
+        let majority = now.mono.0.wrapping_add(offset);
+        if offset != 0 && majority.abs_diff(now.wall.0) > TOLERANCE.0 { Wall(majority) } else { now.wall }
+    }
+
+    /// The log time that an entry would get now.
+    pub(crate) fn log_time(&self) -> Wall {
+        let agreed = lock(&self.shared.time.watch).clocks.agreed();
+        agreed.read(own_now()).wall.max(self.wall())
+    }
+
+    pub(crate) fn clock_report(&self) -> ClockReport {
+        lock(&self.shared.time.watch).report.clone()
+    }
+}
+
+impl Time {
+    pub(super) fn new(node: NodeId, protocol: ProtocolKind) -> Self {
+        Self { watch: Mutex::new(Watch::new(node, protocol, own_now())), majority_us: AtomicU64::new(0) }
+    }
+
+    pub(super) fn reading(&self) -> Reading {
+        lock(&self.watch).clocks.reading(own_now())
+    }
+
+    /// Takes the reading in an admitted peer's hello.
+    pub(super) fn on_hello(&self, from: NodeId, reading: Option<Reading>) {
+        let mut watch = lock(&self.watch);
+        let Some(reading) = reading else {
+            watch.older.insert(from);
+            return;
+        };
+        watch.older.remove(&from);
+        watch.clocks.hear(own_now().mono, from, reading);
+    }
+
+    /// The payload of a ping.
+    pub(super) fn ping(&self) -> Vec<u8> {
+        postcard::to_allocvec(&self.reading()).unwrap_or_default()
+    }
+
+    pub(super) fn on_ping(&self, from: NodeId, payload: &[u8]) {
+        if let Ok(reading) = postcard::from_bytes(payload) {
+            lock(&self.watch).clocks.hear(own_now().mono, from, reading);
+        }
+    }
+}
+
+impl Watch {
+    fn new(node: NodeId, protocol: ProtocolKind, now: Now) -> Self {
+        let (older, open, report) = Default::default();
+        let clocks = Clocks::new(node, protocol.is_byzantine(), &AllOn, now);
+        Self { node, protocol, clocks, has_resumed: false, older, open, report }
+    }
+
+    /// Returns whether the node's own wall clock has jumped.
+    fn review(&mut self, now: Now, voters: &[NodeId], log_time: &dyn Fn() -> Wall) -> bool {
+        if !std::mem::replace(&mut self.has_resumed, true) {
+            self.clocks.resume(now.mono, log_time());
+        }
+        let jump_us = self.clocks.jump_us(now);
+        let has_jumped = jump_us.unsigned_abs() > TOLERANCE.0;
+        if has_jumped {
+            self.report.jumps += 1;
+            let way = if jump_us < 0 { "back" } else { "ahead" };
+            tracing::warn!("the wall clock of {} jumped {} {way}", self.node, seconds(jump_us.unsigned_abs()));
+        }
+        let voters: Vec<_> = voters.iter().copied().filter(|voter| !self.older.contains(voter)).collect();
+        self.clocks.review(now, &voters);
+        self.report.survey = self.clocks.survey(now, &voters);
+        self.report.findings.clear();
+        for (finding, size_us, text) in self.report.survey.as_ref().map(measure).unwrap_or_default() {
+            self.track(now.mono, finding, size_us, text);
+        }
+        has_jumped
+    }
+
+    /// A finding opens above the tolerance and closes below half of it, so a clock at the edge is logged once.
+    fn track(&mut self, now: Mono, finding: Finding, size_us: u64, text: Option<String>) {
+        let is_logged = self.open.get(&finding).is_some_and(|(_, is_logged)| *is_logged);
+        let Some(text) = text.filter(|_| is_logged || size_us > TOLERANCE.0) else {
+            self.open.remove(&finding);
+            return match finding {
+                _ if !is_logged => {}
+                Finding::Opposed => tracing::info!("a quorum agrees with the clock of {} again", self.node),
+                Finding::Lead => tracing::info!("the wall clocks have caught up with log time"),
+                Finding::Skew(node) => tracing::info!("the wall clock of {node} is right again"),
+            };
+        };
+        let (since, is_logged) = self.open.entry(finding).or_insert((now, false));
+        if now - *since >= LASTS {
+            if !std::mem::replace(is_logged, true) {
+                tracing::warn!("{text}");
+            }
+            self.report.findings.push((finding, text));
+        }
+    }
+}
+
+/// Each possible finding with its size, and with its sentence if it is above half the tolerance.
+fn measure(survey: &Survey) -> Vec<(Finding, u64, Option<String>)> {
+    let opposed_us = if survey.opposed_by.is_empty() { 0 } else { u64::MAX };
+    let skews =
+        survey.skews_us.iter().map(|(node, skew_us)| (Finding::Skew(*node), skew_us.unsigned_abs(), *skew_us < 0));
+    let all = [(Finding::Opposed, opposed_us, false), (Finding::Lead, survey.lead.0, false)].into_iter().chain(skews);
+    let sentence = |finding, size_us, is_behind| match finding {
+        Finding::Opposed => {
+            let names: Vec<_> = survey.opposed_by.iter().map(NodeId::to_string).collect();
+            format!(
+                "{} keep another time, so no quorum accepts this node's; set all wall clocks right",
+                names.join(", ")
+            )
+        }
+        Finding::Lead => format!(
+            "log time is {} ahead of the majority's wall clocks; it runs a tenth slower until they catch up",
+            seconds(size_us)
+        ),
+        Finding::Skew(node) => {
+            let way = if is_behind { "behind" } else { "ahead of" };
+            format!("the wall clock of {node} is {} {way} the majority's; set it right", seconds(size_us))
+        }
+    };
+    all.map(|(finding, size_us, is_behind)| {
+        (finding, size_us, (size_us > TOLERANCE.0 / 2).then(|| sentence(finding, size_us, is_behind)))
+    })
+    .collect()
+}
+
+fn seconds(micros: u64) -> String {
+    format!("{:.1} s", micros as f64 / 1e6)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const VOTERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+    const DAY: u64 = 86_400;
+
+    /// One second of n1, while the three clocks are ahead by so many seconds. Returns its findings.
+    fn second(watch: &mut Watch, at: u64, ahead: [u64; 3]) -> Vec<String> {
+        let wall = |node: usize| Wall(0) + Span::from_secs(DAY + at + ahead[node]);
+        let now = Now { mono: Mono(0) + Span::from_secs(at), wall: wall(0) };
+        let floor = watch.clocks.reading(now).floor;
+        (1..3).for_each(|node| watch.clocks.hear(now.mono, VOTERS[node], Reading { wall: wall(node), floor }));
+        watch.review(now, &VOTERS, &Wall::default);
+        watch.report.findings.iter().map(|(_, text)| text.clone()).collect()
+    }
+
+    fn watch() -> Watch {
+        Watch::new(VOTERS[0], ProtocolKind::Raft, Now { mono: Mono(0), wall: Wall(0) + Span::from_secs(DAY) })
+    }
+
+    #[test]
+    fn a_clock_that_stays_off_is_named_until_it_is_right_again() {
+        let mut watch = watch();
+        assert!((0..2).all(|at| second(&mut watch, at, [0, 0, 3]).is_empty()), "one late ping is no finding");
+        let named = "the wall clock of n3 is 3.0 s ahead of the majority's; set it right";
+        assert_eq!(second(&mut watch, 2, [0, 0, 3]), [named]);
+        assert_eq!((second(&mut watch, 3, [0; 3]).len(), watch.open.len(), watch.report.jumps), (0, 0, 0));
+    }
+
+    #[test]
+    fn a_majority_that_jumps_ahead_and_back_leaves_two_jumps_and_a_lead() {
+        let mut watch = watch();
+        for (at, ahead) in [0, 3_600, 0, 0].into_iter().enumerate() {
+            assert!(second(&mut watch, at as u64, [ahead; 3]).is_empty());
+        }
+        assert!(second(&mut watch, 4, [0; 3])[0].starts_with("log time is 3599.7 s ahead"));
+        assert_eq!(watch.report.jumps, 2);
+    }
+
+    #[test]
+    fn peers_of_an_earlier_release_have_no_vote() {
+        let (mut watch, now) = (watch(), Now { mono: Mono(1), wall: Wall(0) + Span::from_secs(DAY) });
+        watch.review(now, &VOTERS, &Wall::default);
+        assert_ne!(watch.clocks.agreed().read(now), now);
+        watch.older.extend(&VOTERS[1..]);
+        watch.review(now, &VOTERS, &Wall::default);
+        assert_eq!(watch.clocks.agreed().read(now), now);
+    }
+}
