@@ -1,9 +1,12 @@
 //! What the native node needs to know about each protocol.
 
+use std::sync::Arc;
+
+use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::{self, AllOn, Raft};
 use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft};
 use quorumscope_core::record::{AnyMessage, Recordable};
-use quorumscope_core::replica::epoch::Epochs;
+use quorumscope_core::replica::epoch::{EpochProof, Epochs};
 use quorumscope_core::types::{LogIndex, NodeId};
 
 /// A protocol that the native node runs.
@@ -20,6 +23,11 @@ pub(crate) trait Native:
 
     /// The voters of the newest configuration that it knows.
     fn latest_voters(&self) -> &[NodeId];
+
+    /// The proofs of all epochs so far, and the members of the current one. Only a Byzantine protocol has epochs.
+    fn epochs(&self) -> Option<(&[Arc<EpochProof>], &Membership)> {
+        None
+    }
 
     /// Unwraps a message that came through the relay. Only Raft nodes talk through it.
     fn own(_message: AnyMessage) -> Option<Self::Message> {
@@ -54,11 +62,19 @@ impl Native for Epochs<pbft::Pbft<AllOn>> {
     fn latest_voters(&self) -> &[NodeId] {
         &self.members().voters
     }
+
+    fn epochs(&self) -> Option<(&[Arc<EpochProof>], &Membership)> {
+        Some((self.proofs(), self.members()))
+    }
 }
 
 impl Native for Epochs<hybrid::Hybrid<AllOn>> {
     fn latest_voters(&self) -> &[NodeId] {
         &self.members().voters
+    }
+
+    fn epochs(&self) -> Option<(&[Arc<EpochProof>], &Membership)> {
+        Some((self.proofs(), self.members()))
     }
 }
 
@@ -67,5 +83,9 @@ impl Native for Epochs<hotstuff::HotStuff<AllOn>> {
 
     fn latest_voters(&self) -> &[NodeId] {
         &self.members().voters
+    }
+
+    fn epochs(&self) -> Option<(&[Arc<EpochProof>], &Membership)> {
+        Some((self.proofs(), self.members()))
     }
 }
