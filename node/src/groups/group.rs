@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::executor::{Durable, Machine};
-use quorumscope_core::protocol::{Input, ReadRequest};
+use quorumscope_core::protocol::{Input, Outcome, ReadRequest};
 use quorumscope_core::protocols::raft::{HardState, Message, Raft};
 use quorumscope_core::snapshot::Taken;
-use quorumscope_core::types::{LogIndex, Mono, Now, Ticket};
+use quorumscope_core::types::{LogIndex, Mono, NodeId, Now, Ticket};
 use tokio::sync::{Notify, oneshot, watch};
 
 use super::tally::Tally;
@@ -17,7 +17,7 @@ use crate::node::observed::Observed;
 use crate::node::protocols::Native;
 use crate::storage::disk::Disk;
 use crate::storage::store::Store;
-use crate::storage::writer::{Writer, Written, make_snapshot};
+use crate::storage::writer::{SLOW_DISK, Writer, Written, make_snapshot};
 
 /// One node's replica of a group.
 #[derive(Debug)]
@@ -35,7 +35,11 @@ pub struct Group<M> {
     /// The last write that the executor has heard of.
     durable: Option<Ticket>,
     disk: Disk,
-    snapshot: Option<oneshot::Receiver<Result<Taken, String>>>,
+    snapshot: Option<oneshot::Receiver<Result<Option<Taken>, String>>>,
+    /// When a tight disk may cause the next snapshot.
+    pub(super) next_relief: Mono,
+    /// The preferred leaders while all nodes have room.
+    pub(super) usual_zones: Vec<Vec<NodeId>>,
     work: Arc<Notify>,
     told_broken: bool,
     /// The first commit index that it heard from a leader. It has caught up once it has applied that.
@@ -95,6 +99,8 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
             durable: None,
             disk,
             snapshot: None,
+            next_relief: Mono(0),
+            usual_zones: Vec::new(),
             work,
             told_broken: false,
             target: None,
@@ -114,6 +120,10 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
         Observed { members: self.raft().membership().clone(), ..observed }
     }
 
+    pub(super) fn is_snapshotting(&self) -> bool {
+        self.snapshot.is_some()
+    }
+
     pub(super) fn submit(&mut self, input: Input<Message>) {
         match input {
             Input::Propose(proposals) => self.proposals.extend(proposals),
@@ -127,14 +137,22 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
         self.on_written(now, events);
         if let Some(made) = self.snapshot.as_mut().and_then(|made| made.try_recv().ok()) {
             self.snapshot = None;
-            self.executor.hook.counters.snapshots += 1;
+            self.executor.hook.counters.snapshots += u64::from(matches!(made, Ok(Some(_))));
             match made {
-                Ok(taken) => self.step(now, Input::SnapshotTaken(Box::new(taken)), events),
+                Ok(None) => {
+                    let state = self.executor.freeze();
+                    self.executor.outbox.snapshots.push(state);
+                }
+                Ok(Some(taken)) => self.step(now, Input::SnapshotTaken(Box::new(taken)), events),
                 Err(fact) => self.executor.halt(&fact),
             }
         }
         if self.executor.next_deadline().is_some_and(|deadline| deadline <= now.mono) {
             self.step(now, Input::DeadlineReached, events);
+        }
+        if self.is_stalled(now) {
+            let refuse = |it: Proposal| Event::Answer(self.id, it.client, it.number, Outcome::Overloaded);
+            events.extend(self.proposals.drain(..).map(refuse));
         }
         self.proposals.iter().for_each(|proposal| self.executor.hook.on_submitted(now.mono, proposal));
         let mut inputs = std::mem::take(&mut self.inputs);
@@ -157,6 +175,9 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
 
     /// Gives Raft one input, and turns its answers into events.
     pub(super) fn step(&mut self, now: Now, input: Input<Message>, events: &mut Vec<Event>) {
+        if matches!(input, Input::Receive { .. }) && self.is_stalled(now) {
+            return;
+        }
         if let Input::Receive { message, .. } = &input {
             self.target = self.target.or_else(|| <Raft as Native>::leader_commit(message));
         }
@@ -169,6 +190,11 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
             events.push(Event::Answer(self.id, answer.client, answer.number, answer.outcome));
         }
         events.extend(outbox.operator.drain(..).map(|answer| Event::Operator(self.id, answer)));
+    }
+
+    /// Whether a write has waited for room for a while. Each message and each proposal could then queue another one.
+    fn is_stalled(&self, now: Now) -> bool {
+        self.disk.is_stalled() && self.writer.wait(now.mono) >= SLOW_DISK
     }
 
     fn on_written(&mut self, now: Now, events: &mut Vec<Event>) {
@@ -191,7 +217,7 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
         self.snapshot = Some(snapshot);
         tokio::task::spawn_blocking(move || {
             // The group may be gone by then.
-            drop(made.send(make_snapshot(state, blank, &disk)));
+            drop(made.send(make_snapshot(state, blank, &disk, false)));
             work.notify_one();
         });
     }

@@ -11,6 +11,7 @@
 
 pub mod federation;
 mod group;
+mod room;
 pub(crate) mod shards;
 mod tally;
 #[cfg(test)]
@@ -33,6 +34,7 @@ use tokio::task::JoinSet;
 
 use crate::net::peers::Peers;
 use crate::node::observed::Reading;
+use crate::node::room::Rooms;
 use crate::node::{StartError, settings};
 use crate::os::clock::Clock;
 use crate::setup::config::NodeConfig;
@@ -53,6 +55,7 @@ const SEGMENT_BYTES: u64 = 16 << 20;
 /// The first byte of a packet says whom it is for.
 const FOR_OWNER: u8 = 0;
 const FOR_GROUP: u8 = 1;
+const FOR_ROOM: u8 = 2;
 
 /// The number of a group. It is the same on all nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -89,6 +92,9 @@ pub struct Groups<M> {
     /// The only nodes whose Raft messages count. `None` admits every peer.
     admitted: Option<Vec<NodeId>>,
     guard: Guard,
+    rooms: Rooms,
+    /// When the node next looks at its disk.
+    next_look: Mono,
     /// Signals a finished write or snapshot, or a new input.
     work: Arc<Notify>,
 }
@@ -126,6 +132,8 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
             groups,
             admitted: None,
             guard: |_, _| true,
+            rooms: Rooms::new(node),
+            next_look: Mono(0),
             work: Arc::default(),
         }
     }
@@ -147,7 +155,9 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
         config.validate()?;
         let executor =
             Durable::recover(config, self.node, image, blank.clone(), Tally::default(), seed, self.clock.now());
-        self.groups.insert(id, Group::start(id, executor, store, blank, self.work.clone())?);
+        let mut group = Group::start(id, executor, store, blank, self.work.clone())?;
+        group.usual_zones.clone_from(&config.leader_zones);
+        self.groups.insert(id, group);
         self.work.notify_one();
         Ok(())
     }
@@ -203,7 +213,9 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
     /// A replica for metrics and health checks, under this name.
     pub(crate) fn read(&self, id: GroupId, name: String) -> Option<Reading> {
         let group = self.groups.get(&id)?;
-        Some(Reading { group: Some(name), now: group.observe(self.clock.now().mono), disk: group.disk().clone() })
+        let mut now = group.observe(self.clock.now().mono);
+        now.full_peers = self.rooms.full_peers();
+        Some(Reading { group: Some(name), now, disk: group.disk().clone() })
     }
 
     /// Queues proposals, reads or an operator's request for the next turn. Returns `false` if the group is not here.
@@ -246,9 +258,11 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
                         group.step(self.clock.now(), Input::Receive { from, message }, events);
                     }
                 }
+                Some((&FOR_ROOM, notice)) => self.on_room(from, notice),
                 Some(_) | None => {}
             }
         }
+        self.tend_disk(self.clock.now().mono);
         // After the packets: a node that was starved hears its leader before it misses it.
         for (id, group) in &mut self.groups {
             group.turn(self.clock.now(), events);

@@ -28,6 +28,8 @@ use crate::node::handle::{Control, FORMAT_KEY};
 use crate::node::monitor::Monitor;
 use crate::node::propose::ProposeError;
 use crate::node::protocols::Native;
+use crate::node::relief::Relief;
+use crate::node::room::{RELIEF_EVERY, Rooms};
 use crate::os::clock::Clock;
 use crate::storage::disk::Disk;
 use crate::storage::store::StoreError;
@@ -39,8 +41,8 @@ const SWEEP_EVERY: Span = Span::from_millis(100);
 /// One turn takes at most this many requests and this many packets, so that timers and the disk get their turn.
 const EVENTS_PER_TURN: usize = 1_024;
 
-/// A snapshot with the time at which it was asked for, or the reason why there is none.
-type Made = Result<(Mono, Taken), String>;
+/// A snapshot with the time at which it was asked for, or the reason why there is none. `None` found no room.
+type Made = Result<Option<(Mono, Taken)>, String>;
 
 /// A node between its start and its end.
 pub(super) struct EventLoop<P: Native> {
@@ -55,6 +57,7 @@ pub(super) struct EventLoop<P: Native> {
     pub(super) peers: Option<Peers>,
     pub(super) writer: Writer<P::Hard>,
     pub(super) disk: Disk,
+    pub(super) rooms: Rooms,
     /// A protocol asks for one snapshot at a time, which bounds this channel.
     pub(super) made: mpsc::UnboundedSender<Made>,
     pub(super) applied: watch::Sender<LogIndex>,
@@ -83,8 +86,7 @@ pub(super) struct Work {
     pub(super) snapshotting: bool,
     /// The first commit index that it heard from a leader. It has caught up once it has applied that.
     pub(super) target: Option<LogIndex>,
-    /// When a full disk may cause the next snapshot.
-    pub(super) next_relief: Mono,
+    pub(super) relief: Relief,
     next_sweep: Mono,
     format: u8,
 }
@@ -104,6 +106,10 @@ impl<P: Native> EventLoop<P> {
         let (mut timer, mut armed) = (std::pin::pin!(timer), Mono(0));
         loop {
             self.carry_out();
+            if self.keep_filling() {
+                self.submit();
+                self.carry_out();
+            }
             if self.may_stop() {
                 return;
             }
@@ -159,10 +165,10 @@ impl<P: Native> EventLoop<P> {
     }
 
     /// Whether it was told to stop and leaves nothing undone: it leads no more, or has led for long enough, and the
-    /// store has all writes.
+    /// store has all writes or no room for them.
     fn may_stop(&self) -> bool {
         let is_stuck = self.work.paused || self.executor.broken().is_some();
-        self.work.stops.is_some() && is_stuck || self.is_leaving() && self.writer.is_idle()
+        self.work.stops.is_some() && is_stuck || self.is_leaving() && (self.writer.is_idle() || self.disk.is_stalled())
     }
 
     /// Whether it only waits for its disk before it stops. It takes no new work then, or a busy node would never stop.
@@ -198,8 +204,13 @@ impl<P: Native> EventLoop<P> {
 
     fn on_made(&mut self, made: Made) {
         self.work.snapshotting = false;
+        self.work.relief.next = self.clock.now().mono + RELIEF_EVERY;
         match made {
-            Ok((since, made)) => {
+            Ok(None) => {
+                let state = self.executor.freeze();
+                self.executor.outbox().snapshots.push(state);
+            }
+            Ok(Some((since, made))) => {
                 self.monitor.on_snapshot(true, (since, self.clock.now().mono), made.index, made.data.len() as u64);
                 self.executor.on_snapshot_made(made);
             }
@@ -219,8 +230,9 @@ impl<P: Native> EventLoop<P> {
             tokio::task::spawn_blocking(move || {
                 // A Byzantine protocol signs the hash. Computing it within a step would stop the loop.
                 let hashed = |taken: Taken| Taken { hash: is_signed.then(|| Hash256::of(&taken.data)), ..taken };
+                let taken = make_snapshot(state, Sessions::default(), &disk, is_signed);
                 // The node may be gone by then.
-                drop(made.send(make_snapshot(state, Sessions::default(), &disk).map(|taken| (now, hashed(taken)))));
+                drop(made.send(taken.map(|taken| taken.map(|taken| (now, hashed(taken))))));
             });
         }
         self.publish();

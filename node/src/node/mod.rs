@@ -32,7 +32,9 @@ pub(crate) mod packet;
 pub(crate) mod propose;
 pub(crate) mod protocols;
 mod relay;
+pub(crate) mod relief;
 mod requests;
+pub(crate) mod room;
 pub(crate) mod settings;
 pub(crate) mod signatures;
 
@@ -174,6 +176,7 @@ impl Node {
             peers,
             writer,
             disk,
+            rooms: room::Rooms::new(node),
             made,
             patience,
             log_limit,

@@ -31,6 +31,8 @@ pub struct Observed {
     pub pending: u64,
     /// How long its oldest unfinished write has waited for the disk.
     pub disk_wait: Duration,
+    /// The peers that say that their disks lack room.
+    pub full_peers: Vec<NodeId>,
     /// Why the node has stopped, if it has.
     pub broken: Option<String>,
     /// Totals since the node started.
@@ -55,6 +57,7 @@ impl Observed {
             snapshot_bytes: node.snapshot().map_or(0, |snapshot| snapshot.data.len() as u64),
             pending: pending as u64,
             disk_wait,
+            full_peers: Vec::new(),
             broken: node.broken().map(str::to_owned),
             counters,
         }

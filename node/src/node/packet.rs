@@ -28,6 +28,10 @@ pub(crate) enum Packet<M> {
     Fetch(u64),
     /// A part of the sender's encoded image. `made` tells its images apart.
     Part { made: Mono, offset: u64, total: u64, data: Bytes },
+    /// Whether the sender's disk has room. It comes while the disk has none, and once afterwards.
+    Room(bool),
+    /// The sender leads without room, and asks the receiver to campaign.
+    TakeOver,
 }
 
 impl<M: Serialize> Packet<M> {
@@ -40,7 +44,9 @@ impl<M: Serialize> Packet<M> {
 impl<P: Native> EventLoop<P> {
     pub(super) fn on_packet(&mut self, from: NodeId, packet: &[u8]) {
         match postcard::from_bytes(packet) {
-            _ if self.is_leaving() => {}
+            Ok(Packet::Room(has_room)) => self.on_room(from, has_room),
+            _ if self.is_leaving() || self.is_stalled() => {}
+            Ok(Packet::TakeOver) => self.on_take_over(from),
             Ok(Packet::Message(sequence, message)) => {
                 self.work.target = self.work.target.or_else(|| P::leader_commit(&message));
                 self.executor.on_message(from, RecordId { origin: from, sequence }, message);

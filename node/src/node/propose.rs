@@ -43,8 +43,8 @@ pub enum ProposeError {
     /// Refused: the same client has a request of the same number waiting here.
     #[error("a request of this client with this number waits already; take the next number")]
     Waits,
-    /// Refused: the disk is nearly full, or the state has reached its quota.
-    #[error("the disk is nearly full, or the state is over 1 GiB; free space, or delete keys")]
+    /// Refused: this node's disk or too many others are nearly full, or the state has reached its quota.
+    #[error("a disk is nearly full, or the state is over 1 GiB; free space, or delete keys")]
     DiskFull,
     /// Refused: the session has expired or never existed. An earlier attempt may have happened.
     #[error("the session is not open; open a new one")]

@@ -26,9 +26,6 @@ use crate::node::protocols::Native;
 /// The node refuses sets once a snapshot is this large. A follower accepts snapshots of up to twice this size.
 pub(crate) const STATE_QUOTA_BYTES: u32 = 1 << 30;
 
-/// A node that is full makes a snapshot this often, if it has applied anything.
-const RELIEF_EVERY: Span = Span::from_secs(2);
-
 /// A bundle or a run of commits takes no more commands beyond this many bytes.
 const RUN_BYTES: usize = 1 << 20;
 
@@ -39,6 +36,8 @@ impl<P: Native> EventLoop<P> {
         match control {
             Control::Execute(operation, session, caller) => self.execute(now, &operation, session, caller),
             Control::Read(key, how, caller) => self.read(now, key, how, caller),
+            Control::OpenSession(caller) if self.is_stalled() => drop(caller.send(Err(ProposeError::DiskFull))),
+            Control::Propose(_, caller) if self.is_stalled() => drop(caller.send(Err(ProposeError::DiskFull))),
             Control::OpenSession(caller) => match self.refusal() {
                 Some(why) => drop(caller.send(Err(why))),
                 None => self.gateway.open_session(now, caller),
@@ -72,7 +71,7 @@ impl<P: Native> EventLoop<P> {
     }
 
     /// Why the node takes no request now.
-    fn refusal(&self) -> Option<ProposeError> {
+    pub(super) fn refusal(&self) -> Option<ProposeError> {
         match self.executor.broken() {
             Some(_) => Some(self.why_over()),
             None if self.is_leaving() => Some(ProposeError::NotLeader { leader: self.other_leader() }),
@@ -83,13 +82,14 @@ impl<P: Native> EventLoop<P> {
     fn execute(&mut self, now: Mono, operation: &Operation, session: Option<InSession>, caller: Caller<Executed>) {
         self.monitor.counters.submitted += 1;
         let adds = matches!(operation, Operation::Set { .. } | Operation::SetFor { .. });
-        let full = (adds && self.is_full() && operation.key() != FORMAT_KEY).then_some(ProposeError::DiskFull);
-        match self.refusal().or(full) {
+        let (adds, command) = (adds && operation.key() != FORMAT_KEY, operation.encode());
+        let is_full = || self.is_stalled() || adds && !self.admits(command.len());
+        match self.refusal().or_else(|| is_full().then_some(ProposeError::DiskFull)) {
             Some(why) => {
                 self.monitor.counters.rejected += 1;
                 drop(caller.send(Err(why)));
             }
-            None => self.gateway.execute(now, operation.encode(), session, caller),
+            None => self.gateway.execute(now, command, session, caller),
         }
     }
 
@@ -147,11 +147,9 @@ impl<P: Native> EventLoop<P> {
     /// Forgets old requests, frees a full disk, and repeats those that a Byzantine protocol may have lost (PBFT §4.1).
     pub(super) fn sweep(&mut self, now: Mono) {
         self.gateway.expire(now);
-        // Only a snapshot frees the log, and shows that deletes have shrunk the state.
+        self.tend_disk(now);
         let is_long = |limit| self.executor.log().bytes_after(self.snapshot_index()) > limit;
-        let relieves = self.is_full() && now >= self.work.next_relief;
-        if !self.work.snapshotting && (relieves || self.log_limit.is_some_and(is_long)) {
-            self.work.next_relief = now + RELIEF_EVERY;
+        if !self.work.snapshotting && self.log_limit.is_some_and(is_long) {
             self.executor.on_snapshot_asked();
         }
         self.work.image.take_if(|(made, image)| *made + image_lifetime(image.get()) < now);
@@ -224,11 +222,11 @@ impl<P: Native> EventLoop<P> {
         });
     }
 
-    fn is_full(&self) -> bool {
-        !self.disk.has_room() || self.snapshot_bytes() > STATE_QUOTA_BYTES.into()
+    pub(super) fn is_over_quota(&self) -> bool {
+        self.snapshot_bytes() > STATE_QUOTA_BYTES.into()
     }
 
-    fn snapshot_index(&self) -> LogIndex {
+    pub(super) fn snapshot_index(&self) -> LogIndex {
         self.executor.snapshot().map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index)
     }
 
@@ -238,7 +236,9 @@ impl<P: Native> EventLoop<P> {
 
     fn observe(&self, now: Mono) -> Observed {
         let counters = Counters { forged: self.executor.forged(), ..self.monitor.counters.clone() };
-        Observed::of(&self.executor, self.work.target, self.gateway.len(), self.writer.wait(now), counters)
+        let observed =
+            Observed::of(&self.executor, self.work.target, self.gateway.len(), self.writer.wait(now), counters);
+        Observed { full_peers: self.rooms.full_peers(), ..observed }
     }
 }
 

@@ -22,7 +22,7 @@ pub trait Store<H>: Send + 'static {
     /// The node must not start. The error says what the operator does.
     fn open(&mut self) -> Result<DiskImage<H>, StoreError>;
 
-    /// Makes a batch durable, whole or not at all.
+    /// Makes a batch durable, whole or not at all. On a full disk it waits for room.
     ///
     /// # Errors
     /// Nothing is known about the batch; the node stops.
@@ -101,6 +101,9 @@ pub enum StoreError {
     /// The operating system reported an error.
     #[error("{0}; check the disk and the data folder, then start the node again")]
     Io(String),
+    /// The file system has no room. A running store waits instead.
+    #[error("{0}; free space on the data folder's disk, then try again")]
+    Full(String),
 }
 
 impl From<Foreign> for StoreError {

@@ -1,7 +1,7 @@
 //! The thread that writes to the store.
 //!
 //! It takes all writes that arrived while the store was busy, so one sync covers them (group commit). A disk that hangs
-//! blocks only this thread. After a failure it ends: a failed sync is never retried.
+//! blocks only this thread, and so does a full one. After a failure it ends: a failed sync is never retried.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
@@ -32,6 +32,9 @@ const MAX_QUEUED_WRITES: usize = 65_536;
 /// One batch takes no more writes once it holds this many bytes of entries.
 const BATCH_BYTES: usize = 4 << 20;
 
+/// A snapshot that found no room is tried again after this time. Each try costs as much as the state is large.
+const SNAPSHOT_PAUSE: Duration = Duration::from_secs(2);
+
 /// The last durable ticket, and why there will be no other.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Written {
@@ -43,6 +46,7 @@ pub(crate) struct Written {
 #[derive(Debug)]
 pub(crate) struct Writer<H> {
     shared: Arc<Shared<H>>,
+    disk: Disk,
     /// The last ticket of each unfinished call of `write`, and when it began.
     unwritten: VecDeque<(Ticket, Mono)>,
 }
@@ -66,7 +70,7 @@ impl<H: Send + 'static> Writer<H> {
         let queue = Mutex::new(Queue { writes: Vec::new(), format: None, closed: false });
         let shared = Arc::new(Shared { queue, changed: Condvar::new() });
         let (report, written) = watch::channel(Written::default());
-        let writer = Self { shared: Arc::clone(&shared), unwritten: VecDeque::new() };
+        let writer = Self { shared: Arc::clone(&shared), disk: store.disk(), unwritten: VecDeque::new() };
         std::thread::Builder::new().name("writer".into()).spawn(move || {
             if let Err(error) = shared.write_batches(store, &report) {
                 report.send_modify(|written| written.failed = Some(error));
@@ -115,6 +119,7 @@ impl<H> Writer<H> {
 impl<H> Drop for Writer<H> {
     fn drop(&mut self) {
         self.change(|queue| queue.closed = true);
+        self.disk.abandon();
     }
 }
 
@@ -152,10 +157,30 @@ impl<H> Shared<H> {
 }
 
 /// Makes a snapshot and stages its file. This blocks, so call it on another thread. The error stops the node.
-pub(crate) fn make_snapshot<M: Machine>(state: Frozen<M>, blank: M, disk: &Disk) -> Result<Taken, String> {
+///
+/// `None`: the file found no room, and the caller tries again with the state of that moment, which deletes may have
+/// shrunk. A Byzantine checkpoint must be of `exactly` this state, so it waits for room.
+pub(crate) fn make_snapshot<M: Machine>(
+    state: Frozen<M>,
+    blank: M,
+    disk: &Disk,
+    exactly: bool,
+) -> Result<Option<Taken>, String> {
     let made = state.make(blank).map_err(|_| "the node can read its last snapshot")?;
-    disk.stage_snapshot(made.index, made.digest, &made.data).map_err(|error| format!("the store failed: {error}"))?;
-    Ok(made)
+    loop {
+        match disk.stage_snapshot(made.index, made.digest, &made.data) {
+            Ok(()) => return Ok(Some(made)),
+            Err(StoreError::Full(error)) => tracing::debug!(error, "a snapshot waits for room"),
+            Err(error) => return Err(format!("the store failed: {error}")),
+        }
+        let began = Instant::now();
+        while began.elapsed() < SNAPSHOT_PAUSE && !disk.is_abandoned() {
+            std::thread::sleep(IDLE_AFTER);
+        }
+        if !exactly || disk.is_abandoned() {
+            return Ok(None);
+        }
+    }
 }
 
 fn batch_length<H>(writes: &[Write<H>]) -> usize {

@@ -11,6 +11,8 @@
 //!
 //! The leader checks this at each heartbeat, and only if zones are set. Read `transfer` first.
 
+use std::sync::Arc;
+
 use super::role::Role;
 use super::{Effects, Event, Raft};
 use crate::quorum::QuorumSystem;
@@ -21,6 +23,13 @@ use crate::types::{NodeId, Now, Span};
 const CALM_TIMEOUTS: u64 = 4;
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
+    /// Replaces this node's `leader_zones`. Its owner does so while some nodes should not lead.
+    pub fn prefer_leaders(&mut self, zones: Vec<Vec<NodeId>>) {
+        if self.config.leader_zones != zones {
+            Arc::make_mut(&mut self.config).leader_zones = zones;
+        }
+    }
+
     /// Hands leadership to a node of an earlier zone once all has been calm for long enough.
     ///
     /// Without the wait a leader would try again and again to hand over to a node that is down, and refuse

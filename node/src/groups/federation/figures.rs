@@ -70,6 +70,11 @@ impl Decided {
 }
 
 impl EventLoop {
+    /// Says whether a request that adds this many bytes to a group may begin here.
+    pub(crate) fn admits(&self, group: crate::groups::GroupId, bytes: usize) -> bool {
+        self.groups.admits(group, bytes)
+    }
+
     pub(crate) fn figures(&self) -> Figures {
         let now = self.clock.now().mono;
         let decided = self.groups.get(CLUSTER).filter(|_| self.votes()).and_then(|group| match group.machine() {

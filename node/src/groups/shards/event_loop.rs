@@ -31,7 +31,7 @@ const SWEEP: Span = Span::from_millis(50);
 pub(super) enum Kind {
     Read,
     Command,
-    /// A command that a leader with a nearly full disk refuses.
+    /// A command that adds data. A leader refuses it if its disk or too many others are nearly full.
     Set,
 }
 
@@ -156,7 +156,7 @@ impl EventLoop {
     fn submit(&mut self, from: NodeId, group: groups::GroupId, number: RequestNumber, kind: Kind, bytes: Bytes) {
         let client = ClientId(from.0.into());
         let input = match kind {
-            Kind::Set if self.groups.get(group).is_some_and(|group| !group.disk().has_room()) => {
+            Kind::Set if !self.groups.admits(group, bytes.len()) => {
                 return self.tell(from, number, Told::DiskFull);
             }
             Kind::Set | Kind::Command => Input::Propose(vec![Proposal::new(client, number, bytes)]),

@@ -61,6 +61,9 @@ impl Handle {
             Question::Query(query) => (Kind::Read, encode(&query), true),
             Question::Command(command) => {
                 let is_set = matches!(command, Command::Write(Write { value: Some(_), .. }));
+                // A move holds its range twice for a while.
+                let is_set =
+                    is_set || matches!(command, Command::Move(..) | Command::Expect(..) | Command::Install(..));
                 let repeats = !matches!(command, Command::Write(Write { request: None, .. }));
                 (if is_set { Kind::Set } else { Kind::Command }, encode(&command), repeats)
             }

@@ -1,10 +1,10 @@
-//! The files beside the current segment: spare segments, snapshots and the reserve.
+//! The files beside the current segment: spare segments and snapshots.
 //!
 //! The writer, the snapshot thread and the keeper thread share them. The keeper does all slow work, so that a write
 //! never waits for it: it zeroes and recycles segments, deletes files, holds the reserve and updates the slots.
 
 use std::collections::VecDeque;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
@@ -12,22 +12,24 @@ use bytes::Bytes;
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{Digest, LogIndex};
 
-use super::folder::{BLOCK, File, Folder};
+use super::folder::{BLOCK, Folder};
 use super::frame::SnapshotFile;
 use super::gauges::Gauges;
 use super::slots::Slots;
-use super::{Doing, io_error};
+use super::volume::{RESERVE, Volume};
+use super::{Doing, io_error, is_full};
 use crate::os::lock;
 use crate::storage::store::StoreError;
 
 pub(super) const LOG: &str = "log-";
 pub(super) const SNAPSHOT: &str = "snapshot-";
-const RESERVE: &str = "reserve";
 
 /// A large file is synced after each piece of this size. A sync of the log waits for at most one piece.
 const PIECE: usize = 512 << 10;
 /// Most segments that wait for reuse. The keeper deletes the others.
 const SPARES: usize = 4;
+/// A disk without slack gets segments of this size. They grow as they are written.
+const SMALL_SEGMENT: u64 = 64 << 10;
 /// Most snapshot files that wait for a write to name them.
 const STAGED: usize = 4;
 
@@ -65,13 +67,32 @@ pub(super) struct Shelf {
     pub(super) last_segment: u64,
     pub(super) last_snapshot: u64,
     staged: Vec<(LogIndex, Digest, SnapshotFile)>,
+    /// The bytes of the snapshots that are being written.
+    staging: u64,
     /// The first failure. The store accepts no write after it.
     failure: Option<StoreError>,
+}
+
+impl Shelf {
+    /// The bytes of the snapshots that have taken their room and have no name in the log yet.
+    pub(super) fn placed_bytes(&self) -> u64 {
+        self.staging + self.staged.iter().map(|(.., file)| file.stored).sum::<u64>()
+    }
+
+    /// Moves the spare segments beyond this many bytes to the trash.
+    pub(super) fn limit_spares(&mut self, bytes: u64) {
+        while self.spares.iter().map(|spare| spare.length).sum::<u64>() > bytes.max(SMALL_SEGMENT) {
+            self.trash.extend(self.spares.pop_back().map(|spare| name(LOG, spare.number)));
+        }
+    }
 }
 
 /// An open folder.
 pub(super) struct Files {
     pub(super) folder: Arc<dyn Folder>,
+    pub(super) volume: Arc<Volume>,
+    /// The store's number in the volume's account.
+    pub(super) number: u64,
     pub(super) gauges: Arc<Gauges>,
     pub(super) segment_bytes: u64,
     pub(super) shelf: Mutex<Shelf>,
@@ -79,23 +100,34 @@ pub(super) struct Files {
     /// The number of the last synced frame.
     pub(super) synced: AtomicU64,
     pub(super) closed: AtomicBool,
+    /// Whether the start is over.
+    pub(super) runs: AtomicBool,
     /// The length of the reserve's file.
-    reserve: Mutex<u64>,
+    pub(super) reserve: Mutex<u64>,
 }
 
 impl Files {
-    pub(super) fn new(folder: Arc<dyn Folder>, gauges: Arc<Gauges>, slots: Slots, segment_bytes: u64) -> Self {
+    pub(super) fn new(
+        folder: Arc<dyn Folder>,
+        (volume, number): (Arc<Volume>, u64),
+        gauges: Arc<Gauges>,
+        slots: Slots,
+        segment_bytes: u64,
+    ) -> Self {
         gauges.format.store(slots.label.format, Relaxed);
         let listing = folder.list().unwrap_or_default();
         let reserve = listing.iter().find(|(name, _)| name == RESERVE).map_or(0, |(_, length)| *length);
         Self {
             folder,
+            volume,
+            number,
             gauges,
             segment_bytes: segment_bytes.max(1).next_multiple_of(BLOCK as u64),
             shelf: Mutex::default(),
             synced: AtomicU64::new(slots.label.synced),
             slots: Mutex::new(slots),
             closed: AtomicBool::new(false),
+            runs: AtomicBool::new(false),
             reserve: Mutex::new(reserve),
         }
     }
@@ -108,42 +140,31 @@ impl Files {
         })
     }
 
-    /// Writes, and gives up the reserve if the disk is full.
-    pub(super) fn write(&self, file: &dyn File, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        match file.write(offset, bytes) {
-            Err(error) if is_full(&error) => {
-                self.gauges.low.store(true, Relaxed);
-                if std::mem::take(&mut *lock(&self.reserve)) > 0 {
-                    self.folder.remove(RESERVE)?;
-                }
-                file.write(offset, bytes)
-            }
-            result => result,
-        }
+    pub(super) fn remove(&self, name: &str) -> io::Result<()> {
+        self.volume.steadily(|| self.folder.remove(name))
     }
 
-    /// Makes a file durable under a temporary name, then renames it and syncs the folder.
-    fn put<'a>(&self, name: &str, pieces: impl Iterator<Item = &'a [u8]>) -> io::Result<()> {
+    /// Makes a file durable under a temporary name, then renames it and syncs the folder. Only a `needed` file may take
+    /// the reserves.
+    fn put<'a>(&self, name: &str, pieces: impl Iterator<Item = &'a [u8]>, needed: bool) -> io::Result<()> {
         let temporary = format!("{name}.tmp");
         let file = self.folder.open(&temporary, true)?;
         let written = pieces.zip((0..).step_by(PIECE)).try_for_each(|(piece, offset)| {
             if self.closed.load(Relaxed) {
                 return Err(io::Error::other("the store is closed"));
             }
-            self.write(&*file, offset, piece)?;
+            if needed { self.write(&*file, offset, piece) } else { file.write(offset, piece) }?;
             file.sync()
         });
-        if written.is_err() {
-            let _ = self.folder.remove(&temporary);
-        }
-        written?;
-        self.folder.rename(&temporary, name)?;
-        self.folder.sync()
+        drop(file);
+        let renamed = written.and_then(|()| self.volume.steadily(|| self.folder.rename(&temporary, name)));
+        renamed.inspect_err(|_| drop(self.remove(&temporary)))?;
+        self.folder.sync().inspect_err(|_| drop(self.remove(name)))
     }
 
     /// Writes a snapshot's file. A later write names it.
     pub(super) fn stage(&self, index: LogIndex, digest: Digest, data: &Bytes) -> Result<(), StoreError> {
-        let file = self.write_snapshot(data)?;
+        let file = self.write_snapshot(data, false)?;
         let mut shelf = lock(&self.shelf);
         shelf.staged.push((index, digest, file));
         if shelf.staged.len() > STAGED {
@@ -168,10 +189,11 @@ impl Files {
             }
         }
         drop(shelf);
-        found.map_or_else(|| self.write_snapshot(&snapshot.data), Ok)
+        found.map_or_else(|| self.write_snapshot(&snapshot.data, true), Ok)
     }
 
-    fn write_snapshot(&self, data: &[u8]) -> Result<SnapshotFile, StoreError> {
+    /// The log cannot go on without a snapshot that a write names, so that one `waits` for room.
+    fn write_snapshot(&self, data: &[u8], waits: bool) -> Result<SnapshotFile, StoreError> {
         let number = {
             let mut shelf = lock(&self.shelf);
             shelf.last_snapshot += 1;
@@ -179,9 +201,37 @@ impl Files {
         };
         let packed = (self.gauges.format.load(Relaxed) >= 2).then(|| lz4_flex::block::compress(data));
         let (bytes, name) = (packed.as_deref().unwrap_or(data), name(SNAPSHOT, number));
-        self.put(&name, bytes.chunks(PIECE)).doing("writing", &name)?;
+        let place = || self.place(&name, bytes).doing("writing", &name);
+        if waits { self.patiently(place) } else { place() }?;
         let (stored, length) = (bytes.len() as u64, data.len() as u64);
         Ok(SnapshotFile { number, stored, length, checksum: crc32c::crc32c(bytes), compressed: packed.is_some() })
+    }
+
+    /// Writes a snapshot into the room of the reserve. A file that cannot fit is not begun, because it would stop the log.
+    fn place(&self, file: &str, bytes: &[u8]) -> io::Result<()> {
+        let length = bytes.len() as u64;
+        let fits = || self.account(|account| account.fits(length));
+        lock(&self.shelf).staging += length;
+        let put = || {
+            if !fits() && !self.measure().map(|()| fits())? {
+                return Err(io::ErrorKind::StorageFull.into());
+            }
+            if self.folder.space()?.free < length + self.account(|account| account.margin()) {
+                self.release(length)?;
+            }
+            self.put(file, bytes.chunks(PIECE), true)
+        };
+        let result = put();
+        let refused = result.as_ref().is_err_and(is_full);
+        self.claim(|claim| claim.refused = if refused { length } else { 0 });
+        let mut shelf = lock(&self.shelf);
+        shelf.staging -= length;
+        if refused {
+            // An earlier snapshot may never get its name. A write that does name it makes its file again.
+            let staged = std::mem::take(&mut shelf.staged);
+            shelf.trash.extend(staged.iter().map(|(.., file)| name(SNAPSHOT, file.number)));
+        }
+        result
     }
 
     /// Records the last synced frame in the slots, if it is news.
@@ -189,14 +239,22 @@ impl Files {
         let mut slots = lock(&self.slots);
         self.guarded(|| {
             let synced = self.synced.load(Relaxed);
-            if std::mem::replace(&mut slots.label.synced, synced) == synced { Ok(()) } else { slots.write() }
+            let proven = std::mem::replace(&mut slots.label.synced, synced);
+            match if proven == synced { Ok(()) } else { slots.write() } {
+                // A file system that copies on write needs room even here. The next round tries again.
+                Err(StoreError::Full(_)) => slots.label.synced = proven,
+                written => written?,
+            }
+            Ok(())
         })
     }
 
     /// One round of the keeper. A full disk delays the work; any other error stops the store.
     pub(super) fn tend(&self) -> Result<(), StoreError> {
         self.prove()?;
-        self.guarded(|| match self.tidy().and_then(|()| self.hold_reserve()).and_then(|()| self.keep_a_spare()) {
+        let measure = || if self.measures() { self.measure() } else { Ok(()) };
+        let chores = || self.tidy().and_then(|()| measure()).and_then(|()| self.hold_reserve());
+        self.guarded(|| match chores().and_then(|()| self.keep_a_spare()) {
             Err(error) if !is_full(&error) => Err(io_error("preparing", "the next segment", &error)),
             Ok(()) | Err(_) => Ok(()),
         })
@@ -204,39 +262,55 @@ impl Files {
 
     /// Deletes the trash, and recycles or deletes obsolete segments.
     pub(super) fn tidy(&self) -> io::Result<()> {
+        let allowance = self.account(|account| account.allowance());
+        lock(&self.shelf).limit_spares(allowance.saturating_mul(2));
         let trash = std::mem::take(&mut lock(&self.shelf).trash);
-        trash.iter().try_for_each(|name| self.folder.remove(name))?;
+        trash.iter().try_for_each(|name| self.remove(name))?;
         let obsolete = std::mem::take(&mut lock(&self.shelf).obsolete);
         for segment in obsolete {
             let (old, spares) = (name(LOG, segment.number), lock(&self.shelf).spares.len());
-            if spares >= SPARES || segment.length < self.segment_bytes || self.gauges.low.load(Relaxed) && spares > 0 {
-                self.folder.remove(&old)?;
+            let is_affordable = segment.length.saturating_mul(spares as u64 + 1) <= allowance;
+            if spares >= SPARES || segment.length < self.segment_bytes || !is_affordable {
+                self.remove(&old)?;
                 continue;
             }
             let number = self.next_segment();
-            self.folder.rename(&old, &name(LOG, number))?;
-            self.folder.sync()?;
-            lock(&self.shelf).spares.push_back(Segment { number, highest: LogIndex::ZERO, ..segment });
+            match self.volume.steadily(|| self.folder.rename(&old, &name(LOG, number))) {
+                Err(error) if is_full(&error) => self.remove(&old)?,
+                renamed => {
+                    renamed.and_then(|()| self.folder.sync())?;
+                    lock(&self.shelf).spares.push_back(Segment { number, highest: LogIndex::ZERO, ..segment });
+                }
+            }
         }
         Ok(())
     }
 
     /// Zeroes a segment unless one is spare. The first segments are small, so a new store starts at once.
     pub(super) fn keep_a_spare(&self) -> io::Result<()> {
-        if !lock(&self.shelf).spares.is_empty() {
-            return Ok(());
-        }
-        let number = self.next_segment();
-        let length = self.segment_bytes.min(64 << 10 << (2 * number.min(16)));
+        let shelf = lock(&self.shelf);
+        let (has_one, last) = (!shelf.spares.is_empty(), shelf.last_segment);
+        drop(shelf);
         // Zeroing must not take the space of the snapshot that would free the log. Meanwhile the current segment grows.
-        if number > 1 && self.folder.free_bytes()? < length {
+        let (allowance, margin) = self.account(|account| (account.allowance(), account.margin()));
+        let affordable = if last == 0 { u64::MAX } else { SMALL_SEGMENT.max(allowance - allowance % SMALL_SEGMENT) };
+        let length = self.segment_bytes.min(SMALL_SEGMENT << (2 * (last + 1).min(16))).min(affordable);
+        if has_one || last > 0 && self.folder.space()?.free < length + margin / 2 {
             return Ok(());
         }
-        let zeros = vec![0; PIECE.min(length as usize)];
+        let (number, zeros) = (self.next_segment(), vec![0; PIECE.min(length as usize)]);
         let pieces = (0..length).step_by(PIECE).map(|offset| &zeros[..PIECE.min((length - offset) as usize)]);
-        self.put(&name(LOG, number), pieces)?;
+        self.put(&name(LOG, number), pieces, false)?;
         lock(&self.shelf).spares.push_back(Segment { number, length, highest: LogIndex::ZERO });
         Ok(())
+    }
+
+    /// Makes a segment without bytes, for a log that must leave its segment and has no spare one.
+    pub(super) fn empty_segment(&self) -> io::Result<Segment> {
+        let number = self.next_segment();
+        self.folder.open(&name(LOG, number), true)?.sync()?;
+        self.folder.sync()?;
+        Ok(Segment { number, length: 0, highest: LogIndex::ZERO })
     }
 
     fn next_segment(&self) -> u64 {
@@ -244,24 +318,4 @@ impl Files {
         shelf.last_segment += 1;
         shelf.last_segment
     }
-
-    /// Keeps room for two segments and a snapshot. A file holds one segment's and the snapshot's share against other
-    /// programs.
-    pub(super) fn hold_reserve(&self) -> io::Result<()> {
-        let wanted = self.segment_bytes + self.gauges.snapshot_bytes.load(Relaxed);
-        let mut held = lock(&self.reserve);
-        let free = self.folder.free_bytes()?;
-        let low = free < self.segment_bytes + wanted.saturating_sub(*held);
-        self.gauges.free_bytes.store(free, Relaxed);
-        self.gauges.low.store(low, Relaxed);
-        // If the file system cannot allocate ahead, the reserve is only counted.
-        if !low && *held < wanted && self.folder.open(RESERVE, true).and_then(|file| file.allocate(wanted)).is_ok() {
-            *held = wanted;
-        }
-        Ok(())
-    }
-}
-
-fn is_full(error: &io::Error) -> bool {
-    matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
 }

@@ -5,8 +5,16 @@
 use std::cell::RefCell;
 use std::fs::{self, TryLockError};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::account::Space;
+use super::volume::Volume;
+
+/// A write that waits for room tries again after this time.
+const PAUSE: Duration = Duration::from_millis(100);
 
 /// The unit of a write. A power cut may keep, lose or spoil each unsynced block.
 pub(super) const BLOCK: usize = 4096;
@@ -27,7 +35,11 @@ pub(super) trait Folder: Send + Sync {
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
     fn remove(&self, name: &str) -> io::Result<()>;
     fn sync(&self) -> io::Result<()>;
-    fn free_bytes(&self) -> io::Result<u64>;
+    fn space(&self) -> io::Result<Space>;
+    /// The file system. All folders on it return the same one.
+    fn volume(&self) -> io::Result<Arc<Volume>>;
+    /// Waits a moment for room.
+    fn pause(&self) -> io::Result<()>;
 }
 
 /// One file. Its content and its length are durable after [`File::sync`].
@@ -37,6 +49,8 @@ pub(super) trait File: Send {
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
     /// Takes space for `length` bytes without writing them.
     fn allocate(&self, length: u64) -> io::Result<()>;
+    /// Gives up the space behind `length` bytes.
+    fn shorten(&self, length: u64) -> io::Result<()>;
     fn sync(&self) -> io::Result<()>;
 }
 
@@ -85,9 +99,19 @@ impl Folder for RealFolder {
         fs::File::open(&self.0)?.sync_all()
     }
 
-    fn free_bytes(&self) -> io::Result<u64> {
+    fn space(&self) -> io::Result<Space> {
         let space = rustix::fs::statvfs(&self.0)?;
-        Ok(space.f_bavail.saturating_mul(space.f_frsize))
+        let bytes = |blocks: u64| blocks.saturating_mul(space.f_frsize);
+        Ok(Space { size: bytes(space.f_blocks), free: bytes(space.f_bavail) })
+    }
+
+    fn volume(&self) -> io::Result<Arc<Volume>> {
+        Ok(Volume::of(fs::metadata(&self.0)?.dev()))
+    }
+
+    fn pause(&self) -> io::Result<()> {
+        std::thread::sleep(PAUSE);
+        Ok(())
     }
 }
 
@@ -162,6 +186,10 @@ impl File for RealFile {
 
     fn allocate(&self, length: u64) -> io::Result<()> {
         Ok(rustix::fs::fallocate(&self.file, rustix::fs::FallocateFlags::empty(), 0, length)?)
+    }
+
+    fn shorten(&self, length: u64) -> io::Result<()> {
+        self.file.set_len(length)
     }
 
     fn sync(&self) -> io::Result<()> {

@@ -20,6 +20,8 @@ pub struct Disk(pub(super) Arc<Gauges>);
 pub struct Usage {
     /// Free space on the file system, at most a second old.
     pub free_bytes: u64,
+    /// What the stores on the file system may still take before the node refuses data.
+    pub room_bytes: u64,
     /// The used part of the segments that the log needs.
     pub log_bytes: u64,
     /// The file of the current snapshot.
@@ -45,12 +47,13 @@ pub struct DiskFaults {
 
 #[derive(Debug, Default)]
 pub(super) struct Gauges {
-    pub(super) free_bytes: AtomicU64,
     pub(super) log_bytes: AtomicU64,
     pub(super) snapshot_bytes: AtomicU64,
     pub(super) format: AtomicU8,
-    /// Whether free space is below the reserve.
-    pub(super) low: AtomicBool,
+    /// Whether a write waits for room.
+    pub(super) stalled: AtomicBool,
+    /// Whether the node has ended, so that nothing may wait for room.
+    pub(super) abandoned: AtomicBool,
     /// `None` until a store opens a folder.
     pub(super) files: Mutex<Option<Weak<Files>>>,
     syncs: AtomicU64,
@@ -64,7 +67,8 @@ impl Disk {
     /// Writes a snapshot's file and blocks until it is durable. The write that names the snapshot then costs one frame.
     ///
     /// # Errors
-    /// The file cannot be written, or the store is closed. The log is unchanged.
+    /// [`StoreError::Full`] if the file finds no room. The file cannot be written, or the store is closed. The log is
+    /// unchanged.
     pub fn stage_snapshot(&self, index: LogIndex, digest: Digest, data: &Bytes) -> Result<(), StoreError> {
         let Some(files) = lock(&self.0.files).clone() else { return Ok(()) };
         files.upgrade().ok_or_else(super::closed)?.stage(index, digest, data)
@@ -73,14 +77,53 @@ impl Disk {
     /// Whether the node may accept commands that add data.
     #[must_use]
     pub fn has_room(&self) -> bool {
-        !self.0.low.load(Relaxed) && !self.0.full.load(Relaxed)
+        !self.is_blocked() && self.files().is_none_or(|files| !files.account(|account| account.is_low()))
+    }
+
+    /// Says whether the node may order a command that adds this many bytes. If so, they count until they are written.
+    #[must_use]
+    pub fn admit(&self, bytes: usize) -> bool {
+        let admits = |files: Arc<Files>| files.account(|account| account.admit(files.number, bytes as u64));
+        !self.is_blocked() && self.files().is_none_or(admits)
+    }
+
+    /// Whether a write has found no space and waits for it.
+    #[must_use]
+    pub fn is_stalled(&self) -> bool {
+        self.0.stalled.load(Relaxed)
+    }
+
+    /// Whether room is so scarce that a snapshot should free the log now.
+    #[must_use]
+    pub fn is_tight(&self) -> bool {
+        self.0.full.load(Relaxed) || self.files().is_some_and(|files| files.account(|account| account.is_tight()))
+    }
+
+    /// Ends each wait for room, because the node has ended.
+    pub(crate) fn abandon(&self) {
+        self.0.abandoned.store(true, Relaxed);
+    }
+
+    pub(crate) fn is_abandoned(&self) -> bool {
+        self.0.abandoned.load(Relaxed)
+    }
+
+    fn is_blocked(&self) -> bool {
+        self.is_stalled() || self.0.full.load(Relaxed)
+    }
+
+    fn files(&self) -> Option<Arc<Files>> {
+        lock(&self.0.files).as_ref()?.upgrade()
     }
 
     /// The current numbers.
     #[must_use]
     pub fn usage(&self) -> Usage {
+        let space = self.files().map(|files| files.account(|account| (account.free(), account.slack())));
+        let (free_bytes, slack) = space.unwrap_or_default();
         Usage {
-            free_bytes: self.0.free_bytes.load(Relaxed),
+            free_bytes,
+            room_bytes: if self.has_room() { slack } else { 0 },
             log_bytes: self.0.log_bytes.load(Relaxed),
             snapshot_bytes: self.0.snapshot_bytes.load(Relaxed),
             syncs: self.0.syncs.load(Relaxed),

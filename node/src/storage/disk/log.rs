@@ -2,6 +2,7 @@
 //!
 //! The log keeps the hard state and the term of each index in memory. It keeps no entry and no snapshot data.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -14,12 +15,18 @@ use super::files::{Files, LOG, SNAPSHOT, Segment, name};
 use super::folder::File;
 use super::frame::{Frame, Position, Seed};
 use super::repair::as_raft;
-use super::{Doing, Durable};
+use super::{Doing, Durable, SYNCING, is_full};
 use crate::os::lock;
 use crate::storage::store::StoreError;
 
 /// The log frees a larger buffer after use.
 const BUFFER_BYTES: usize = 4 << 20;
+
+/// An entry may add this much to the state beside its payload.
+const ENTRY_BYTES: u64 = 64;
+
+/// The state may hold its latest changes a second time, for watchers.
+const HISTORY_BYTES: u64 = 4 << 20;
 
 /// Where the next frame goes.
 pub(super) struct End {
@@ -42,6 +49,10 @@ pub(super) struct Log<H> {
     /// The first entry of each term after the base.
     terms: Vec<Base>,
     buffer: Vec<u8>,
+    /// The last index and the bytes of each frame's entries after the snapshot, and the sum of these bytes.
+    unsaved: (VecDeque<(LogIndex, u64)>, u64),
+    /// The bytes of the whole hard state in the segment's first frame.
+    opening: u64,
 }
 
 impl<H: Durable> Log<H> {
@@ -57,14 +68,20 @@ impl<H: Durable> Log<H> {
         let (secret, name) = (lock(&files.slots).label.secret, name(LOG, end.segment.number));
         let file = files.folder.open(&name, false).doing("opening", &name)?;
         let hard = image.hard.clone();
-        let mut log = Self { files, chores: false, file, secret, end, hard, terms: Vec::new(), buffer: Vec::new() };
+        let (chores, terms, buffer, unsaved, opening) = Default::default();
+        let mut log = Self { files, chores, file, secret, end, hard, terms, buffer, unsaved, opening };
         let position = &mut log.end.position;
         (position.incarnation, position.base, position.last) = (image.incarnation, image.base, image.base);
         log.extend(&image.log)?;
         if let (Some(snapshot), None) = (&image.snapshot, &log.end.position.snapshot) {
             log.name_snapshot(snapshot)?;
         }
-        log.append(follows, None, image.log.iter().filter(|entry| entry.index >= from).cloned().collect())?;
+        image.log.chunks(1).for_each(|entry| log.count(entry));
+        // The hard state of a Byzantine protocol holds whole batches. A start on a full disk has no room to repeat them.
+        let repeats = from < LogIndex::MAX || follows < log.end.position.number || as_raft(&log.hard).is_some();
+        let entries = image.log.iter().filter(|entry| entry.index >= from).cloned().collect();
+        log.switch(false)?;
+        log.append(follows, (!repeats).then(Vec::new), entries)?;
         Ok(log)
     }
 
@@ -84,6 +101,8 @@ impl<H: Durable> Log<H> {
                 replaced.extend(self.name_snapshot(snapshot)?);
             }
         }
+        self.count(&entries);
+        self.switch(batch.iter().any(|write| write.snapshot.is_some()))?;
         // Raft's term and vote are in every frame, so the frames behind a hole still tell them.
         self.append(self.end.position.number, as_raft(&self.hard).is_none().then_some(changes), entries)?;
         if !replaced.is_empty() {
@@ -91,6 +110,13 @@ impl<H: Durable> Log<H> {
             self.chores = true;
         }
         Ok(())
+    }
+
+    /// Counts entries for the size of the next snapshot. Truncated ones count until a snapshot passes them.
+    fn count(&mut self, entries: &[Arc<Entry>]) {
+        let bytes = entries.iter().map(|entry| entry.payload.len() as u64 + ENTRY_BYTES).sum();
+        self.unsaved.0.extend(entries.last().map(|last| (last.index, bytes)));
+        self.unsaved.1 += bytes;
     }
 
     /// Points the position at a durable file of the snapshot. Returns the file that it replaces.
@@ -108,7 +134,6 @@ impl<H: Durable> Log<H> {
 
     /// Writes and syncs one frame. Without `changes`, the frame holds the whole hard state.
     fn append(&mut self, follows: u64, changes: Option<Vec<H>>, entries: Vec<Arc<Entry>>) -> Result<(), StoreError> {
-        self.switch()?;
         let End { earlier, segment, offset, position } = &mut self.end;
         position.number += 1;
         segment.highest = entries.iter().map(|entry| entry.index).fold(segment.highest, Ord::max);
@@ -119,36 +144,77 @@ impl<H: Durable> Log<H> {
         let frame = Frame { follows, position: position.clone(), hard, changes, entries };
         let bytes = Seed::new(self.secret, segment.number).seal(&frame, std::mem::take(&mut self.buffer))?;
         let failed = |doing, error| super::io_error(doing, &name(LOG, segment.number), &error);
-        self.files.write(&*self.file, *offset, &bytes).map_err(|error| failed("writing", error))?;
-        self.file.sync().map_err(|error| failed("syncing", error))?;
+        let write = || self.files.write(&*self.file, *offset, &bytes).map_err(|error| failed("writing", error));
+        self.files.patiently(write)?;
+        self.file.sync().map_err(|error| failed(SYNCING, error))?;
         self.files.synced.store(position.number, Relaxed);
         *offset += bytes.len() as u64;
         if bytes.capacity() <= BUFFER_BYTES {
             self.buffer = bytes;
         }
-
-        let obsolete = earlier.iter().take_while(|old| old.highest <= position.base.index).count();
-        if obsolete > 0 {
-            lock(&self.files.shelf).obsolete.extend(earlier.drain(..obsolete));
-            self.chores = true;
-        }
-        let gauges = &self.files.gauges;
-        gauges.log_bytes.store(earlier.iter().map(|old| old.length).sum::<u64>() + *offset, Relaxed);
-        gauges.snapshot_bytes.store(position.snapshot.as_ref().map_or(0, |named| named.1.stored), Relaxed);
+        self.settle(frame.entries.iter().map(|entry| entry.payload.len() as u64).sum());
         Ok(())
     }
 
+    /// Gives up the segments that the log no longer needs, and claims the rest. The last frame had `written` bytes of
+    /// commands.
+    fn settle(&mut self, written: u64) {
+        let (End { earlier, segment, offset, position }, files) = (&mut self.end, &self.files);
+        let (saved, stored) = position.snapshot.as_ref().map_or_else(Default::default, |it| (it.0.index, it.1.stored));
+        // The entries that a snapshot covers serve only slow followers, and memory still has them.
+        let covered = if files.account(|account| account.is_tight()) { saved } else { LogIndex::ZERO };
+        let obsolete = earlier.iter().take_while(|old| old.highest <= covered.max(position.base.index)).count();
+        if obsolete > 0 {
+            lock(&files.shelf).obsolete.extend(earlier.drain(..obsolete));
+            self.chores = true;
+        }
+        while let Some((_, bytes)) = self.unsaved.0.pop_front_if(|(last, _)| *last <= saved) {
+            self.unsaved.1 -= bytes;
+        }
+        let (before, unsaved) = (earlier.iter().map(|old| old.length).sum::<u64>(), self.unsaved.1);
+        files.gauges.log_bytes.store(before + *offset, Relaxed);
+        files.gauges.snapshot_bytes.store(stored, Relaxed);
+        files.claim(|claim| {
+            claim.files = before + segment.length.max(*offset) + stored + files.start_bytes();
+            claim.log = before + *offset;
+            claim.next = stored + unsaved + unsaved.min(HISTORY_BYTES);
+            claim.admitted = claim.admitted.saturating_sub(written);
+        });
+    }
+
     /// Leaves a full segment. If no segment is spare, the current one grows instead.
-    fn switch(&mut self) -> Result<(), StoreError> {
-        let End { earlier, segment, offset, .. } = &mut self.end;
-        if *offset < segment.length.min(self.files.segment_bytes) {
+    ///
+    /// On a tight disk the frame that names a snapshot begins a new segment, because only whole segments can be freed.
+    fn switch(&mut self, names_snapshot: bool) -> Result<(), StoreError> {
+        let (End { earlier, segment, offset, .. }, files) = (&mut self.end, &self.files);
+        // A new segment repeats the hard state. A large one must not fill segment after segment by itself.
+        let is_filled = *offset >= segment.length.min(files.segment_bytes).max(2 * self.opening);
+        if !is_filled && !names_snapshot {
             return Ok(());
         }
-        let Some(spare) = lock(&self.files.shelf).spares.pop_front() else { return Ok(()) };
+        let (is_tight, allowance) = files.account(|account| (account.is_tight(), account.allowance()));
+        let frees = is_tight && names_snapshot;
+        if !frees && (!is_filled || is_tight && as_raft(&self.hard).is_none()) {
+            return Ok(());
+        }
+        let mut shelf = lock(&files.shelf);
+        shelf.limit_spares(allowance.saturating_mul(2));
+        // The keeper may have finished a segment after the log went past its number.
+        while let Some(passed) = shelf.spares.pop_front_if(|spare| spare.number < segment.number) {
+            shelf.trash.push(name(LOG, passed.number));
+        }
+        let spare = shelf.spares.pop_front();
+        drop(shelf);
+        let spare = match spare.map(Ok).or_else(|| frees.then(|| files.empty_segment())) {
+            None => return Ok(()),
+            Some(Err(error)) if is_full(&error) => return Ok(()),
+            Some(spare) => spare.doing("creating", "a segment")?,
+        };
         let name = name(LOG, spare.number);
-        self.file = self.files.folder.open(&name, false).doing("opening", &name)?;
+        self.file = files.folder.open(&name, false).doing("opening", &name)?;
         earlier.push(Segment { length: segment.length.max(*offset), ..*segment });
         (*segment, *offset, self.chores) = (spare, 0, true);
+        self.opening = postcard::experimental::serialized_size(&self.hard).unwrap_or_default() as u64;
         Ok(())
     }
 

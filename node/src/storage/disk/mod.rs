@@ -4,11 +4,13 @@
 //!
 //! - `frame` encodes a batch, `log` appends it, and `recover` reads it back.
 //! - `slots` holds the store's identity and the last frame that is known to be synced.
-//! - `files` prepares segments, writes snapshots and holds the reserve.
+//! - `files` prepares segments and writes snapshots.
+//! - `account` decides whether the disk has room, and `volume` holds the reserve and waits for room.
 //! - `gauges` is the handle for other threads.
 //! - `repair` decides whether a peer's image may replace a damaged log.
 //! - `folder` is the only module that calls the file system.
 
+mod account;
 mod files;
 mod folder;
 mod frame;
@@ -19,6 +21,7 @@ mod repair;
 mod slots;
 #[cfg(test)]
 mod tests;
+mod volume;
 
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
@@ -47,6 +50,8 @@ use slots::{Label, SLOTS, Slots, UNFINISHED};
 
 /// The newest format that this release reads and writes. Format 2 compresses snapshots.
 pub const NEWEST_FORMAT: u8 = 2;
+
+const SYNCING: &str = "syncing";
 
 /// The keeper updates the slots and measures free space this often.
 const KEEPER_PERIOD: Duration = Duration::from_secs(1);
@@ -156,12 +161,14 @@ impl<H: Durable> DiskStore<H> {
             lock => lock.doing("locking", "the data folder")?.ok_or(StoreError::Locked)?,
         };
         // The last process may have stopped between a rename and the folder's sync.
-        self.folder.sync().doing("syncing", "the data folder")?;
+        self.folder.sync().doing(SYNCING, "the data folder")?;
         Ok((lock, self.folder.list().doing("listing", "the data folder")?))
     }
 
-    fn files(&self, slots: Slots) -> Arc<Files> {
-        Arc::new(Files::new(self.folder.clone(), self.disk.0.clone(), slots, self.settings.segment_bytes))
+    fn files(&self, slots: Slots) -> Result<Arc<Files>, StoreError> {
+        let volume = self.folder.volume().doing("finding", "the data folder's file system")?;
+        let (folder, gauges, segment_bytes) = (self.folder.clone(), self.disk.0.clone(), self.settings.segment_bytes);
+        Ok(volume.join(|number| Files::new(folder, (volume.clone(), number), gauges, slots, segment_bytes)))
     }
 
     fn format(&self, image: &DiskImage<H>, secret: u64) -> Result<(), StoreError> {
@@ -178,8 +185,8 @@ impl<H: Durable> DiskStore<H> {
         }
         let label =
             Label { format: self.settings.newest(), count: 0, synced: 1, retired: false, secret, identity, members };
-        let files = self.files(Slots::create(&*self.folder, label)?);
-        self.folder.sync().doing("syncing", "the data folder")?;
+        let files = self.files(Slots::create(&*self.folder, label)?)?;
+        self.folder.sync().doing(SYNCING, "the data folder")?;
         files.keep_a_spare().doing("writing", "the first segment")?;
         let segment = lock(&files.shelf).spares.pop_front().ok_or_else(closed)?;
         let end = End { earlier: Vec::new(), segment, offset: 0, position: frame::Position::default() };
@@ -226,7 +233,7 @@ impl<H: Durable> DiskStore<H> {
         for (name, _) in listing.iter().filter(|(name, _)| is_data(name) && name.ends_with(".tmp")) {
             self.folder.remove(name).doing("removing", name)?;
         }
-        let (files, snapshots) = (self.files(slots), numbered(&listing, SNAPSHOT));
+        let (files, snapshots) = (self.files(slots)?, numbered(&listing, SNAPSHOT));
         let named = end.position.snapshot.as_ref().map(|named| named.1.number);
         let mut shelf = lock(&files.shelf);
         shelf.last_segment = spares.back().unwrap_or(&end.segment).number;
@@ -236,11 +243,14 @@ impl<H: Durable> DiskStore<H> {
             snapshots.iter().filter(|file| Some(file.0) != named).map(|file| name(SNAPSHOT, file.0)).collect();
         drop(shelf);
 
+        files.measure().doing("measuring", "free space")?;
         let log = Log::start(files.clone(), end, &image, from, follows)?;
         let mut slots = lock(&files.slots);
         slots.label.synced = files.synced.load(Relaxed);
         slots.write_both()?;
-        files.hold_reserve().doing("measuring", "free space")?;
+        files.runs.store(true, Relaxed);
+        self.disk.0.abandoned.store(false, Relaxed);
+        files.hold_reserve().doing("holding", "the reserve")?;
         *lock(&self.disk.0.files) = Some(Arc::downgrade(&files));
         self.open = Some(Open { log, keeper: None, _lock: folder_lock });
         Ok(image)
@@ -299,7 +309,10 @@ impl<H: Durable> Store<H> for DiskStore<H> {
     }
 
     fn idle(&mut self) -> Result<(), StoreError> {
-        self.opened()?.log.files.prove()
+        let files = &self.opened()?.log.files;
+        // A command that was admitted and has not arrived by now was refused later.
+        files.claim(|claim| claim.admitted = 0);
+        files.prove()
     }
 
     fn set_format(&mut self, level: u8) -> Result<(), StoreError> {
@@ -312,7 +325,7 @@ impl<H: Durable> Store<H> for DiskStore<H> {
         files.guarded(|| {
             if level > slots.label.format {
                 slots.label.format = level;
-                slots.write_both()?;
+                files.patiently(|| slots.write_both())?;
                 files.gauges.format.store(level, Relaxed);
             }
             Ok(())
@@ -327,6 +340,7 @@ impl<H: Durable> Store<H> for DiskStore<H> {
 impl<H> Drop for Open<H> {
     fn drop(&mut self) {
         self.log.files.closed.store(true, Relaxed);
+        self.log.files.account(|account| account.close(self.log.files.number));
         if let Some(keeper) = self.keeper.take() {
             keeper.thread().unpark();
             let _ = keeper.join();
@@ -348,8 +362,14 @@ fn closed() -> StoreError {
     StoreError::Io("the store is not open".into())
 }
 
+/// A failed sync leaves the content unknown, also if it names a lack of space.
 fn io_error(doing: &str, what: &str, error: &io::Error) -> StoreError {
-    StoreError::Io(format!("{doing} {what}: {error}"))
+    let text = format!("{doing} {what}: {error}");
+    if is_full(error) && doing != SYNCING { StoreError::Full(text) } else { StoreError::Io(text) }
+}
+
+fn is_full(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
 }
 
 /// Says which operation failed.

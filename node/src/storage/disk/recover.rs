@@ -175,9 +175,9 @@ impl<H: Durable> Replay<H> {
             Some((meta, file)) => Some(read_snapshot(folder, meta, file)?.map_err(damaged)?),
             None => None,
         };
-        // Raft keeps some entries that its snapshot covers, for slow followers. It can do without them.
+        // Raft and Paxos keep some entries that their snapshot covers, for slow followers. They can do without them.
         let missing = LogIndex(last.index.0.saturating_sub(self.log.len() as u64));
-        if let Some(snapshot) = snapshot.as_ref().filter(|_| raft.is_some() && missing > base.index)
+        if let Some(snapshot) = snapshot.as_ref().filter(|_| missing > base.index)
             && (missing..=last.index).contains(&snapshot.meta.index)
         {
             base = snapshot.meta.base();

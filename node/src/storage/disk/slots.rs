@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::folder::{BLOCK, File, Folder};
 use super::frame::Seed;
-use super::{DiskSettings, Doing, Identity};
+use super::{DiskSettings, Doing, Identity, SYNCING};
 use crate::storage::store::StoreError;
 
 pub(super) const SLOTS: &str = "slots";
@@ -82,7 +82,7 @@ impl Slots {
             return Err(StoreError::Io("the first members do not fit into a slot; begin with fewer members".into()));
         }
         self.file.write((self.next * BLOCK) as u64, &block).doing("writing", SLOTS)?;
-        self.file.sync().doing("syncing", SLOTS)?;
+        self.file.sync().doing(SYNCING, SLOTS)?;
         self.next = 1 - self.next;
         Ok(())
     }

@@ -8,13 +8,14 @@ use hyper::body::Incoming;
 use quorumscope_federation::agent::{Wasm, is_name};
 use quorumscope_federation::cluster::{Agent, Cluster, Command, Mode, Role, Spec};
 use quorumscope_federation::join::Departure;
-use quorumscope_federation::types::{AgentId, Resources, decode};
+use quorumscope_federation::types::{AgentId, Resources, decode, encode};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::Api;
 use super::mailboxes::with_mailbox;
-use crate::groups::federation::{self, MAX_PROGRAM_BYTES, MAX_STORED_BYTES, PROGRAMS};
+use crate::groups::GroupId;
+use crate::groups::federation::{self, CLUSTER, MAX_PROGRAM_BYTES, MAX_STORED_BYTES, PROGRAMS};
 use crate::server::api::admin::Named;
 use crate::server::api::body::{self, Response};
 use crate::server::api::problem::Problem;
@@ -62,6 +63,7 @@ impl Api {
         let check = move || Wasm::empty().install("", &copy).map(|()| federation::program_name(&copy));
         let checked = tokio::task::spawn_blocking(check).await.map_err(|_| Problem::stopped())?;
         let name = checked.map_err(|error| Problem::malformed(error.to_string()))?;
+        self.require_room(PROGRAMS, program.len()).await?;
         if decode(&self.ask(PROGRAMS, Some(program)).await?) != Some(true) {
             let detail =
                 format!("the cluster's {} MiB for programs are full; use a stored one", MAX_STORED_BYTES >> 20);
@@ -99,7 +101,9 @@ impl Api {
         let hints = spec.clone();
         self.look(move |_, cluster| check_hints(cluster, &hints)).await?;
         let specs = names.iter().map(|name| Spec { name: name.clone(), ..spec.clone() });
-        self.decide(&Command::Spawn(specs.collect())).await?;
+        let command = Command::Spawn(specs.collect());
+        self.require_room(CLUSTER, encode(&command).len()).await?;
+        self.decide(&command).await?;
         self.listing(move |cluster| names.iter().filter_map(|name| find(cluster, name).ok()).map(describe).collect())
             .await
     }
@@ -155,6 +159,12 @@ impl Api {
         let (agent, _) = self.current(id).await?;
         self.decide(&Command::End(agent)).await?;
         Ok(body::json(&json!({ "id": agent.to_string() })))
+    }
+
+    /// Refuses a request that adds this many bytes to a group, unless this voter and a quorum have room.
+    pub(super) async fn require_room(&self, group: GroupId, bytes: usize) -> Result<(), Problem> {
+        let full = || Problem::unavailable("disk-full", "a voter's disk is nearly full; free space, or stop an agent");
+        self.look(move |event_loop, _| event_loop.admits(group, bytes).then_some(()).ok_or_else(full)).await
     }
 
     async fn current(&self, id: &str) -> Result<(AgentId, Agent), Problem> {

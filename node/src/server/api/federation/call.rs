@@ -17,7 +17,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{Api, agents};
-use crate::groups::federation::Answered;
+use crate::groups::federation::{Answered, DATA};
 use crate::os::lock;
 use crate::server::api::auth;
 use crate::server::api::body::{self, Response};
@@ -85,6 +85,9 @@ impl Api {
             found => found,
         }?;
         auth::permit(by, if read { Operation::Get } else { Operation::Set }, &name)?;
+        if !read {
+            self.require_room(DATA, bytes.len()).await?;
+        }
 
         // A session belongs to one subject and one agent, so no client can get another's answer.
         let (client, number, seen, borrowed) = match call.session.filter(|_| !read) {

@@ -29,9 +29,9 @@ fn check<H: Drawn>(machine: Machine, written: &DiskImage<H>, seen: &mut Seen) {
     let raft = crate::storage::disk::repair::as_raft(&written.hard);
     match open::<H>(machine) {
         Ok(image) => {
-            // Raft may give up the entries that its snapshot covers.
+            // The log may give up the entries that its snapshot covers.
             let mut shortened = written.clone();
-            let compact = written.snapshot.as_ref().filter(|_| raft.is_some()).map(|snapshot| snapshot.meta.base());
+            let compact = written.snapshot.as_ref().map(|snapshot| snapshot.meta.base());
             shortened.apply(&Write { compact, ..nothing() }).unwrap();
             assert!(image == *written || image == shortened, "damage changes the content silently");
             seen.started += 1;

@@ -1,6 +1,7 @@
 //! Tests of the durable store, and the writes that they share.
 
 mod damage;
+mod full;
 mod power_cut;
 mod real;
 mod repair;

@@ -165,28 +165,3 @@ fn a_thousand_starts_leave_a_bounded_folder() {
         assert!(machine.files().len() <= 8 && machine.used() <= 32 * BLOCK as u64, "{:?}", machine.files());
     }
 }
-
-/// Another program fills the disk. The reserve still takes the snapshot that frees the log.
-#[test]
-fn a_full_disk_gives_up_its_reserve_and_gets_it_back() {
-    let mut world = started::<HardState>(0);
-    snapshot(&mut world, 9000);
-    for _ in 0..12 {
-        write(&mut world, vec![1]);
-        world.tend().unwrap();
-    }
-    let has_reserve = |world: &World<_>| world.machine().files().iter().any(|(name, _)| name == "reserve");
-    assert!(world.store.disk().has_room() && has_reserve(&world));
-
-    world = world.recorded();
-    let used = world.machine().used();
-    world.folder.get().machine.capacity = used;
-    world.tend().unwrap();
-    assert!(!world.store.disk().has_room());
-    snapshot(&mut world, 9000);
-    assert!(!has_reserve(&world) && !world.store.disk().has_room());
-    write(&mut world, vec![1]);
-    world.tend().unwrap();
-    assert!(world.store.disk().has_room() && has_reserve(&world));
-    world.cut_everywhere(false);
-}

@@ -9,7 +9,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use quorumscope_core::rng::Rng;
 
+use crate::storage::disk::account::Space;
 use crate::storage::disk::folder::{BLOCK, File, Folder, Lock};
+use crate::storage::disk::volume::Volume;
 
 /// What becomes of one unsynced change.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -69,6 +71,8 @@ pub(super) struct Machine {
     /// A file and a block that cannot be read.
     pub(super) unreadable: Option<(String, usize)>,
     pub(super) capacity: u64,
+    /// The bytes that other programs hold.
+    pub(super) foreign: u64,
 }
 
 impl Machine {
@@ -123,6 +127,10 @@ impl Machine {
         self.names.values().map(|inode| self.inodes[*inode].cached.length).sum()
     }
 
+    pub(super) fn free(&self) -> u64 {
+        self.capacity.saturating_sub(self.used() + self.foreign)
+    }
+
     fn rename(&mut self, old: Option<&str>, new: Option<&str>) -> io::Result<()> {
         let inode = match old {
             Some(old) => self.names.remove(old).ok_or(ErrorKind::NotFound)?,
@@ -139,7 +147,7 @@ impl Machine {
     /// The inode, at least `length` bytes long.
     fn grown(&mut self, inode: usize, length: u64) -> io::Result<&mut Inode> {
         let more = length.saturating_sub(self.inodes[inode].cached.length);
-        if more > self.capacity.saturating_sub(self.used()) {
+        if more > self.free() {
             return Err(ErrorKind::StorageFull.into());
         }
         let inode = Arc::make_mut(&mut self.inodes[inode]);
@@ -157,6 +165,11 @@ pub(super) struct Running {
     pub(super) killed_after: u64,
     /// A sync of a file fails after this many syncs.
     pub(super) sync_fails_after: u64,
+    /// That sync names a lack of space as its cause.
+    pub(super) sync_lacks_space: bool,
+    /// How often a write has waited for room. Other programs free a few blocks each time, or else the process is killed.
+    pub(super) pauses: u64,
+    volume: Arc<Volume>,
     /// Whether one of these faults has happened.
     pub(super) failed: bool,
     rng: Rng,
@@ -168,7 +181,10 @@ pub(super) struct Simulated(Arc<Mutex<Running>>);
 impl Simulated {
     pub(super) fn new(machine: Machine, seed: u64) -> Self {
         let (killed_after, sync_fails_after, rng) = (u64::MAX, u64::MAX, Rng::new(seed, 1));
-        Self(Arc::new(Mutex::new(Running { machine, trace: None, killed_after, sync_fails_after, failed: false, rng })))
+        let (trace, sync_lacks_space, pauses, volume, failed) = Default::default();
+        let running =
+            Running { machine, trace, killed_after, sync_fails_after, sync_lacks_space, pauses, volume, failed, rng };
+        Self(Arc::new(Mutex::new(running)))
     }
 
     pub(super) fn get(&self) -> MutexGuard<'_, Running> {
@@ -223,9 +239,24 @@ impl Folder for Simulated {
         })
     }
 
-    fn free_bytes(&self) -> io::Result<u64> {
+    fn space(&self) -> io::Result<Space> {
         let machine = &self.get().machine;
-        Ok(machine.capacity.saturating_sub(machine.used()))
+        Ok(Space { size: machine.capacity, free: machine.free() })
+    }
+
+    fn volume(&self) -> io::Result<Arc<Volume>> {
+        Ok(self.get().volume.clone())
+    }
+
+    fn pause(&self) -> io::Result<()> {
+        let running = &mut *self.get();
+        running.pauses += 1;
+        if running.machine.foreign == 0 {
+            running.killed_after = 0;
+        }
+        running.machine.foreign = running.machine.foreign.saturating_sub(2 * BLOCK as u64);
+        running.failed |= running.killed_after == 0;
+        if running.killed_after == 0 { Err(io::Error::other("killed")) } else { Ok(()) }
     }
 }
 
@@ -269,6 +300,15 @@ impl File for Opened {
         self.folder.operate(|running| running.machine.grown(self.inode, length).map(drop))
     }
 
+    fn shorten(&self, length: u64) -> io::Result<()> {
+        self.folder.operate(|running| {
+            let Inode { cached, .. } = Arc::make_mut(&mut running.machine.inodes[self.inode]);
+            assert!(cached.blocks.is_empty(), "only the reserve is shortened");
+            cached.length = length;
+            Ok(())
+        })
+    }
+
     fn sync(&self) -> io::Result<()> {
         self.folder.operate(|running| {
             let fails = running.sync_fails_after == 0;
@@ -276,7 +316,8 @@ impl File for Opened {
             running.failed |= fails;
             let mut fate = || if fails { Fate::draw(&mut running.rng) } else { Fate::Kept };
             Arc::make_mut(&mut running.machine.inodes[self.inode]).write_back(&mut fate);
-            if fails { Err(io::Error::other("input/output error")) } else { Ok(()) }
+            let kind = if running.sync_lacks_space { ErrorKind::StorageFull } else { ErrorKind::Other };
+            if fails { Err(io::Error::new(kind, "input/output error")) } else { Ok(()) }
         })
     }
 }

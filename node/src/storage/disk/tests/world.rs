@@ -9,7 +9,7 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::storage::{DiskImage, Write};
 
 use super::simulated::{Fate, Machine, Simulated};
-use super::{Drawn, append, content, draw_batch, settings};
+use super::{Drawn, append, content, draw_batch, nothing, settings};
 use crate::{Disk, DiskSettings, DiskStore, Store, StoreError};
 
 /// What a restart may find.
@@ -108,8 +108,14 @@ impl<H: Drawn> World<H> {
         self.store = store(&self.folder, 2);
         let image = self.store.start(|_| Ok(()))?;
         let (Allowed { images, incarnation, format, retired, .. }, found) = (&self.allowed, content(&image));
+        // A tight disk gives up the entries that the snapshot covers.
+        let is_shortened = |image: &DiskImage<H>| {
+            let (mut image, compact) = (image.clone(), image.snapshot.as_ref().map(|snapshot| snapshot.meta.base()));
+            image.apply(&Write { compact, ..nothing() }).is_ok() && image == found
+        };
         assert!(
-            images.contains(&found),
+            images.contains(&found)
+                || self.machine().capacity < Machine::new().capacity && images.iter().any(is_shortened),
             "found {}, not {:?}",
             brief(&found),
             images.iter().map(brief).collect::<Vec<_>>()

@@ -1,0 +1,55 @@
+//! What do many groups do about a full disk?
+//!
+//! They share the disk, so the node tells its peers once for all of them. Each group makes snapshots that free its log.
+//! A leader hands over through Raft's preferred leaders, which wait for calm and for a peer that has caught up.
+
+use quorumscope_core::executor::Machine;
+use quorumscope_core::protocol::Input;
+use quorumscope_core::quorum;
+use quorumscope_core::types::{Mono, NodeId, Span};
+
+use super::{FOR_ROOM, GroupId, Groups, send};
+use crate::node::relief::connected;
+use crate::node::room::RELIEF_EVERY;
+
+/// The node looks at its disk this often.
+const LOOK_EVERY: Span = Span::from_millis(100);
+
+impl<M: Machine + Clone + Send + 'static> Groups<M> {
+    /// Says whether a command that adds this many bytes may go to a group. This node and a quorum must have room.
+    #[must_use]
+    pub fn admits(&self, id: GroupId, bytes: usize) -> bool {
+        self.groups.get(&id).is_none_or(|group| {
+            let voters = &group.raft().membership().voters;
+            !self.rooms.lacks_quorum(voters, quorum::majority(voters.len() as u32)) && group.disk().admit(bytes)
+        })
+    }
+
+    pub(super) fn on_room(&mut self, from: NodeId, notice: &[u8]) {
+        if let Ok(has_room) = postcard::from_bytes(notice) {
+            self.rooms.on_notice(self.clock.now().mono, from, has_room, connected(Some(&self.peers)));
+        }
+    }
+
+    /// Tells the peers of the disk, hands over, and frees the logs.
+    pub(super) fn tend_disk(&mut self, now: Mono) {
+        if now < self.next_look {
+            return;
+        }
+        self.next_look = now + LOOK_EVERY;
+        let has_room = self.groups.values().all(|group| group.disk().has_room());
+        for peer in self.rooms.look(now, has_room, || connected(Some(&self.peers))) {
+            send(&self.peers, *peer, &(FOR_ROOM, has_room));
+        }
+        for group in self.groups.values_mut() {
+            let zones = self.rooms.leader_zones(now, &group.usual_zones, &group.raft().membership().voters);
+            group.executor.act(|raft, _| raft.prefer_leaders(zones));
+            if group.is_snapshotting() {
+                group.next_relief = now + RELIEF_EVERY;
+            } else if now >= group.next_relief && group.disk().is_tight() && !group.disk().is_stalled() {
+                group.next_relief = now + RELIEF_EVERY;
+                group.submit(Input::TakeSnapshot);
+            }
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! What does a key-value node do about a full disk?
+//!
+//! It refuses what adds data before it orders it, makes snapshots that free the log, and lets a peer with room lead.
+//!
+//! A Byzantine replica cannot make a snapshot when it likes: checkpoints come after a fixed number of batches. So it
+//! orders *fillers*, which are reads, one after the other until a checkpoint has passed. It has no way to hand over
+//! either. If its disk runs out, a view change replaces it.
+
+use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::machine::session::Payload;
+use quorumscope_core::quorum;
+use quorumscope_core::record::Role;
+use quorumscope_core::types::{LogIndex, Mono, NodeId, Span};
+use tokio::sync::oneshot::{self, error::TryRecvError};
+
+use super::event_loop::EventLoop;
+use super::handle::{Executed, FORMAT_KEY};
+use super::packet::Packet;
+use super::propose::ProposeError;
+use super::protocols::Native;
+use super::room::RELIEF_EVERY;
+use crate::net::peers::Peers;
+use crate::storage::writer::SLOW_DISK;
+
+/// A leader without room tries its next heir after this time.
+const HAND_OVER_EVERY: Span = Span::from_secs(2);
+
+/// The first checkpoint shrinks the state. Its last segment may hold later entries, so the second one frees the log.
+const CHECKPOINTS: u8 = 2;
+
+/// What the loop has under way for its disk.
+#[derive(Debug, Default)]
+pub(super) struct Relief {
+    /// When a tight disk may cause the next snapshot.
+    pub(super) next: Mono,
+    next_hand_over: Mono,
+    hand_overs: usize,
+    /// The applied index and the snapshot's index at the last look.
+    seen: (LogIndex, LogIndex),
+    /// The last applied entry that may have changed the state, and the checkpoints since.
+    changed: (LogIndex, u8),
+    /// The answer to the filler that is under way.
+    filler: Option<oneshot::Receiver<Result<Executed, ProposeError>>>,
+}
+
+impl<P: Native> EventLoop<P> {
+    /// Whether a command that adds this many bytes may be ordered. A follower of Raft or Paxos only names its leader.
+    pub(super) fn admits(&self, bytes: usize) -> bool {
+        let (voters, is_byzantine) = (&self.executor.members().voters, self.signer.is_some());
+        let quorum = if is_byzantine { quorum::byzantine_quorum } else { quorum::majority }(voters.len() as u32);
+        let redirects = !is_byzantine && self.monitor.status.leader.is_some_and(|leader| leader != self.node);
+        redirects || !self.is_over_quota() && !self.rooms.lacks_quorum(voters, quorum) && self.disk.admit(bytes)
+    }
+
+    /// Whether a write has waited for room for so long that the node takes no input.
+    pub(super) fn is_stalled(&self) -> bool {
+        self.disk.is_stalled() && self.writer.wait(self.clock.now().mono) >= SLOW_DISK
+    }
+
+    /// Tells the peers of the disk, hands over, and frees the log.
+    pub(super) fn tend_disk(&mut self, now: Mono) {
+        let (has_room, peers) = (self.disk.has_room(), self.peers.as_ref());
+        for peer in self.rooms.look(now, has_room, || connected(peers)) {
+            peers.map(|peers| peers.send(*peer, Packet::<P::Message>::Room(has_room).encode()));
+        }
+        if self.signer.is_some() {
+            return self.fill(now);
+        }
+        if self.monitor.status.role == Role::Leader && now >= self.work.relief.next_hand_over {
+            self.give_way(now);
+        }
+        // Only a snapshot frees the log, and shows that deletes have shrunk the state.
+        if self.needs_relief(now) {
+            self.work.relief.next = now + RELIEF_EVERY;
+            self.executor.on_snapshot_asked();
+        }
+    }
+
+    /// A peer says whether it has room.
+    pub(super) fn on_room(&mut self, from: NodeId, has_room: bool) {
+        self.rooms.on_notice(self.clock.now().mono, from, has_room, connected(self.peers.as_ref()));
+    }
+
+    /// Paxos has no transfer. Its leader asks a peer to begin a higher ballot.
+    pub(super) fn on_take_over(&mut self, from: NodeId) {
+        if self.signer.is_none() && self.monitor.status.leader == Some(from) && self.disk.has_room() {
+            self.executor.on_timeout_asked();
+        }
+    }
+
+    /// Begins the next filler if the last one has its answer, and returns whether it had.
+    pub(super) fn keep_filling(&mut self) -> bool {
+        let Some(answer) = self.work.relief.filler.as_mut().map(oneshot::Receiver::try_recv) else { return false };
+        if !matches!(answer, Err(TryRecvError::Empty)) {
+            self.work.relief.filler = None;
+        }
+        // After a failure the next sweep tries again.
+        let goes_on = matches!(answer, Ok(Ok(_))) && !self.work.paused;
+        if goes_on {
+            self.fill(self.clock.now().mono);
+        }
+        goes_on
+    }
+
+    fn needs_relief(&self, now: Mono) -> bool {
+        let is_ready = !self.work.snapshotting && now >= self.work.relief.next && !self.disk.is_stalled();
+        is_ready && (self.disk.is_tight() || self.is_over_quota())
+    }
+
+    fn give_way(&mut self, now: Mono) {
+        let heirs = self.rooms.heirs(now, &self.executor.members().voters);
+        let Some(heir) = heirs.get(self.work.relief.hand_overs % heirs.len().max(1)).copied() else { return };
+        self.work.relief.hand_overs += 1;
+        self.work.relief.next_hand_over = now + HAND_OVER_EVERY;
+        if let (None, Some(peers)) = (self.hand_over(heir), &self.peers) {
+            peers.send(heir, Packet::<P::Message>::TakeOver.encode());
+        }
+    }
+
+    fn fill(&mut self, now: Mono) {
+        if self.work.relief.filler.is_some() || !self.needs_relief(now) || self.refusal().is_some() {
+            return;
+        }
+        let (applied, saved, filler) = (self.executor.applied(), self.snapshot_index(), filler().encode());
+        let Relief { seen, changed, .. } = &mut self.work.relief;
+        let entries =
+            (seen.0.0.max(saved.0) + 1..=applied.0).rev().filter_map(|at| self.executor.log().get(LogIndex(at)));
+        let last_change = entries.into_iter().find(|entry| !is_filler(entry, &filler)).map(|entry| entry.index);
+        // The entries that went into a snapshot before this look are unknown.
+        if let Some(index) = last_change.or((seen.0 < saved).then_some(saved)) {
+            *changed = (index, 0);
+        }
+        changed.1 = changed.1.saturating_add(u8::from(saved > seen.1 && saved >= changed.0));
+        *seen = (applied, saved);
+        if changed.1 < CHECKPOINTS {
+            let (caller, answer) = oneshot::channel();
+            self.gateway.execute(now, filler, None, caller);
+            self.work.relief.filler = Some(answer);
+        }
+    }
+}
+
+fn filler() -> Operation {
+    Operation::Get { key: FORMAT_KEY.into() }
+}
+
+fn is_filler(entry: &Entry, filler: &[u8]) -> bool {
+    entry.kind == EntryKind::Command
+        && matches!(Payload::decode(&entry.payload), Some(Payload::Command { command, .. }) if *command == *filler)
+}
+
+/// The peers with a link.
+pub(crate) fn connected(peers: Option<&Peers>) -> Vec<NodeId> {
+    peers.into_iter().flat_map(Peers::list).filter(|peer| peer.connected).map(|peer| peer.node).collect()
+}

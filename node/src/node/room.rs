@@ -1,0 +1,164 @@
+//! Which nodes have room on their disks, and what follows from that?
+//!
+//! A node without room tells its peers. Silence means room, so a healthy cluster sends nothing. This file decides
+//! without I/O. `relief` acts on it in a key-value node, and `groups` does for many groups.
+//!
+//! A node that lies about its disk counts as one faulty node: it cannot take the room from a quorum.
+
+use std::collections::BTreeMap;
+
+use quorumscope_core::types::{Mono, NodeId, Span};
+
+/// A node without room repeats its notice this often.
+const NOTICE_EVERY: Span = Span::from_millis(250);
+
+/// A peer's notice counts for this long.
+const NOTICE_LASTS: Span = Span::from_secs(3);
+
+/// A leader hands over once it has lacked room for this long. By then a snapshot may have made room, and peers with equal
+/// disks have said that they lack it too.
+const HAND_OVER_AFTER: Span = Span::from_secs(1);
+
+/// A node on a tight disk rests this long after a snapshot.
+pub(crate) const RELIEF_EVERY: Span = Span::from_secs(1);
+
+/// What one node knows of the cluster's disks.
+#[derive(Debug)]
+pub(crate) struct Rooms {
+    own: NodeId,
+    /// Since when this node lacks room.
+    since: Option<Mono>,
+    next_notice: Mono,
+    /// The peers without room, each with the time of its last notice.
+    full: BTreeMap<NodeId, Mono>,
+    /// The peers with a link. It is kept only while a node lacks room.
+    connected: Vec<NodeId>,
+}
+
+impl Rooms {
+    pub(crate) fn new(own: NodeId) -> Self {
+        Self { own, since: None, next_notice: Mono(0), full: BTreeMap::new(), connected: Vec::new() }
+    }
+
+    /// Takes the state of the own disk. Returns the peers that must hear it now.
+    pub(crate) fn look(&mut self, now: Mono, has_room: bool, connected: impl FnOnce() -> Vec<NodeId>) -> &[NodeId] {
+        self.full.retain(|_, heard| now - *heard < NOTICE_LASTS);
+        let changed = self.since.is_none() != has_room;
+        if changed && has_room {
+            tracing::info!("the disk has room again");
+        } else if changed {
+            tracing::warn!("the disk is nearly full; the node refuses what adds data");
+        }
+        self.since = self.since.or(Some(now)).filter(|_| !has_room);
+        if changed || self.is_any_full() {
+            self.connected = connected();
+        }
+        if changed || !has_room && now >= self.next_notice {
+            self.next_notice = now + NOTICE_EVERY;
+            return &self.connected;
+        }
+        &[]
+    }
+
+    /// A peer says whether it has room.
+    pub(crate) fn on_notice(&mut self, now: Mono, from: NodeId, has_room: bool, connected: Vec<NodeId>) {
+        self.connected = connected;
+        if has_room {
+            self.full.remove(&from);
+        } else {
+            self.full.insert(from, now);
+        }
+    }
+
+    /// The peers that lack room.
+    pub(crate) fn full_peers(&self) -> Vec<NodeId> {
+        self.full.keys().copied().collect()
+    }
+
+    /// Whether full disks leave fewer than `quorum` voters. More data would then use up a reserve that deletes need.
+    pub(crate) fn lacks_quorum(&self, voters: &[NodeId], quorum: u32) -> bool {
+        voters.iter().any(|voter| self.is_full(*voter)) && self.with_room(voters).count() < quorum as usize
+    }
+
+    /// The voters that should lead in place of this node. It is empty while this node has room, and if no peer has.
+    pub(crate) fn heirs(&self, now: Mono, voters: &[NodeId]) -> Vec<NodeId> {
+        self.with_room(voters).filter(|_| self.since.is_some_and(|since| now - since >= HAND_OVER_AFTER)).collect()
+    }
+
+    /// A group's order of preference for its leader: the `usual` one without the full nodes, and then the heirs.
+    pub(crate) fn leader_zones(&self, now: Mono, usual: &[Vec<NodeId>], voters: &[NodeId]) -> Vec<Vec<NodeId>> {
+        let heirs = self.heirs(now, voters);
+        let may_lead = |node: &NodeId| if *node == self.own { heirs.is_empty() } else { !self.is_full(*node) };
+        let mut zones: Vec<Vec<_>> = usual.iter().map(|zone| zone.iter().copied().filter(may_lead).collect()).collect();
+        zones.push(heirs.iter().copied().filter(|heir| !usual.iter().flatten().any(|node| node == heir)).collect());
+        zones.retain(|zone| !zone.is_empty());
+        zones
+    }
+
+    fn with_room(&self, voters: &[NodeId]) -> impl Iterator<Item = NodeId> {
+        let is_here = |node: &NodeId| *node == self.own || self.connected.contains(node);
+        voters.iter().copied().filter(move |voter| is_here(voter) && !self.is_full(*voter))
+    }
+
+    fn is_full(&self, node: NodeId) -> bool {
+        if node == self.own { self.since.is_some() } else { self.full.contains_key(&node) }
+    }
+
+    fn is_any_full(&self) -> bool {
+        self.since.is_some() || !self.full.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const VOTERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+
+    fn at(ms: u64) -> Mono {
+        Mono(ms * 1_000)
+    }
+
+    fn peers() -> Vec<NodeId> {
+        VOTERS[1..].to_vec()
+    }
+
+    #[test]
+    fn only_a_node_without_room_sends_notices_and_a_last_one_ends_them() {
+        let mut rooms = Rooms::new(VOTERS[0]);
+        let looks = [(0, true), (100, false), (200, false), (400, false), (500, true), (900, true)];
+        assert_eq!(looks.map(|(ms, has_room)| rooms.look(at(ms), has_room, peers).len()), [0, 2, 0, 2, 2, 0]);
+    }
+
+    #[test]
+    fn a_full_leader_hands_over_only_to_a_peer_with_room() {
+        let mut rooms = Rooms::new(VOTERS[0]);
+        rooms.look(at(0), false, peers);
+        assert_eq!(rooms.heirs(at(900), &VOTERS), []);
+        rooms.on_notice(at(900), VOTERS[1], false, peers());
+        assert_eq!(rooms.heirs(at(1_000), &VOTERS), [VOTERS[2]]);
+        assert_eq!(rooms.leader_zones(at(1_000), &[vec![VOTERS[0]]], &VOTERS), [[VOTERS[2]]]);
+        rooms.on_notice(at(1_000), VOTERS[2], false, peers());
+        assert_eq!(rooms.heirs(at(2_000), &VOTERS), []);
+        assert_eq!(rooms.leader_zones(at(2_000), &[vec![VOTERS[0]]], &VOTERS), [[VOTERS[0]]]);
+    }
+
+    #[test]
+    fn a_preferred_leader_gets_its_group_back_only_with_room() {
+        let (mut rooms, usual) = (Rooms::new(VOTERS[0]), [vec![VOTERS[1]]]);
+        rooms.on_notice(at(0), VOTERS[1], false, peers());
+        assert!(rooms.leader_zones(at(0), &usual, &VOTERS).is_empty());
+        rooms.look(at(3_000), true, peers);
+        assert_eq!(rooms.leader_zones(at(3_000), &usual, &VOTERS), usual);
+    }
+
+    #[test]
+    fn a_quorum_needs_voters_that_are_connected_and_have_room() {
+        let mut rooms = Rooms::new(VOTERS[0]);
+        assert!(!rooms.lacks_quorum(&VOTERS, 2));
+        rooms.on_notice(at(0), VOTERS[1], false, peers());
+        assert!(!rooms.lacks_quorum(&VOTERS, 2));
+        rooms.look(at(100), true, || vec![VOTERS[1]]);
+        assert!(rooms.lacks_quorum(&VOTERS, 2));
+    }
+}

@@ -1,0 +1,199 @@
+//! Full disks of many sizes. `World::open` checks at every start that nothing acknowledged is lost.
+
+use quorumscope_core::protocols::raft::HardState;
+use quorumscope_core::snapshot::Base;
+use quorumscope_core::storage::Write;
+use quorumscope_core::types::LogIndex;
+
+use super::simulated::Fate;
+use super::world::World;
+use super::{Drawn, Parts, append, compact, count, formatted, last};
+use crate::storage::disk::folder::BLOCK;
+use crate::{Store, StoreError};
+
+const VALUE: usize = 3 * BLOCK;
+
+/// The log keeps this many entries before a snapshot, as Raft and Paxos do.
+const RETAINED: u64 = 64;
+
+fn on_disk<H: Drawn>(seed: u64, blocks: u64) -> World<H> {
+    let mut world = World::new(seed);
+    world.folder.get().machine.capacity = blocks * BLOCK as u64;
+    world.init(&formatted(1)).unwrap();
+    world.open().unwrap();
+    world
+}
+
+fn write<H: Drawn>(world: &mut World<H>, bytes: usize) {
+    world.write(&[append(world.image(), vec![1; bytes])]).unwrap();
+}
+
+/// Stages and names a snapshot of the whole log. Format 1 does not compress it.
+fn snapshot<H: Drawn>(world: &mut World<H>, bytes: usize) -> Result<(), StoreError> {
+    let end = last(world.image());
+    let base = Base { index: LogIndex(end.index.0.saturating_sub(RETAINED)), ..end };
+    let base = if base.index > world.image().base.index { base } else { world.image().base };
+    let write = compact(end, base, vec![7; bytes]);
+    let made = write.snapshot.clone().unwrap();
+    world.store.disk().stage_snapshot(made.meta.index, made.meta.digest, &made.data)?;
+    world.write(&[write])
+}
+
+/// Another program takes all free space.
+fn fill<H: Drawn>(world: &World<H>) {
+    let machine = &mut world.folder.get().machine;
+    machine.foreign += machine.free();
+}
+
+/// Adds values until even a snapshot makes no room for another. Returns the bytes of the state.
+fn grow<H: Drawn>(world: &mut World<H>, mut state: usize) -> usize {
+    loop {
+        let before = state;
+        while world.store.disk().admit(VALUE) {
+            write(world, VALUE);
+            state += VALUE;
+            if world.rng.below(3) == 0 {
+                world.tend().unwrap();
+            }
+        }
+        if state == before {
+            return state;
+        }
+        snapshot(world, state).expect("the next snapshot has its room");
+        world.tend().unwrap();
+    }
+}
+
+fn fills_and_recovers<H: Drawn>(blocks: u64) {
+    let mut world = on_disk::<H>(blocks, blocks);
+    for _ in 0..2 {
+        let state = grow(&mut world, 0);
+        assert!(state as u64 >= blocks * BLOCK as u64 / 4, "{blocks} blocks hold only {state} bytes");
+        assert_eq!(world.folder.get().pauses, 0, "no write waits on {blocks} blocks");
+        world.crash(|machine, rng| machine.cut(|| Fate::draw(rng)));
+        assert!(world.restart());
+        (0..5).for_each(|_| write(&mut world, 10));
+        snapshot(&mut world, 0).unwrap();
+        world.tend().unwrap();
+        assert!(world.store.disk().has_room(), "{blocks} blocks have room after the deletes");
+        assert_eq!(world.folder.get().pauses, 0, "no delete waits on {blocks} blocks");
+    }
+}
+
+#[test]
+fn a_store_that_fills_its_disk_refuses_in_time_and_has_room_after_deletes() {
+    for blocks in (150..).step_by(23).take(count(20) as usize) {
+        if blocks % 2 == 0 { fills_and_recovers::<HardState>(blocks) } else { fills_and_recovers::<Parts>(blocks) }
+    }
+}
+
+/// The retained entries alone are larger than the disk.
+#[test]
+fn overwriting_one_value_never_fills_the_disk() {
+    let mut world = on_disk::<HardState>(0, 150);
+    for _ in 0..200 {
+        assert!(world.store.disk().admit(VALUE));
+        write(&mut world, VALUE);
+        if world.store.disk().is_tight() {
+            snapshot(&mut world, VALUE).unwrap();
+        }
+        world.tend().unwrap();
+    }
+}
+
+#[test]
+fn the_reserve_takes_the_next_snapshot_after_another_program_has_filled_the_disk() {
+    let mut world = on_disk::<HardState>(0, 200);
+    (0..6).for_each(|_| write(&mut world, VALUE));
+    world.tend().unwrap();
+    world = world.recorded();
+    fill(&world);
+    world.tend().unwrap();
+    assert!(!world.store.disk().has_room());
+    snapshot(&mut world, 6 * VALUE).unwrap();
+    write(&mut world, 10);
+    assert_eq!(world.folder.get().pauses, 0);
+    world.folder.get().machine.foreign = 0;
+    world.tend().unwrap();
+    assert!(world.store.disk().has_room());
+    world.cut_everywhere(false);
+}
+
+#[test]
+fn a_snapshot_without_room_leaves_the_log_running() {
+    let mut world = on_disk::<HardState>(0, 100);
+    write(&mut world, 10);
+    assert!(matches!(snapshot(&mut world, 100 * BLOCK), Err(StoreError::Full(_))));
+    assert!(!world.store.disk().has_room());
+    write(&mut world, 10);
+    snapshot(&mut world, BLOCK).unwrap();
+    assert!(world.store.disk().has_room() && world.folder.get().pauses == 0);
+}
+
+/// Writes until one write has waited. The other program takes all that the store frees between two writes.
+fn stall<H: Drawn>(world: &mut World<H>, write: impl Fn(&World<H>) -> Write<H>) {
+    while world.folder.get().pauses == 0 {
+        fill(world);
+        world.write(&[write(world)]).unwrap();
+    }
+    fill(world);
+}
+
+#[test]
+fn a_write_without_room_waits_and_a_start_still_has_its_own() {
+    let mut world = on_disk::<Parts>(0, 200);
+    world.tend().unwrap();
+    // The hard state is larger than the room for a start.
+    stall(&mut world, |world| Write { hard: Some(Parts(vec![u64::MAX; 2_000])), ..append(world.image(), vec![1]) });
+    assert!(!world.store.disk().is_stalled());
+    world.store.idle().unwrap();
+    for _ in 0..3 {
+        world.crash(|machine, _| machine);
+        assert!(world.restart());
+        fill(&world);
+    }
+}
+
+#[test]
+fn a_sync_that_fails_for_lack_of_space_stops_the_store() {
+    let mut world = on_disk::<HardState>(0, 200);
+    world.folder.get().sync_fails_after = 0;
+    world.folder.get().sync_lacks_space = true;
+    let failure = world.write(&[append(world.image(), vec![1])]).unwrap_err();
+    assert!(matches!(failure, StoreError::Io(_)), "{failure}");
+    assert_eq!((world.store.write(&[]), world.folder.get().pauses), (Err(failure), 0));
+}
+
+/// A follower takes drawn writes without asking for room, while another program fills the disk again and again.
+fn drawn_run<H: Drawn>(seed: u64) -> u64 {
+    let (mut world, mut pauses) = (on_disk::<H>(seed, 300), 0);
+    for _ in 0..3 {
+        world.folder.get().killed_after = world.rng.below(400);
+        for _ in 0..60 {
+            if world.rng.below(4) > 0 {
+                fill(&world);
+            }
+            match world.step() {
+                Ok(()) | Err(StoreError::Full(_)) => {}
+                Err(error) => {
+                    assert!(matches!(error, StoreError::Io(_)) && world.folder.get().failed, "{error}");
+                    break;
+                }
+            }
+        }
+        pauses += world.folder.get().pauses;
+        world.crash(|machine, rng| machine.cut(|| Fate::draw(rng)));
+        world.folder.get().machine.foreign = 0;
+        assert!(world.restart());
+    }
+    pauses
+}
+
+#[test]
+fn drawn_cuts_on_a_full_disk_lose_nothing_that_was_acknowledged() {
+    let run = |seed| {
+        let run = if seed % 2 == 0 { drawn_run::<HardState> } else { drawn_run::<Parts> };
+        std::panic::catch_unwind(|| run(seed)).unwrap_or_else(|_| panic!("run {seed} fails"))
+    };
+    assert!((0..count(100)).map(run).sum::<u64>() > 0, "some writes waited");
+}

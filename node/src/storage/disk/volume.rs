@@ -1,0 +1,189 @@
+//! The stores of this process on one file system: their account, their reserves, and the wait for room.
+//!
+//! A write that finds no space takes what the stores can spare, then their reserves, and then waits. The file system has
+//! refused that write, so nothing is unknown, and the same bytes may go to the same place again. A failed sync of the log
+//! is never repeated.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, Weak};
+
+use super::account::{Account, Claim};
+use super::files::{Files, LOG, name};
+use super::folder::{BLOCK, File};
+use super::{Doing, is_full};
+use crate::os::lock;
+use crate::storage::store::StoreError;
+
+pub(super) const RESERVE: &str = "reserve";
+
+/// Only a start takes this last part of a reserve. A start after a proven frame needs one block.
+const START_BYTES: u64 = 16 * BLOCK as u64;
+
+/// One file system.
+#[derive(Debug, Default)]
+pub(super) struct Volume {
+    pub(super) account: Mutex<Account>,
+    stores: Mutex<Vec<Weak<Files>>>,
+    last_store: AtomicU64,
+    /// Held while a store renames, deletes or allocates, so that a measurement counts no file twice and misses none.
+    steady: Mutex<()>,
+}
+
+impl Volume {
+    /// The file system of this device. A process has few of them, and keeps each.
+    pub(super) fn of(device: u64) -> Arc<Self> {
+        static VOLUMES: Mutex<BTreeMap<u64, Arc<Volume>>> = Mutex::new(BTreeMap::new());
+        lock(&VOLUMES).entry(device).or_default().clone()
+    }
+
+    /// Makes a store under a new number.
+    pub(super) fn join(&self, make: impl FnOnce(u64) -> Files) -> Arc<Files> {
+        let files = Arc::new(make(self.last_store.fetch_add(1, Relaxed)));
+        let mut stores = lock(&self.stores);
+        stores.retain(|store| store.strong_count() > 0);
+        stores.push(Arc::downgrade(&files));
+        files
+    }
+
+    pub(super) fn steadily<T>(&self, change: impl FnOnce() -> T) -> T {
+        let _steady = lock(&self.steady);
+        change()
+    }
+
+    fn stores(&self) -> Vec<Arc<Files>> {
+        lock(&self.stores).iter().filter_map(Weak::upgrade).filter(|store| !store.closed.load(Relaxed)).collect()
+    }
+}
+
+impl Files {
+    pub(super) fn account<T>(&self, look: impl FnOnce(&mut Account) -> T) -> T {
+        look(&mut lock(&self.volume.account))
+    }
+
+    pub(super) fn claim(&self, change: impl FnOnce(&mut Claim)) {
+        self.account(|account| account.claim(self.number, change));
+    }
+
+    /// The room for the next start.
+    pub(super) fn start_bytes(&self) -> u64 {
+        START_BYTES.min(self.segment_bytes)
+    }
+
+    /// Measures the file system, and the folders of all stores on it.
+    pub(super) fn measure(&self) -> io::Result<()> {
+        let stores = self.volume.stores();
+        self.volume.steadily(|| {
+            // A folder that cannot be listed counts like another program's.
+            let files = stores.iter().flat_map(|store| store.folder.list().unwrap_or_default());
+            let own = files.map(|(_, length)| length).sum();
+            let space = self.folder.space()?;
+            self.account(|account| account.on_measured(space, own));
+            Ok(())
+        })
+    }
+
+    /// One keeper measures for all stores.
+    pub(super) fn measures(&self) -> bool {
+        self.volume.stores().first().is_none_or(|first| first.number == self.number)
+    }
+
+    /// Lets the reserve follow the next snapshot's size. It holds that room against other programs.
+    pub(super) fn hold_reserve(&self) -> io::Result<()> {
+        let placed = lock(&self.shelf).placed_bytes();
+        let (next, share, allowance, margin) =
+            self.account(|account| (account.next(self.number), account.share(), account.allowance(), account.margin()));
+        let least = self.start_bytes();
+        let wanted = least + share.min(self.segment_bytes) + next.saturating_sub(placed);
+        let mut held = lock(&self.reserve);
+        if *held > wanted.saturating_add(allowance) {
+            return self.resize_reserve(&mut held, wanted);
+        }
+        if *held >= wanted {
+            return Ok(());
+        }
+        let free = self.folder.space()?.free;
+        let length = wanted.min(*held + free.saturating_sub(margin / 2)).max(least.min(*held + free));
+        // If the file system cannot allocate ahead, the reserve is only counted.
+        if length > *held && self.resize_reserve(&mut held, length).is_err() {
+            let before = *held;
+            let _ = self.resize_reserve(&mut held, before);
+        }
+        Ok(())
+    }
+
+    fn resize_reserve(&self, held: &mut u64, length: u64) -> io::Result<()> {
+        self.volume.steadily(|| {
+            let file = self.folder.open(RESERVE, true)?;
+            if length > *held { file.allocate(length) } else { file.shorten(length) }
+        })?;
+        *held = length;
+        Ok(())
+    }
+
+    /// Frees up to `bytes` of the reserve. Returns whether it freed any.
+    pub(super) fn release(&self, bytes: u64) -> io::Result<bool> {
+        let least = if self.runs.load(Relaxed) { self.start_bytes() } else { 0 };
+        let mut held = lock(&self.reserve);
+        let length = held.saturating_sub(bytes.next_multiple_of(BLOCK as u64)).max(least);
+        if length < *held { self.resize_reserve(&mut held, length).map(|()| true) } else { Ok(false) }
+    }
+
+    /// Deletes the files that the store does not need. Returns whether there were any.
+    fn shed(&self) -> io::Result<bool> {
+        let mut shelf = lock(&self.shelf);
+        let (mut names, obsolete) = (std::mem::take(&mut shelf.trash), std::mem::take(&mut shelf.obsolete));
+        names.extend(obsolete.into_iter().chain(shelf.spares.drain(..)).map(|segment| name(LOG, segment.number)));
+        drop(shelf);
+        names.iter().try_for_each(|name| self.remove(name))?;
+        Ok(!names.is_empty())
+    }
+
+    /// Frees some space on the file system. Returns whether it could. This store gives first.
+    fn make_room(&self, bytes: u64) -> io::Result<bool> {
+        self.measure()?;
+        let mut stores = self.volume.stores();
+        stores.sort_by_key(|store| store.number != self.number);
+        let freed = stores.iter().map(|store| store.shed()).chain(stores.iter().map(|store| store.release(bytes)));
+        freed.into_iter().find(|freed| !matches!(freed, Ok(false))).unwrap_or(Ok(false))
+    }
+
+    /// Writes, and takes spare files and reserves if the disk is full.
+    pub(super) fn write(&self, file: &dyn File, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        // Each round deletes files or shortens a reserve.
+        loop {
+            match file.write(offset, bytes) {
+                Err(error) if is_full(&error) && self.make_room(bytes.len() as u64)? => {}
+                // A keeper may have been deleting a file meanwhile.
+                Err(error) if is_full(&error) => return self.volume.steadily(|| file.write(offset, bytes)),
+                result => return result,
+            }
+        }
+    }
+
+    /// Repeats `work` until it finds room. It gives up during a start, and when the node ends.
+    pub(super) fn patiently<T>(&self, mut work: impl FnMut() -> Result<T, StoreError>) -> Result<T, StoreError> {
+        let (stalled, mut result) = (&self.gauges.stalled, work());
+        while let Err(StoreError::Full(what)) = &result
+            && self.runs.load(Relaxed)
+            && !self.gauges.abandoned.load(Relaxed)
+        {
+            if !stalled.swap(true, Relaxed) {
+                tracing::error!(error = what, "the disk is full; the node acknowledges nothing until it has room");
+            }
+            self.folder.pause().and_then(|()| self.measure()).doing("waiting for", "room")?;
+            result = work();
+        }
+        if result.is_ok() && stalled.swap(false, Relaxed) {
+            tracing::info!("the disk takes writes again");
+        }
+        result
+    }
+}
+
+impl Drop for Files {
+    fn drop(&mut self) {
+        self.account(|account| account.close(self.number));
+    }
+}
