@@ -7,6 +7,7 @@
 mod admin;
 mod auth;
 mod body;
+mod capacity;
 pub mod client;
 mod commits;
 mod connections;

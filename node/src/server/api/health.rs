@@ -29,8 +29,6 @@ const MAX_LAG: u64 = 10_000;
 /// A write that waits this long marks a hanging disk.
 const HANGING_DISK: Duration = Duration::from_secs(5);
 
-const LOW_SPACE_BYTES: u64 = 1 << 30;
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Health {
@@ -68,7 +66,7 @@ const CHECKS: &[Row] = &[
     Row { name: "consensus", check: |node, reading| consensus(node.config.node.id, &reading.now), gates_ready: true },
     Row { name: "connectivity", check: |node, reading| connectivity(node.config, node.peers, &reading.now.members), gates_ready: true },
     Row { name: "replication", check: |_, reading| replication(&reading.now), gates_ready: false },
-    Row { name: "capacity", check: |_, reading| capacity(reading), gates_ready: false },
+    Row { name: "capacity", check: |_, reading| super::capacity::check(reading), gates_ready: false },
     Row { name: "capacity", check: |_, reading| disk_wait(reading.now.disk_wait), gates_ready: true },
 ];
 
@@ -172,15 +170,6 @@ pub(super) fn connectivity(config: &NodeConfig, peers: &Peers, members: &Members
     } else {
         Health::Warning.because(format!("not connected: {missing}"))
     }
-}
-
-fn capacity(Reading { disk, .. }: &Reading) -> Check {
-    let free_bytes = disk.usage().free_bytes;
-    if !disk.has_room() {
-        return Health::Critical.because("the disk is nearly full; sets are refused");
-    }
-    let health = if free_bytes < LOW_SPACE_BYTES { Health::Warning } else { Health::Healthy };
-    health.because(format!("{} MiB are free", free_bytes >> 20))
 }
 
 fn disk_wait(wait: Duration) -> Check {

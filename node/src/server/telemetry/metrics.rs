@@ -115,6 +115,7 @@ impl Meter {
 
 #[rustfmt::skip]
 fn replica(Reading { now, disk, .. }: &Reading, recent: &Recent) -> Vec<Row> {
+    let (is_full, is_stalled) = (!disk.has_room(), disk.is_stalled());
     let (status, totals, disk) = (&now.status, &now.counters, disk.usage());
     let roles = ROLES.map(|role| (role.name().to_owned(), f64::from(role == status.role)));
     let lags = status.progress.iter().map(|peer| (peer.node.to_string(), status.commit.0.saturating_sub(peer.matched.0) as f64));
@@ -146,6 +147,8 @@ fn replica(Reading { now, disk, .. }: &Reading, recent: &Recent) -> Vec<Row> {
         ("consensus.disk.sync", "s", "Time spent in those syncs.", Value::Counter(seconds(disk.sync_micros))),
         ("consensus.disk.wait", "s", "The age of the oldest unfinished write.", Value::Gauge(now.disk_wait.as_secs_f64())),
         ("consensus.disk.free", "By", "Free space in the data folder's file system.", gauge(disk.free_bytes)),
+        ("consensus.disk.room", "By", "Space that the node may still take before it refuses data.", gauge(disk.room_bytes)),
+        ("consensus.disk.full", "", "1 if the node refuses what adds data, and 2 if a write waits for room.", gauge(u64::from(is_full) + u64::from(is_stalled))),
         ("consensus.disk.log", "By", "The size of the log's files.", gauge(disk.log_bytes)),
         ("consensus.disk.snapshot", "By", "The size of the snapshot files.", gauge(disk.snapshot_bytes)),
         ("consensus.disk.format", "", "The disk format in use.", gauge(disk.format.into())),

@@ -134,7 +134,7 @@ impl<H: Durable> Log<H> {
 
     /// Writes and syncs one frame. Without `changes`, the frame holds the whole hard state.
     fn append(&mut self, follows: u64, changes: Option<Vec<H>>, entries: Vec<Arc<Entry>>) -> Result<(), StoreError> {
-        let End { earlier, segment, offset, position } = &mut self.end;
+        let End { segment, offset, position, .. } = &mut self.end;
         position.number += 1;
         segment.highest = entries.iter().map(|entry| entry.index).fold(segment.highest, Ord::max);
         let (hard, changes) = match changes.filter(|_| *offset > 0) {

@@ -248,7 +248,7 @@ impl From<Failed> for Problem {
             Failed::NoLeader => Self::unavailable("no-leader", "this node reaches no leader of the group; try again"),
             Failed::Moving => Self::unavailable("moving", "the key's range is moving; try again"),
             Failed::Overloaded => ProposeError::Overloaded.into(),
-            Failed::DiskFull => Self::unavailable("disk-full", "the leader's disk is nearly full; free space"),
+            Failed::DiskFull => Self::unavailable("disk-full", "a disk is nearly full; free space, or delete keys"),
             Failed::Stopped => Self::stopped(),
             Failed::Unknown => ProposeError::TimedOut.into(),
         }

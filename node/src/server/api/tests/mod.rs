@@ -1,6 +1,7 @@
 //! Tests of the API against real daemons in this process, and the cluster that they share.
 
 mod attempts;
+mod full;
 mod limits;
 mod operations;
 mod recovery;

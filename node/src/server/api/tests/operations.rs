@@ -146,11 +146,16 @@ async fn an_operator_moves_the_leader_and_changes_members_while_health_follows()
     let refusal = client.post("/raft/format", &upgrade).await.unwrap_err().to_string();
     assert_eq!(refusal, "n3 supports formats up to 1; upgrade it first");
 
-    assert_eq!(cluster.ask(0, "PUT /faults", r#"{"disk_full":true}"#).await.status, 200);
+    // With room on another node, n1 would hand over.
+    for node in [2, 1, 0] {
+        assert_eq!(cluster.ask(node, "PUT /faults", r#"{"disk_full":true}"#).await.status, 200);
+    }
     assert_eq!(health(&cluster, "capacity", "critical").await.status, 503);
     assert_eq!(cluster.ask(0, "PUT /kv/x", "1").await.problem(), (503, "disk-full"));
     assert_eq!(cluster.ask(0, "GET /ready", "").await.status, 200);
-    assert_eq!(cluster.ask(0, "PUT /faults", "{}").await.status, 200);
+    for node in 0..3 {
+        assert_eq!(cluster.ask(node, "PUT /faults", "{}").await.status, 200);
+    }
 
     cluster.stop(2).await;
     assert_eq!(health(&cluster, "connectivity", "warning").await.status, 200);

@@ -1,0 +1,28 @@
+//! The health check of a disk's room.
+
+use super::health::{Check, Health};
+use super::status;
+use crate::node::observed::Reading;
+
+/// The check warns if less room than this is left before the first refusal.
+const LOW_ROOM_BYTES: u64 = 1 << 30;
+
+/// A node without room is still ready, because it serves reads and deletes. One whose write waits is not.
+pub(super) fn check(Reading { now, disk, .. }: &Reading) -> Check {
+    let usage = disk.usage();
+    if disk.is_stalled() {
+        Health::Critical.because("the disk is full, and a write waits for room; free space").blocking()
+    } else if !disk.has_room() {
+        Health::Critical
+            .because("the disk is nearly full, and the node refuses what adds data; free space, or delete data")
+    } else if !now.full_peers.is_empty() {
+        Health::Warning.because(format!("no room on the disk of {}", status::names(&now.full_peers).join(", ")))
+    } else {
+        let health = if usage.room_bytes < LOW_ROOM_BYTES { Health::Warning } else { Health::Healthy };
+        health.because(format!(
+            "{} MiB are free, {} MiB beyond the reserve",
+            usage.free_bytes >> 20,
+            usage.room_bytes >> 20
+        ))
+    }
+}

@@ -1,0 +1,103 @@
+//! Clusters in which some disks report that they lack room. `tests/all/native/faults` fills real ones.
+
+use super::sorts::{Nodes, federated, ordinary, sharded};
+use super::until;
+use crate::setup::config::ProtocolKind;
+use crate::setup::keys::Plan;
+
+impl Nodes {
+    async fn set_full(&self, node: usize, full: bool) {
+        assert_eq!(self.ask(node, "PUT /faults", &format!(r#"{{"disk_full":{full}}}"#)).await.status, 200);
+    }
+
+    /// Repeats a request at the nodes in turn until one gives this status and code. Returns that node.
+    async fn gets(&self, line: &str, body: &str, problem: (u16, &str)) -> usize {
+        let mut nodes = (0..self.configs.len()).cycle();
+        until(async || {
+            let node = nodes.next()?;
+            (self.ask(node, line, body).await.problem() == problem).then_some(node)
+        })
+        .await
+    }
+
+    async fn shows(&self, node: usize, line: &str, text: &str) {
+        until(async || self.ask(node, line, "").await.text.contains(text).then_some(())).await;
+    }
+
+    /// Waits for a node that leads the keys.
+    async fn leader(&self) -> usize {
+        let leads =
+            |line: &str| line.ends_with(r#"role="leader"} 1"#) && !line.contains("global") && !line.contains("local");
+        let mut nodes = (0..self.configs.len()).cycle();
+        until(async || {
+            let node = nodes.next()?;
+            self.ask(node, "GET /metrics", "").await.text.lines().any(leads).then_some(node)
+        })
+        .await
+    }
+}
+
+async fn hands_over_and_then_refuses(plan: Plan) {
+    let nodes = Nodes::start(plan, |_| {}).await;
+    let first = nodes.leader().await;
+    nodes.set_full(first, true).await;
+    nodes.gets("PUT /kv/x", "1", (200, "")).await;
+
+    // The third node has room, but no quorum has.
+    let (second, third) = ((first + 1) % 3, (first + 2) % 3);
+    nodes.set_full(second, true).await;
+    until(async || (nodes.leader().await == third).then_some(())).await;
+    let mut names = [first, second].map(|node| format!("n{}", node + 1));
+    names.sort();
+    nodes.shows(third, "GET /health", &format!("no room on the disk of {}", names.join(", "))).await;
+    until(async || (nodes.ask(third, "PUT /kv/x", "2").await.problem() == (503, "disk-full")).then_some(())).await;
+    nodes.gets("DELETE /kv/x", "", (200, "")).await;
+
+    nodes.set_full(first, false).await;
+    nodes.gets("PUT /kv/x", "3", (200, "")).await;
+}
+
+#[tokio::test]
+async fn a_full_leader_hands_over_and_a_cluster_refuses_once_no_quorum_has_room() {
+    tokio::join!(
+        hands_over_and_then_refuses(ordinary(3, ProtocolKind::Raft)),
+        hands_over_and_then_refuses(ordinary(3, ProtocolKind::Paxos)),
+        hands_over_and_then_refuses(sharded(3)),
+    );
+}
+
+#[tokio::test]
+async fn a_full_byzantine_replica_reaches_a_checkpoint_without_clients() {
+    let nodes = Nodes::start(ordinary(1, ProtocolKind::Pbft), |_| {}).await;
+    nodes.gets("PUT /kv/x", "1", (200, "")).await;
+    nodes.set_full(0, true).await;
+    assert_eq!(nodes.ask(0, "PUT /kv/x", "2").await.problem(), (503, "disk-full"));
+    nodes.shows(0, "GET /metrics", "consensus_disk_full 1\n").await;
+    until(async || {
+        (!nodes.ask(0, "GET /metrics", "").await.text.contains("consensus_snapshot_index 0\n")).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_full_sharded_node_refuses_a_move() {
+    let nodes = Nodes::start(Plan { shards: Some(2), ..sharded(1) }, |_| {}).await;
+    nodes.set_full(0, true).await;
+    nodes.gets("POST /shards/move", r#"{"slot":0,"to":"shard-2"}"#, (503, "disk-full")).await;
+}
+
+#[tokio::test]
+async fn a_full_federation_refuses_calls_programs_and_agents_but_serves_reads_and_stops() {
+    let nodes = Nodes::start(federated(1), |_| {}).await;
+    let (spawn, call) = ("POST /federation/agents", "POST /federation/agents/visits/call");
+    nodes.gets(spawn, r#"{"name":"visits","program":"counter"}"#, (200, "")).await;
+    nodes.gets(call, r#"{"number":1}"#, (200, "")).await;
+    nodes.set_full(0, true).await;
+    nodes.gets(call, r#"{"number":1}"#, (503, "disk-full")).await;
+    nodes.gets(spawn, r#"{"name":"more","program":"counter"}"#, (503, "disk-full")).await;
+    nodes.gets("POST /federation/programs", PROGRAM, (503, "disk-full")).await;
+    nodes.gets(call, r#"{"read":true}"#, (200, "")).await;
+    nodes.gets("DELETE /federation/agents/visits", "", (200, "")).await;
+}
+
+const PROGRAM: &str = include_str!("../../../../../core/federation/agents/counter.wat");
