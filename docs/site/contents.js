@@ -29,6 +29,7 @@ const sections = {
     "node-configuration",
     "rest",
     "monitoring",
+    "faults",
     "storage",
     "node-performance",
   ),

@@ -72,6 +72,8 @@ pub struct Cluster {
     pub plan: Plan,
     /// The administrator's token.
     pub token: String,
+    /// Further variables for the process of each node.
+    pub environment: BTreeMap<u16, Vec<(&'static str, PathBuf)>>,
     processes: BTreeMap<u16, Process>,
     paused: Option<u16>,
     /// The folder and the ports.
@@ -80,9 +82,16 @@ pub struct Cluster {
 
 impl Cluster {
     /// Generates keys and configuration, for a backup if one is given. It formats and starts nothing.
-    fn generate(plan: Plan, backup: Option<&Path>) -> Self {
+    pub fn generate(plan: Plan, backup: Option<&Path>) -> Self {
         let site = Site::new(&plan.parent);
-        let mut cluster = Self { plan, token: String::new(), processes: BTreeMap::new(), paused: None, site };
+        let mut cluster = Self {
+            plan,
+            token: String::new(),
+            environment: BTreeMap::new(),
+            processes: BTreeMap::new(),
+            paused: None,
+            site,
+        };
         let (Plan { nodes, protocol, .. }, port) = (&cluster.plan, cluster.site.port);
         let mut command = format!("keys generate --dir cluster --nodes {nodes} --protocol {protocol} --port {port}");
         command.extend(cluster.plan.federation.as_ref().map(|options| format!(" --federation {}", options.trim())));
@@ -161,6 +170,7 @@ impl Cluster {
     /// Starts a node without waiting for it.
     pub fn start(&mut self, node: u16) {
         let mut command = self.command(&format!("node --config cluster/n{node}/node.toml"));
+        command.envs(self.environment.get(&node).cloned().unwrap_or_default());
         let replaced = self.processes.insert(node, Process::start(&mut command, &self.site.log(node)));
         assert!(replaced.is_none(), "n{node} was running already");
     }

@@ -121,6 +121,8 @@ enum Task {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
+    /// Run each sort of cluster against each fault, and write the results into docs/faults.md
+    Faults(native::Faults),
     /// Serve the laboratory with live native nodes, and build the other pages in the background
     Run {
         /// Arguments of `quorumscope serve`
@@ -190,6 +192,7 @@ fn start(task: Task) -> Result<ExitCode> {
         Task::BenchLogs { arguments } => native::on_logs("speed.mjs", &arguments).map(|()| ExitCode::SUCCESS),
         Task::EtcdCauses { arguments } => native::on_logs("causes.mjs", &arguments).map(|()| ExitCode::SUCCESS),
         Task::Chaos { arguments } => native::chaos(&arguments).map(|()| ExitCode::SUCCESS),
+        Task::Faults(faults) => faults.run().map(|()| ExitCode::SUCCESS),
         Task::Run { serve } => run::serve(&serve),
         Task::Finish => run::finish().map(|()| ExitCode::SUCCESS),
         Task::Test { steps } => gate::run(&steps),

@@ -1,4 +1,5 @@
-//! The long runs of the native program: `bench-node`, `bench-federation`, `chaos`, `bench-logs` and `etcd-causes`.
+//! The long runs of the native program: `bench-node`, `bench-federation`, `chaos`, `faults`, `bench-logs` and
+//! `etcd-causes`.
 //!
 //! Each task builds the optimised `quorumscope`, unless `--binary` names one. Their programs are in `tests/`.
 
@@ -6,6 +7,39 @@ use crate::place;
 use anyhow::Result;
 use std::ffi::OsString;
 use std::process::Command;
+
+/// Which cells of the table of faults to run.
+#[derive(clap::Args)]
+pub struct Faults {
+    /// Only these sorts of cluster, such as raft,shards
+    #[arg(long)]
+    rows: Option<String>,
+    /// Only the faults with one of these words, such as disk,bit
+    #[arg(long)]
+    columns: Option<String>,
+    /// Other sizes of the full disks, in MiB, such as 24,450
+    #[arg(long)]
+    sizes: Option<String>,
+    /// The program under test, instead of a new optimised build
+    #[arg(long)]
+    binary: Option<std::path::PathBuf>,
+}
+
+impl Faults {
+    /// Runs the cells and writes them into the page.
+    pub fn run(self) -> Result<()> {
+        if self.binary.is_none() {
+            place::run(&mut place::cargo(&["build", "--locked", "--release", "-p", "quorumscope"]))?;
+        }
+        let binary = std::path::absolute(self.binary.unwrap_or_else(|| place::target().join("release/quorumscope")))?;
+        let mut test =
+            place::cargo(&["test", "--locked", "--profile", "dev", "-p", "quorumscope-tests", "--test", "all"]);
+        test.args(["--", "--ignored", "--nocapture", "faults::the_table"]);
+        let chosen = [("FAULTS_ROWS", self.rows), ("FAULTS_COLUMNS", self.columns), ("FAULTS_SIZES", self.sizes)];
+        test.envs(chosen.map(|(variable, words)| (variable, words.unwrap_or_default())));
+        place::run(test.env("QUORUMSCOPE_BIN", binary).env("BLESS", "1"))
+    }
+}
 
 /// Runs a benchmark program of `tests/bench/`.
 pub fn bench(program: &str, arguments: &[OsString]) -> Result<()> {

@@ -4,6 +4,7 @@
 
 mod chaos;
 mod effects;
+mod faults;
 mod federation;
 mod guards;
 mod logs;

@@ -83,7 +83,7 @@ async fn a_full_byzantine_replica_reaches_a_checkpoint_without_clients() {
 async fn a_full_sharded_node_refuses_a_move() {
     let nodes = Nodes::start(Plan { shards: Some(2), ..sharded(1) }, |_| {}).await;
     nodes.set_full(0, true).await;
-    nodes.gets("POST /shards/move", r#"{"slot":0,"to":"shard-2"}"#, (503, "disk-full")).await;
+    nodes.gets("POST /shards/move", r#"{"slot":0,"to":"g2"}"#, (503, "disk-full")).await;
 }
 
 #[tokio::test]

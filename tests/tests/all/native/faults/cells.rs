@@ -1,0 +1,240 @@
+//! The cells for wrong clocks, damaged folders, backups and replacements.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use quorumscope_tests::cluster::Cluster;
+use quorumscope_tests::eventually;
+
+use super::Seen;
+use super::trial::{Trial, plan};
+use crate::native::federation::invite;
+
+/// Adds the seconds in the file `$SHIFT_FILE` to the process's wall clock.
+const SHIFT: &str = r#"
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <time.h>
+#include <unistd.h>
+int clock_gettime(clockid_t clock, struct timespec *time) {
+    static int (*real)(clockid_t, struct timespec *);
+    static int file = -1;
+    long long seconds;
+    if (!real) real = dlsym(RTLD_NEXT, "clock_gettime");
+    if (file < 0) file = open(getenv("SHIFT_FILE"), O_RDONLY);
+    int failed = real(clock, time);
+    if (clock == CLOCK_REALTIME && pread(file, &seconds, 8, 0) == 8) time->tv_sec += seconds;
+    return failed;
+}
+"#;
+
+fn shift_file(cluster: &Cluster, node: u16) -> PathBuf {
+    cluster.site.folder.join(format!("shift-{node}"))
+}
+
+/// Lets [`shift`] move each node's wall clock. It needs a C compiler.
+fn with_movable_clocks(cluster: &mut Cluster) {
+    let (source, library) = (cluster.site.folder.join("shift.c"), cluster.site.folder.join("shift.so"));
+    fs::write(&source, SHIFT).unwrap();
+    let built = Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source]).arg("-ldl").status();
+    assert!(built.expect("`cc` exists").success());
+    for node in cluster.nodes() {
+        shift(cluster, node, 0);
+        let variables = vec![("LD_PRELOAD", library.clone()), ("SHIFT_FILE", shift_file(cluster, node))];
+        cluster.environment.insert(node, variables);
+    }
+}
+
+fn shift(cluster: &Cluster, node: u16, seconds: i64) {
+    let file = fs::File::options().write(true).create(true).truncate(false).open(shift_file(cluster, node));
+    std::os::unix::fs::FileExt::write_all_at(&file.unwrap(), &seconds.to_ne_bytes(), 0).unwrap();
+}
+
+/// Stores a key for half an hour, if the sort has keys.
+fn take_lock(trial: &Trial) {
+    if trial.has_keys() {
+        trial.insist("kv set --ttl 30m lock mine");
+    }
+}
+
+pub(super) fn three_days_off(sort: &'static str) -> Seen {
+    let mut trial = Trial::start(sort, with_movable_clocks);
+    let nodes = trial.cluster.nodes();
+    trial.write(5);
+    take_lock(&trial);
+    trial.cluster.kill(&nodes);
+    nodes.iter().for_each(|node| shift(&trial.cluster, *node, 3 * 24 * 3_600));
+    trial.cluster.start_all();
+    let command = if trial.has_keys() { "kv set x 1" } else { "agent call cache-1 ~=1" };
+    trial.cluster.run(command);
+    let expired = if trial.has_keys() { ", and a key of 30 minutes has expired" } else { "" };
+    assert!(!trial.has_keys() || trial.cluster.get("lock").is_none(), "three days have passed");
+    let kept = trial.verify();
+    eventually("the clocks are healthy", || {
+        nodes.iter().all(|node| trial.check(*node, "clock").as_deref() == Some("healthy")).then_some(())
+    });
+    let command: Vec<_> = command.split(' ').take(2).collect();
+    Seen {
+        client: format!("the first `{}` after `/ready` works; all {kept} values are there{expired}", command.join(" ")),
+        operator: "all nodes become ready, and `clock` is healthy".into(),
+    }
+}
+
+/// The clock of the node that leads most jumps one hour ahead, and later back.
+pub(super) fn clock_jump(sort: &'static str) -> Seen {
+    let mut trial = Trial::start(sort, with_movable_clocks);
+    take_lock(&trial);
+    let (nodes, victim) = (trial.cluster.nodes(), *trial.by_leads().last().unwrap());
+    shift(&trial.cluster, victim, 3_600);
+    trial.write(5);
+    let (status, (_, line)) = (trial.complaint(&nodes, "clock"), trial.logged(&[victim], "clock jumped"));
+    trial.write(5);
+    shift(&trial.cluster, victim, 0);
+    let mut client = "writes go on".to_owned();
+    if trial.has_keys() {
+        trial.insist("kv set --ttl 1s short lived");
+        eventually("a key of one second expires", || trial.cluster.get("short").is_none().then_some(()));
+        assert!(trial.cluster.get("lock").is_some(), "one wrong clock has ended a lock");
+        client.push_str("; a key of 30 minutes stays, and one of a second expires");
+    }
+    trial.verify();
+    eventually("the clock is healthy again", || trial.check(victim, "clock").filter(|status| status == "healthy"));
+    Seen { client, operator: format!("`clock` says {status} until the clock is right, and the log says \"{line}\"") }
+}
+
+/// Writes ten keys, and waits until a node has applied as many entries.
+fn write_through(trial: &mut Trial, node: u16) {
+    let applied = |trial: &Trial| trial.metric(node, "consensus_applied_index", "");
+    let before = applied(trial);
+    trial.write(10);
+    eventually(&format!("n{node} applies the writes"), || {
+        trial.write(1);
+        (applied(trial) >= before + 20).then_some(())
+    });
+}
+
+/// A follower returns with a copy of its folder from a moment ago, as after the rollback of a virtual machine.
+pub(super) fn old_copy(sort: &'static str) -> Seen {
+    let mut trial = Trial::start(sort, |_| {});
+    trial.write(1);
+    let victim = trial.by_leads()[0];
+    let (data, copy, others) =
+        (trial.data(victim), trial.cluster.site.folder.join("copy"), trial.cluster.others(victim));
+    trial.cluster.pause(victim);
+    assert!(Command::new("cp").arg("-a").args([&data, &copy]).status().unwrap().success());
+    trial.cluster.resume();
+    write_through(&mut trial, victim);
+    trial.cluster.kill(&[victim]);
+    fs::remove_dir_all(&data).and_then(|()| fs::rename(&copy, &data)).unwrap();
+    trial.cluster.start(victim);
+    let (peer, line) = trial.logged(&others, "has lost entries");
+    let status = trial.complaint(&[peer], "replication");
+    eventually("`admin status` fails", || trial.cluster.try_run("admin status").err());
+    trial.write(5);
+    Seen {
+        client: format!("writes go on, and all {} values are there", trial.verify()),
+        operator: format!("a peer logs \"{line}\", its `replication` says {status}, and `admin status` fails"),
+    }
+}
+
+/// Flips one bit of the first copy of `value` in a segment below `folder`. Returns whether it found one.
+fn flip(folder: &Path, value: &[u8]) -> bool {
+    let mut paths: Vec<_> = folder.read_dir().unwrap().map(|file| file.unwrap().path()).collect();
+    paths.sort();
+    paths.iter().any(|path| {
+        if !path.file_name().unwrap().to_string_lossy().starts_with("log-") {
+            return path.is_dir() && flip(path, value);
+        }
+        let mut bytes = fs::read(path).unwrap();
+        let found = bytes.windows(value.len()).position(|part| part == value);
+        found.inspect(|at| bytes[*at] ^= 1).inspect(|_| fs::write(path, &bytes).unwrap()).is_some()
+    })
+}
+
+pub(super) fn flipped_bit(sort: &'static str) -> Seen {
+    let mut trial = Trial::start(sort, |_| {});
+    let victim = trial.by_leads()[0];
+    write_through(&mut trial, victim);
+    trial.cluster.kill(&[victim]);
+    assert!(flip(&trial.data(victim), trial.stored[&0].as_bytes()), "the log holds the first value");
+    trial.cluster.start(victim);
+    let operator = if sort == "raft" {
+        let (_, line) = trial.logged(&[victim], "repaired");
+        trial.cluster.await_applied(victim, 0);
+        format!("the node logs \"{line}\" and becomes ready")
+    } else {
+        let (code, log) = (trial.cluster.await_exit(victim).code().unwrap(), trial.cluster.log(victim));
+        let error = log.lines().last().unwrap();
+        let advised: Vec<_> = error.split('`').skip(1).step_by(2).map(|command| format!("`{command}`")).collect();
+        assert!(code != 0 && error.contains("damaged") && error.contains("`keys add`"), "{error}");
+        assert!(!error.contains("from a peer"), "only an ordinary node of Raft can repair: {error}");
+        format!("the node names the damage, exits with {code}, and advises {}", advised.join(", "))
+    };
+    trial.write(5);
+    Seen { client: format!("writes go on, and all {} values are there", trial.verify()), operator }
+}
+
+pub(super) fn backup_and_restore(sort: &'static str) -> Seen {
+    let mut old = Trial::start(sort, |_| {});
+    old.write(10);
+    let told = old.insist("admin backup saved");
+    old.cluster.kill(&old.cluster.nodes());
+    let cluster = Cluster::restore(plan(sort), &old.cluster.site.folder.join("saved"));
+    let mut new = Trial { sort, cluster, stored: old.stored.clone() };
+    let kept = new.verify();
+    new.write(5);
+    new.verify();
+    std::mem::swap(&mut new.cluster.token, &mut old.cluster.token);
+    let (request, body) = new.request(0, None);
+    let refusal = new.cluster.insist(&request, "", &body).status;
+    assert_eq!(refusal, 401, "a restore founds a new cluster");
+    Seen {
+        client: format!("the new cluster has all {kept} values and takes writes; an old token gets {refusal}"),
+        operator: format!(
+            "`admin backup` says \"{}\"; `node --restore` formats each node",
+            told.lines().next().unwrap()
+        ),
+    }
+}
+
+/// A node loses its disk. Its successor must then make the quorum, because a second node dies.
+pub(super) fn replacement(sort: &'static str) -> Seen {
+    let mut trial = Trial::start(sort, |_| {});
+    trial.write(10);
+    let (old, new) = (trial.cluster.plan.nodes, trial.cluster.plan.nodes + 1);
+    trial.cluster.kill(&[old]);
+    fs::remove_dir_all(trial.data(old)).unwrap();
+    let (before, after): (&[&str], &[&str]) = match sort {
+        "federation" => (&["federation demote OLD", "federation leave OLD"], &["federation promote NEW"]),
+        "shards" => (&["admin remove OLD"], &["admin add NEW"]),
+        _ if trial.is_byzantine() => (&[], &["admin add NEW --replaces OLD"]),
+        _ => (&[], &["admin add NEW", "admin promote NEW", "admin remove OLD"]),
+    };
+    let named = |command: &&str| command.replace("OLD", &format!("n{old}")).replace("NEW", &format!("n{new}"));
+    before.iter().map(named).for_each(|command| drop(trial.insist(&command)));
+    trial.cluster.run("keys add --dir cluster");
+    let format = if trial.has_keys() {
+        trial.cluster.format(new, "--init");
+        "node --init"
+    } else {
+        fs::write(trial.cluster.site.folder.join("invitation"), invite(&trial.cluster, "")).unwrap();
+        trial.insist(&format!("federation join --config cluster/n{new}/node.toml --invitation invitation"));
+        "federation join"
+    };
+    trial.cluster.start(new);
+    trial.write(5);
+    after.iter().map(named).for_each(|command| drop(trial.insist(&command)));
+    trial.cluster.await_applied(new, 0);
+    write_through(&mut trial, new);
+    trial.cluster.kill(&[1]);
+    trial.write(5);
+    let commands = [before, &["keys add", format], after].concat();
+    let commands: Vec<_> = commands.iter().map(|command| format!("`{}`", named(command))).collect();
+    Seen {
+        client: format!("writes go on, also after a second node dies; all {} values are there", trial.verify()),
+        operator: format!("runs {}", commands.join(", ")),
+    }
+}

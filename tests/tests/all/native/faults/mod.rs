@@ -1,0 +1,107 @@
+//! The table of `docs/faults.md`: each sort of cluster meets each fault, on real processes.
+//!
+//! A cell asserts what must hold, and returns what the client and the operator saw. `cargo xtask faults` runs the cells
+//! and writes them into the page. The gate runs a few cheap ones.
+
+mod cells;
+mod full_disk;
+mod trial;
+
+use std::path::Path;
+use std::sync::Mutex;
+use std::time::Instant;
+use std::{env, fs, panic, thread};
+
+const SORTS: [&str; 7] = ["raft", "paxos", "pbft", "hotstuff", "hybrid", "shards", "federation"];
+
+type Cell = fn(&'static str) -> Seen;
+
+const FAULTS: [(&str, Cell); 7] = [
+    ("full disk", full_disk::at_all_sizes),
+    ("three days off", cells::three_days_off),
+    ("clock jump", cells::clock_jump),
+    ("old copy of a folder", cells::old_copy),
+    ("flipped bit", cells::flipped_bit),
+    ("backup and restore", cells::backup_and_restore),
+    ("replacement", cells::replacement),
+];
+
+/// The cells mostly wait, so this many run at once.
+const WORKERS: usize = 3;
+
+/// What one run showed.
+struct Seen {
+    client: String,
+    operator: String,
+}
+
+/// Whether one of the words in this variable, which commas separate, occurs in the name. No word selects all.
+fn is_selected(variable: &str, name: &str) -> bool {
+    env::var(variable).unwrap_or_default().split(',').any(|word| name.contains(word))
+}
+
+/// Replaces one cell of the page's table.
+fn with_cell(page: &str, sort: &str, column: usize, text: &str) -> String {
+    let row = page.lines().find(|line| line.starts_with(&format!("| {sort} |"))).expect("each sort has a row");
+    let mut cells: Vec<_> = row.split('|').map(str::trim).collect();
+    let text = text.replace('|', "/");
+    cells[column + 2] = &text;
+    page.replacen(row, cells.join(" | ").trim(), 1)
+}
+
+fn page() -> std::path::PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/faults.md")
+}
+
+/// `FAULTS_ROWS` and `FAULTS_COLUMNS` select cells. With `BLESS` each result goes into the page, also a failure.
+#[test]
+#[ignore = "it takes minutes; `cargo xtask faults` runs it"]
+fn the_table() {
+    let rows = SORTS.into_iter().filter(|sort| is_selected("FAULTS_ROWS", sort));
+    let columns = (0..FAULTS.len()).filter(|column| is_selected("FAULTS_COLUMNS", FAULTS[*column].0));
+    let cells: Vec<_> = columns.flat_map(|column| rows.clone().map(move |sort| (sort, column))).collect();
+    assert!(!cells.is_empty(), "no cell is selected; the rows are {SORTS:?}, the columns {:?}", FAULTS.map(|it| it.0));
+    let (cells, failed) = (Mutex::new(cells.into_iter()), Mutex::new(Vec::new()));
+    let next = || cells.lock().unwrap().next();
+    let work = || {
+        while let Some((sort, column)) = next() {
+            let ((fault, cell), began) = (FAULTS[column], Instant::now());
+            let seen = panic::catch_unwind(|| cell(sort)).ok();
+            let text = seen.as_ref().map_or("**The test failed.**".into(), |Seen { client, operator }| {
+                format!("**Client:** {client}. **Operator:** {operator}.")
+            });
+            println!("{sort}, {fault}, {} s: {text}", began.elapsed().as_secs());
+            let mut failed = failed.lock().unwrap();
+            failed.extend(seen.is_none().then_some((sort, fault)));
+            if env::var_os("BLESS").is_some() {
+                fs::write(page(), with_cell(&fs::read_to_string(page()).unwrap(), sort, column, &text)).unwrap();
+            }
+        }
+    };
+    thread::scope(|scope| (0..WORKERS).for_each(|_| drop(scope.spawn(work))));
+    assert_eq!(failed.into_inner().unwrap(), []);
+}
+
+#[test]
+fn the_page_has_each_cell_and_no_failure() {
+    let page = fs::read_to_string(page()).unwrap();
+    assert!(page.contains(&format!("| | {} |", FAULTS.map(|(fault, _)| fault).join(" | "))));
+    for sort in SORTS {
+        let row = page.lines().find(|line| line.starts_with(&format!("| {sort} |"))).expect(sort);
+        assert!(row.split('|').count() == FAULTS.len() + 3 && !row.contains("The test failed"), "{row}");
+    }
+}
+
+#[test]
+fn raft_survives_a_disk_that_is_really_full() {
+    if full_disk::can_mount() {
+        full_disk::survive("raft", 24);
+    } else {
+        eprintln!("skipped: `unshare -rm` cannot mount a tmpfs on this machine");
+    }
+}
+
+#[test]
+fn a_sharded_node_with_a_flipped_bit_names_its_remedy() {
+    cells::flipped_bit("shards");
+}

@@ -1,0 +1,160 @@
+//! A cluster of any sort, with one client and one operator.
+//!
+//! The client stores keys. A federation has none, so there it calls agents of the program `cache`.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use quorumscope_tests::cluster::{Cluster, Plan};
+use quorumscope_tests::http::Reply;
+use quorumscope_tests::{eventually, federation};
+use serde_json::{Value, json};
+
+use crate::native::binary;
+use crate::native::federation::insist;
+
+/// A node gives up a request after 5 s.
+const ATTEMPT: Duration = Duration::from_secs(6);
+
+/// A cache has 256 slots. Keys of two characters from these alphabets never share one.
+const KEYS_OF_A_CACHE: (&[u8], &[u8]) = (b"abcdefgh", b"abcdefghijklmnopqrstuvwxyz");
+
+/// The caches of a federation hold more than the largest disk.
+pub(super) const CACHES: usize = 8;
+
+pub(super) struct Trial {
+    pub(super) sort: &'static str,
+    pub(super) cluster: Cluster,
+    /// The acknowledged value of each key.
+    pub(super) stored: BTreeMap<usize, String>,
+}
+
+pub(super) fn plan(sort: &str) -> Plan {
+    match sort {
+        "shards" => Plan { shards: Some(2), ..Plan::new(&binary(), "raft") },
+        "federation" => federation::plan(&binary(), 3, ""),
+        protocol => Plan::new(&binary(), protocol),
+    }
+}
+
+impl Trial {
+    /// Starts a cluster with the default settings. `prepare` runs before the data folders are formatted.
+    pub(super) fn start(sort: &'static str, prepare: impl FnOnce(&mut Cluster)) -> Self {
+        let mut cluster = Cluster::generate(plan(sort), None);
+        prepare(&mut cluster);
+        cluster.nodes().iter().for_each(|node| cluster.format(*node, "--init"));
+        cluster.start_all();
+        let trial = Self { sort, cluster, stored: BTreeMap::new() };
+        trial.run_caches();
+        trial
+    }
+
+    pub(super) fn has_keys(&self) -> bool {
+        self.sort != "federation"
+    }
+
+    pub(super) fn is_byzantine(&self) -> bool {
+        matches!(self.sort, "pbft" | "hotstuff" | "hybrid")
+    }
+
+    /// Starts the agents of a federation, unless they run.
+    pub(super) fn run_caches(&self) {
+        if !self.has_keys() {
+            let body = json!({ "name": "cache", "program": "cache", "count": CACHES }).to_string();
+            eventually("the caches run", || {
+                self.cluster.insist("POST /federation/agents", "", &body);
+                let shown = self.cluster.insist("GET /federation/agents/cache-1", "", "");
+                (shown.json()["state"] == "placed").then_some(())
+            });
+        }
+    }
+
+    /// The request that writes a key, or reads it.
+    pub(super) fn request(&self, key: usize, value: Option<&str>) -> (String, String) {
+        if self.has_keys() {
+            return (format!("{} /kv/k{key}", value.map_or("GET", |_| "PUT")), value.unwrap_or_default().into());
+        }
+        let (cache, slot, (first, second)) = (key % CACHES + 1, key / CACHES, KEYS_OF_A_CACHE);
+        let name = String::from_iter([first[slot / second.len()], second[slot % second.len()]].map(char::from));
+        let text = value.map_or(name.clone(), |value| format!("{name}={value}"));
+        (
+            format!("POST /federation/agents/cache-{cache}/call"),
+            json!({ "text": text, "read": value.is_none() }).to_string(),
+        )
+    }
+
+    /// Writes this many further keys.
+    pub(super) fn write(&mut self, count: usize) {
+        for key in (self.stored.last_key_value().map_or(0, |(key, _)| key + 1)..).take(count) {
+            let value = format!("the value of key {key}.");
+            let (request, body) = self.request(key, Some(&value));
+            let reply = self.cluster.insist(&request, "", &body);
+            assert_eq!(reply.status, 200, "{reply:?}");
+            self.stored.insert(key, value);
+        }
+    }
+
+    /// Reads each acknowledged key, and returns their number.
+    pub(super) fn verify(&mut self) -> usize {
+        for (key, value) in &self.stored {
+            let (request, body) = self.request(*key, None);
+            let found = self.cluster.insist(&request, "", &body).text(if self.has_keys() { "value" } else { "text" });
+            assert!(found.as_ref() == Some(value), "{}: the acknowledged key {key} is lost", self.sort);
+        }
+        self.cluster.assert_alive();
+        self.stored.len()
+    }
+
+    pub(super) fn ask(&self, node: u16, request: &str, body: &str) -> Option<Reply> {
+        self.cluster.connect(node, ATTEMPT).ask(request, body).ok()
+    }
+
+    /// Repeats a command until it succeeds, and returns its output.
+    pub(super) fn insist(&self, command: &str) -> String {
+        insist(&self.cluster, command)
+    }
+
+    pub(super) fn data(&self, node: u16) -> PathBuf {
+        self.cluster.site.folder.join(format!("cluster/n{node}/data"))
+    }
+
+    /// The sum of a node's series whose line begins with `name` and contains `label`.
+    pub(super) fn metric(&self, node: u16, name: &str, label: &str) -> u64 {
+        let text =
+            eventually("the node has metrics", || self.ask(node, "GET /metrics", "").filter(|it| it.status == 200));
+        let series = text.body.lines().filter(|line| line.starts_with(name) && line.contains(label));
+        series.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok()).sum()
+    }
+
+    /// The nodes by the number of groups that they lead, the fewest first.
+    pub(super) fn by_leads(&self) -> Vec<u16> {
+        let mut nodes = self.cluster.awake();
+        nodes.reverse();
+        nodes.sort_by_cached_key(|node| self.metric(*node, "consensus_role", r#"role="leader""#));
+        nodes
+    }
+
+    /// The status of a health check, if the node answers.
+    pub(super) fn check(&self, node: u16, name: &str) -> Option<String> {
+        self.ask(node, "GET /health", "")?.json()["checks"][name]["status"].as_str().map(str::to_owned)
+    }
+
+    /// Waits until a node's check is not healthy. Returns its status.
+    pub(super) fn complaint(&self, nodes: &[u16], name: &str) -> String {
+        eventually(&format!("the check `{name}` complains"), || {
+            nodes.iter().filter_map(|node| self.check(*node, name)).find(|status| status != "healthy")
+        })
+    }
+
+    /// Waits until a node logs a message with these words. Returns that node, and the message up to its advice.
+    pub(super) fn logged(&self, nodes: &[u16], words: &str) -> (u16, String) {
+        let find = |node: &u16| {
+            let lines = self.cluster.log(*node);
+            let message = |line: &str| Some(serde_json::from_str::<Value>(line).ok()?["message"].as_str()?.to_owned());
+            let found = lines.lines().filter_map(message).find(|message| message.contains(words))?;
+            Some((*node, found.split(';').next()?.to_owned()))
+        };
+        eventually(&format!("a node logs \"{words}\""), || nodes.iter().find_map(find))
+    }
+}
