@@ -47,7 +47,7 @@ pub(super) struct Relief {
 impl<P: Native> EventLoop<P> {
     /// Whether a command that adds this many bytes may be ordered. A follower of Raft or Paxos only names its leader.
     pub(super) fn admits(&self, bytes: usize) -> bool {
-        let (voters, is_byzantine) = (&self.executor.members().voters, self.signer.is_some());
+        let (voters, is_byzantine) = (&self.members().voters, self.signer.is_some());
         let quorum = if is_byzantine { quorum::byzantine_quorum } else { quorum::majority }(voters.len() as u32);
         let redirects = !is_byzantine && self.monitor.status.leader.is_some_and(|leader| leader != self.node);
         redirects || !self.is_over_quota() && !self.rooms.lacks_quorum(voters, quorum) && self.disk.admit(bytes)

@@ -36,11 +36,16 @@ impl<P: Native> EventLoop<P> {
         match control {
             Control::Execute(operation, session, caller) => self.execute(now, &operation, session, caller),
             Control::Read(key, how, caller) => self.read(now, key, how, caller),
-            Control::OpenSession(caller) if self.is_stalled() => drop(caller.send(Err(ProposeError::DiskFull))),
+            Control::OpenSession(_, caller) if self.is_stalled() => drop(caller.send(Err(ProposeError::DiskFull))),
+            Control::CloseSession(_, caller) if self.is_stalled() => drop(caller.send(Err(ProposeError::DiskFull))),
             Control::Propose(_, caller) if self.is_stalled() => drop(caller.send(Err(ProposeError::DiskFull))),
-            Control::OpenSession(caller) => match self.refusal() {
+            Control::OpenSession(owner, caller) => match self.refusal() {
                 Some(why) => drop(caller.send(Err(why))),
-                None => self.gateway.open_session(now, caller),
+                None => self.gateway.open_session(now, owner, caller),
+            },
+            Control::CloseSession(session, caller) => match self.refusal() {
+                Some(why) => drop(caller.send(Err(why))),
+                None => self.gateway.close_session(now, session, caller),
             },
             Control::Propose(proposal, caller) => match self.refusal() {
                 Some(why) => drop(caller.send(Err(why))),
@@ -54,6 +59,7 @@ impl<P: Native> EventLoop<P> {
             Control::Observe(answer) => drop(answer.send(self.observe(now))),
             Control::Report(answer) => drop(answer.send(self.executor.report())),
             Control::SetPaused(paused) => self.set_paused(paused),
+            Control::Replica(request) => self.on_replica_request(request),
             Control::Stop => self.begin_to_stop(),
             Control::Timeout | Control::Snapshot | Control::Transfer(..) | Control::Change(..) if self.work.paused => {}
             Control::Timeout => self.executor.on_timeout_asked(),
@@ -75,6 +81,7 @@ impl<P: Native> EventLoop<P> {
         match self.executor.broken() {
             Some(_) => Some(self.why_over()),
             None if self.is_leaving() => Some(ProposeError::NotLeader { leader: self.other_leader() }),
+            None if self.is_outsider(self.node) => Some(ProposeError::NotLeader { leader: None }),
             None => self.gateway.is_full().then_some(ProposeError::Overloaded),
         }
     }
@@ -147,6 +154,7 @@ impl<P: Native> EventLoop<P> {
     /// Forgets old requests, frees a full disk, and repeats those that a Byzantine protocol may have lost (PBFT §4.1).
     pub(super) fn sweep(&mut self, now: Mono) {
         self.gateway.expire(now);
+        self.share_keys(now);
         self.tend_disk(now);
         let is_long = |limit| self.executor.log().bytes_after(self.snapshot_index()) > limit;
         if !self.work.snapshotting && self.log_limit.is_some_and(is_long) {
@@ -236,9 +244,8 @@ impl<P: Native> EventLoop<P> {
 
     fn observe(&self, now: Mono) -> Observed {
         let counters = Counters { forged: self.executor.forged(), ..self.monitor.counters.clone() };
-        let observed =
-            Observed::of(&self.executor, self.work.target, self.gateway.len(), self.writer.wait(now), counters);
-        Observed { full_peers: self.rooms.full_peers(), ..observed }
+        let of = Observed::of(&self.executor, self.work.target, self.gateway.len(), self.writer.wait(now), counters);
+        Observed { members: self.members().clone(), full_peers: self.rooms.full_peers(), ..of }
     }
 }
 

@@ -25,6 +25,7 @@ mod shell;
 mod status;
 #[cfg(test)]
 mod tests;
+mod voters;
 
 use std::io;
 use std::sync::Arc;

@@ -1,7 +1,9 @@
 //! A node as a server: its disk, its direct links and its REST API.
 //!
-//! `offline` formats, restores and retires a data folder. `repair` mends a damaged log before the node starts.
+//! `offline` formats, restores and retires a data folder, with `founding` for Byzantine protocols.
+//! `repair` mends a damaged log before the node starts.
 
+mod founding;
 mod offline;
 mod repair;
 
@@ -19,6 +21,7 @@ use tokio::task::JoinSet;
 use crate::net::peers::Peers;
 use crate::node::hooks::{Hooks, NoHooks};
 use crate::node::protocols::Native;
+use crate::node::replica::Replica;
 use crate::node::signatures::Keys;
 use crate::node::{DaemonError, Extras, Node, NodeSettings, settings};
 use crate::os::clock::{Clock, unix_now_us};
@@ -111,7 +114,10 @@ impl Daemon {
         let extras = Extras {
             hooks,
             peers: Some((peers.clone(), packets)),
-            keys,
+            keys: keys.map(|keys| {
+                let replica = Replica::new(&config, Arc::clone(&keys.members));
+                (keys, replica)
+            }),
             tracing: config.telemetry.otlp_endpoint.is_some().then_some((spans, one_in)),
             voters: config.cluster.with_role(Role::Voter),
             patience: settings::patience(&config),
