@@ -100,6 +100,12 @@ impl Cluster {
         if let Some(backup) = backup {
             std::fs::copy(backup, cluster.site.folder.join("backup")).expect("the backup is a file");
             command.push_str(" --backup backup");
+            if !matches!(cluster.plan.protocol.as_str(), "raft" | "paxos") {
+                let signers =
+                    std::fs::copy(backup.with_file_name("cluster/cluster.toml"), cluster.site.folder.join("old.toml"));
+                signers.expect("a signed backup lies in the folder of its cluster");
+                command.push_str(" --trust old.toml");
+            }
         }
         cluster.run(&command);
         let token = std::fs::read_to_string(cluster.site.folder.join("cluster/admin.token"));
