@@ -7,7 +7,9 @@
 mod admin;
 mod auth;
 mod body;
+mod capacity;
 pub mod client;
+mod clock;
 mod commits;
 mod connections;
 mod elsewhere;
