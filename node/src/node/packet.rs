@@ -30,6 +30,10 @@ pub(crate) enum Packet<M> {
     Part { made: Mono, offset: u64, total: u64, data: Bytes },
     /// Keys and signatures of Byzantine replicas.
     Replica(super::replica::Notice),
+    /// Whether the sender's disk has room. It comes while the disk has none, and once afterwards.
+    Room(bool),
+    /// The sender leads without room, and asks the receiver to campaign.
+    TakeOver,
 }
 
 impl<M: Serialize> Packet<M> {
@@ -42,7 +46,9 @@ impl<M: Serialize> Packet<M> {
 impl<P: Native> EventLoop<P> {
     pub(super) fn on_packet(&mut self, from: NodeId, packet: &[u8]) {
         match postcard::from_bytes(packet) {
-            _ if self.is_leaving() => {}
+            Ok(Packet::Room(has_room)) => self.on_room(from, has_room),
+            _ if self.is_leaving() || self.is_stalled() => {}
+            Ok(Packet::TakeOver) => self.on_take_over(from),
             Ok(Packet::Message(sequence, message)) => {
                 self.work.target = self.work.target.or_else(|| P::leader_commit(&message));
                 self.executor.on_message(from, RecordId { origin: from, sequence }, message);

@@ -4,7 +4,9 @@
 
 mod chaos;
 mod effects;
+mod faults;
 mod federation;
+mod groups;
 mod guards;
 mod logs;
 mod monitoring;
