@@ -142,9 +142,11 @@ impl AnyCommand {
     #[must_use]
     pub fn asks_for(&self) -> Option<&str> {
         match self {
-            Self::Kv(Operation::Get { key }) => Some(key),
+            Self::Kv(Operation::Get { key } | Operation::Read { key }) => Some(key),
             Self::Look(look) => Some(look.name()),
-            Self::Kv(Operation::Set { .. } | Operation::SetFor { .. } | Operation::Delete { .. })
+            Self::Kv(
+                Operation::Set { .. } | Operation::SetFor { .. } | Operation::Delete { .. } | Operation::Update(_),
+            )
             | Self::Workflow(_)
             | Self::Cluster(_) => None,
         }
@@ -232,6 +234,10 @@ impl StateMachine for AnyMachine {
 
     fn convicted(&mut self, log_time: Wall, conviction: &Conviction) {
         each!(self, machine => machine.convicted(log_time, conviction));
+    }
+
+    fn reach(&mut self, index: LogIndex) {
+        each!(self, machine => machine.reach(index));
     }
 
     fn advance(&mut self, log_time: Wall) {

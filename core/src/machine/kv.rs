@@ -4,17 +4,31 @@
 //! or beside it as a read. A value may have a time to live, which is decided by
 //! log time alone: a replica that asked its own clock would drop a key that
 //! another one still answers.
+//!
+//! `update` adds conditions, `revisions` numbers the changes, `page` lists keys, and `watch` reads the `history`.
 
 use std::collections::BTreeMap;
-use std::hash::{Hash as _, Hasher as _};
+use std::hash::{Hash, Hasher};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::entry::Tags;
 use crate::machine::expiry::{Due, Expiry};
-use crate::machine::{NotAState, Refusal, StateMachine, encode, range_of, read_state};
+use crate::machine::{NotAState, Refusal, StateMachine, encode, range_of};
 use crate::types::{Digest, LogIndex, Span, Wall};
+
+mod history;
+mod page;
+mod revisions;
+mod update;
+mod watch;
+
+pub use history::{HISTORY_BYTES, History, Note, NoteKind, SAVED_HISTORY_BYTES, SavedHistory};
+pub use page::{List, MAX_PAGE_KEYS, PAGE_BYTES, Page};
+pub use revisions::{FORMAT_KEY, RESTORED_ABOVE, REVISIONS_FORMAT, restored};
+pub use update::{Action, Condition, Item, MAX_REVISIONS, Revisions, Update, Written};
+pub use watch::{Change, Changes, Cursor, Effect, RUN_BYTES, WatchError};
 
 /// What a client may ask of the store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -45,6 +59,13 @@ pub enum Operation {
         /// How long it lives, from the log time of its entry.
         ttl: Span,
     },
+    /// Changes a key if a condition holds; answers [`Answer::Written`].
+    Update(Box<Update>),
+    /// Answers the value under `key` with its revision.
+    Read {
+        /// Where.
+        key: String,
+    },
 }
 
 /// What a machine answers: the store with values, the others with refusals too.
@@ -56,20 +77,38 @@ pub enum Answer {
     Malformed,
     /// The command is invalid in the present state; nothing changed.
     Refused(Refusal),
+    /// The result of an update.
+    Written {
+        /// Whether it happened.
+        written: Written,
+        /// The value that it replaced or deleted.
+        previous: Option<Bytes>,
+    },
+    /// The result of a read.
+    Item(Option<Item>),
 }
 
 /// A value, and when it goes.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Stored {
-    value: String,
+    value: Bytes,
     expires: Option<Due>,
+    /// 0 if the write had none. A snapshot holds it in its trailer.
+    #[serde(skip)]
+    revision: u64,
 }
 
 /// The store.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct KeyValue {
     entries: BTreeMap<String, Stored>,
     expiry: Expiry,
+    /// The revision of index 0.
+    origin: u64,
+    /// `None` until the format has revisions.
+    history: Option<History>,
+    /// The entry that is being applied. It is no part of the state.
+    index: LogIndex,
 }
 
 impl Operation {
@@ -90,6 +129,18 @@ impl Operation {
     pub fn key(&self) -> &str {
         match self {
             Self::Set { key, .. } | Self::Get { key } | Self::Delete { key } | Self::SetFor { key, .. } => key,
+            Self::Read { key } => key,
+            Self::Update(update) => &update.key,
+        }
+    }
+
+    /// Whether it stores a value. A node with a full disk refuses such an operation.
+    #[must_use]
+    pub fn adds_data(&self) -> bool {
+        match self {
+            Self::Set { .. } | Self::SetFor { .. } => true,
+            Self::Update(update) => matches!(update.action, Action::Set { .. }),
+            Self::Get { .. } | Self::Delete { .. } | Self::Read { .. } => false,
         }
     }
 
@@ -98,9 +149,20 @@ impl Operation {
     pub fn label(&self) -> String {
         match self {
             Self::Set { key, value } | Self::SetFor { key, value, .. } => format!("{key}={value}"),
-            Self::Get { key } => format!("{key}?"),
+            Self::Get { key } | Self::Read { key } => format!("{key}?"),
             Self::Delete { key } => format!("{key}✕"),
+            Self::Update(update) => match &update.action {
+                Action::Set { value, .. } => format!("{}={}", update.key, String::from_utf8_lossy(value)),
+                Action::Delete => format!("{}✕", update.key),
+                Action::Renew { .. } => format!("{}+", update.key),
+            },
         }
+    }
+}
+
+impl From<Update> for Operation {
+    fn from(update: Update) -> Self {
+        Self::Update(Box::new(update))
     }
 }
 
@@ -111,6 +173,8 @@ impl core::fmt::Display for Operation {
             Self::Get { key } => write!(f, "get {key}"),
             Self::Delete { key } => write!(f, "delete {key}"),
             Self::SetFor { key, value, ttl } => write!(f, "set {key} = {value} for {} ms", ttl.0 / 1_000),
+            Self::Update(update) => update.fmt(f),
+            Self::Read { key } => write!(f, "read {key}"),
         }
     }
 }
@@ -119,7 +183,18 @@ impl Answer {
     /// The answer as bytes.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        encode(self, if let Self::Value(Some(value)) = self { 3 + value.len() } else { 2 })
+        let bytes = match self {
+            Self::Value(Some(value)) => 3 + value.len(),
+            Self::Written { previous, .. } => 16 + previous.as_ref().map_or(0, Bytes::len),
+            Self::Item(Some(item)) => 24 + item.value.len(),
+            Self::Value(None) | Self::Item(None) | Self::Malformed | Self::Refused(_) => 2,
+        };
+        encode(self, bytes)
+    }
+
+    /// The answer of a plain operation. It replaces the bytes that are not text.
+    fn text(value: Option<Bytes>) -> Self {
+        Self::Value(value.map(|value| String::from_utf8_lossy(&value).into_owned()))
     }
 
     /// Reads an answer back.
@@ -130,56 +205,99 @@ impl Answer {
 }
 
 impl KeyValue {
-    /// The value under `key`.
+    /// The value under `key`, if it is text.
     #[must_use]
     pub fn get(&self, key: &str) -> Option<&str> {
-        self.entries.get(key).map(|stored| stored.value.as_str())
+        str::from_utf8(&self.entries.get(key)?.value).ok()
     }
 
-    /// All keys and values, in order of the keys.
+    /// All keys whose values are text, with those, in order of the keys.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.entries.iter().map(|(key, stored)| (key.as_str(), stored.value.as_str()))
+        self.entries.iter().filter_map(|(key, stored)| Some((key.as_str(), str::from_utf8(&stored.value).ok()?)))
     }
 
-    fn put(&mut self, key: String, value: String, expires: Option<Due>) -> Option<String> {
+    fn set(&mut self, key: String, value: String, expires: Option<Due>) -> Option<Bytes> {
+        self.notice_format(&key, &value);
+        let revision = if self.has_revisions() { self.revision_at(self.index) } else { 0 };
+        self.put(key, Stored { value: value.into(), expires, revision })
+    }
+
+    fn put(&mut self, key: String, new: Stored) -> Option<Bytes> {
+        self.note(Note { revision: new.revision, kind: NoteKind::Set, key: &key, value: &new.value });
         match self.entries.get_mut(&key) {
             Some(stored) => {
-                let before = core::mem::replace(stored, Stored { value, expires });
+                let before = core::mem::replace(stored, new);
                 self.expiry.cancel(before.expires);
-                self.expiry.plan(expires, &key);
+                self.expiry.plan(stored.expires, &key);
                 Some(before.value)
             }
             None => {
-                self.expiry.plan(expires, &key);
-                self.entries.insert(key, Stored { value, expires });
+                self.expiry.plan(new.expires, &key);
+                self.entries.insert(key, new);
                 None
             }
         }
     }
 
-    fn remove(&mut self, key: &str) -> Option<String> {
+    fn remove(&mut self, key: &str, kind: NoteKind) -> Option<Bytes> {
         let stored = self.entries.remove(key)?;
         self.expiry.cancel(stored.expires);
+        self.note(Note { revision: self.revision_at(self.index), kind, key, value: &[] });
         Some(stored.value)
     }
 
     fn of(entries: BTreeMap<String, Stored>) -> Self {
-        Self { expiry: Expiry::of(entries.iter().map(|(key, stored)| (key, stored.expires))), entries }
+        let expiry = Expiry::of(entries.iter().map(|(key, stored)| (key, stored.expires)));
+        Self { entries, expiry, ..Self::default() }
+    }
+
+    fn read(&self, operation: &Operation) -> Answer {
+        match operation {
+            Operation::Get { key } => Answer::text(self.entries.get(key).map(|stored| stored.value.clone())),
+            Operation::Read { key } => Answer::Item(self.item(key)),
+            Operation::Set { .. } | Operation::SetFor { .. } | Operation::Delete { .. } | Operation::Update(_) => {
+                Answer::Malformed
+            }
+        }
+    }
+}
+
+/// The history does not count, here and in the digest: replicas keep more or less of it.
+impl PartialEq for KeyValue {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.entries, &self.expiry) == (&other.entries, &other.expiry)
+            && (self.origin, self.has_revisions()) == (other.origin, other.has_revisions())
+    }
+}
+
+impl Eq for KeyValue {}
+
+/// A value without a revision hashes as a string, so that the digests of older snapshots stay true.
+impl Hash for Stored {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        state.write(&self.value);
+        state.write_u8(0xff);
+        self.expires.hash(state);
+        if self.revision > 0 {
+            (self.revision, self.value.len() as u64).hash(state);
+        }
     }
 }
 
 impl StateMachine for KeyValue {
     fn apply(&mut self, index: LogIndex, log_time: Wall, command: &[u8]) -> Bytes {
+        self.reach(index);
         self.advance(log_time);
         let answer = match Operation::decode(command) {
-            Some(Operation::Set { key, value }) => Answer::Value(self.put(key, value, None)),
-            Some(Operation::Get { key }) => Answer::Value(self.get(&key).map(str::to_owned)),
-            Some(Operation::Delete { key }) => Answer::Value(self.remove(&key)),
+            Some(Operation::Set { key, value }) => Answer::text(self.set(key, value, None)),
+            Some(Operation::Delete { key }) => Answer::text(self.remove(&key, NoteKind::Deleted)),
             // What lives for no time at all is gone once it is there.
-            Some(Operation::SetFor { key, ttl: Span(0), .. }) => Answer::Value(self.remove(&key)),
+            Some(Operation::SetFor { key, ttl: Span(0), .. }) => Answer::text(self.remove(&key, NoteKind::Expired)),
             Some(Operation::SetFor { key, value, ttl }) => {
-                Answer::Value(self.put(key, value, Some(Due { at: log_time + ttl, by: index })))
+                Answer::text(self.set(key, value, Some(Due { at: log_time + ttl, by: index })))
             }
+            Some(Operation::Update(update)) => self.update(*update, log_time),
+            Some(read @ (Operation::Get { .. } | Operation::Read { .. })) => self.read(&read),
             None => Answer::Malformed,
         };
         answer.encode()
@@ -188,26 +306,37 @@ impl StateMachine for KeyValue {
     fn digest(&self) -> Digest {
         let mut chain = crate::digest::Chain::new();
         self.entries.hash(&mut chain);
+        if self.has_revisions() {
+            self.origin.hash(&mut chain);
+        }
         Digest(chain.finish())
     }
 
     fn snapshot(&self) -> Bytes {
-        postcard::to_allocvec(&self.entries).expect("strings always encode").into()
+        self.write_trailer(postcard::to_allocvec(&self.entries).expect("strings always encode")).into()
     }
 
     /// Read as a list: keys that are known to rise become a tree without a search for each one's place.
     fn restore(&mut self, bytes: &[u8]) -> Result<(), NotAState> {
-        let entries: Vec<(String, Stored)> = read_state(bytes)?;
+        let (entries, trailer): (Vec<(String, Stored)>, _) = postcard::take_from_bytes(bytes).map_err(|_| NotAState)?;
         if !entries.is_sorted_by(|(a, _), (b, _)| a < b) {
             return Err(NotAState);
         }
-        *self = Self::of(BTreeMap::from_iter(entries));
+        let mut store = Self::of(BTreeMap::from_iter(entries));
+        store.read_trailer(trailer)?;
+        *self = store;
         Ok(())
+    }
+
+    fn reach(&mut self, index: LogIndex) {
+        self.index = index;
     }
 
     fn advance(&mut self, log_time: Wall) {
         while let Some(key) = self.expiry.take(log_time) {
             self.entries.remove(&key);
+            let revision = self.revision_at(self.index).saturating_sub(1);
+            self.note(Note { revision, kind: NoteKind::Expired, key: &key, value: &[] });
         }
     }
 
@@ -216,30 +345,31 @@ impl StateMachine for KeyValue {
     }
 
     fn query(&self, command: &[u8]) -> Bytes {
-        let answer = match Operation::decode(command) {
-            Some(Operation::Get { key }) => Answer::Value(self.get(&key).map(str::to_owned)),
-            Some(Operation::Set { .. } | Operation::SetFor { .. } | Operation::Delete { .. }) | None => {
-                Answer::Malformed
-            }
-        };
-        answer.encode()
+        Operation::decode(command).map_or(Answer::Malformed, |operation| self.read(&operation)).encode()
     }
 
     fn look(&self, name: &str) -> Option<String> {
         self.get(name).map(str::to_owned)
     }
 
+    /// The format concerns all ranges.
     fn ranges(command: &[u8]) -> Tags {
-        Operation::decode(command).iter().map(|operation| range_of(operation.key())).collect()
+        let operation = Operation::decode(command);
+        operation.iter().map(Operation::key).filter(|key| *key != FORMAT_KEY).map(range_of).collect()
     }
 
+    /// A part's history begins empty.
     fn project(&self, ranges: &[u64]) -> Self {
-        let wanted = self.entries.iter().filter(|(key, _)| ranges.contains(&range_of(key)));
+        let wanted = self.entries.iter().filter(|(key, _)| ranges.contains(&range_of(key)) || *key == FORMAT_KEY);
         let mut entries = BTreeMap::new();
         wanted.for_each(|(key, stored)| drop(entries.insert(key.clone(), stored.clone())));
-        Self::of(entries)
+        let history = self.history.as_ref().map(|history| History::after(history.last()));
+        Self { origin: self.origin, history, ..Self::of(entries) }
     }
 }
+
+#[cfg(test)]
+mod revision_tests;
 
 #[cfg(test)]
 mod tests {
@@ -323,7 +453,7 @@ mod tests {
         apply(&mut store, &Operation::Set { key: "x".into(), value: "1".into() });
         let before = store.clone();
         assert_eq!(store.restore(&[9, 9, 9]), Err(NotAState));
-        let stored = || Stored { value: "1".into(), expires: None };
+        let stored = || Stored { value: "1".into(), expires: None, revision: 0 };
         for keys in [["y", "x"], ["x", "x"]] {
             let bytes = postcard::to_allocvec(&keys.map(|key| (key, stored())).to_vec()).unwrap();
             assert_eq!(store.restore(&bytes), Err(NotAState), "a state has one form: its keys rise");

@@ -51,6 +51,9 @@ pub trait StateMachine: Clone + Default {
     /// nothing.
     fn convicted(&mut self, _log_time: Wall, _conviction: &Conviction) {}
 
+    /// The entry at this index comes next, with or without a command. A machine may number its changes by it.
+    fn reach(&mut self, _index: LogIndex) {}
+
     /// Log time passes without a command: what expires by then is gone. [`StateMachine::apply`] begins with it, so
     /// that no command meets anything that expired before it.
     fn advance(&mut self, log_time: Wall);

@@ -98,6 +98,11 @@ impl<S: StateMachine> Sessions<S> {
         &self.machine
     }
 
+    /// The same, for a restore.
+    pub(super) fn machine_mut(&mut self) -> &mut S {
+        &mut self.machine
+    }
+
     /// Whom the cluster has convicted of lies, in the order of the log.
     #[must_use]
     pub fn convicted(&self) -> &[Conviction] {
@@ -286,6 +291,7 @@ impl<S: StateMachine> Sessions<S> {
     /// [`Input::Applied`](crate::protocol::Input::Applied); other entries have none.
     pub fn apply_entry(&mut self, entry: &Entry) -> Option<Applied> {
         let Entry { index, log_time, client, number, .. } = *entry;
+        self.machine.reach(index);
         match entry.kind {
             EntryKind::Command => {
                 let result = self.apply(index, log_time, client, number, &entry.payload).encode();

@@ -4,17 +4,19 @@ use bytes::Bytes;
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::executor::Machine;
 use quorumscope_core::machine::NotAState;
+use quorumscope_core::machine::kv::Update;
 use quorumscope_core::protocol::Applied;
 use quorumscope_core::snapshot::Snapshot;
-use quorumscope_core::types::{Digest, LogIndex};
+use quorumscope_core::types::{Digest, LogIndex, Wall};
 
 use super::store::Store;
-use super::{Answer, Command, GroupId, Map, MoveId, Query, Range, Settings, Usage};
+use super::{Answer, Command, GroupId, Map, MoveId, Query, Range, Settings, Usage, Write};
 use crate::types::{decode, digest, encode};
 
 /// A replica's state of one group.
 #[derive(Clone, Debug)]
 pub struct Group {
+    id: GroupId,
     settings: Settings,
     /// Its keys and sessions.
     pub store: Store,
@@ -30,7 +32,7 @@ impl Group {
             GroupId::Global | GroupId::Local(_) => Store::serving([Range::ALL]),
             GroupId::Shard(_) => Store::serving(map.ranges().filter(|(_, group)| *group == id).map(|(range, _)| range)),
         };
-        Self { settings, store, map: (id == GroupId::Global).then_some(map) }
+        Self { id, settings, store, map: (id == GroupId::Global).then_some(map) }
     }
 
     /// The map, in the global group.
@@ -55,7 +57,18 @@ impl Group {
     pub fn execute(&mut self, index: LogIndex, command: Command) -> Answer {
         let (store, settings) = (&mut self.store, &self.settings);
         match (command, &mut self.map) {
-            (Command::Write(write), _) => store.write(write, settings),
+            (Command::Write(Write { key, value, request }), _) => match value {
+                Some(value) => store.write(Update::set(key, value), request, settings),
+                None => store.write(Update::delete(key), request, settings),
+            },
+            (Command::Update(update, request), _) => {
+                store.upgrade();
+                store.write(*update, request, settings)
+            }
+            (Command::Upgrade, _) => {
+                store.upgrade();
+                Answer::Done
+            }
             (Command::Expect(id, range), _) => store.expect(id, range),
             (Command::Freeze(id, range), _) => store.freeze(id, range),
             (Command::Install(id, chunk), _) => store.install(id, *chunk, settings),
@@ -83,15 +96,23 @@ impl Group {
         match query {
             Query::Get(key) => self.store.get(key),
             Query::Map => self.map.clone().map_or(Answer::Malformed, Answer::Map),
-            Query::Export(id, from) => self.store.export(id, from, &self.settings),
+            Query::Export(id, from) => {
+                let number = if let GroupId::Shard(number) = self.id { number } else { 0 };
+                self.store.export(number, id, from, &self.settings)
+            }
+            Query::Read(key) => self.store.read(key),
+            Query::Barrier => Answer::Done,
         }
     }
 }
 
 impl Machine for Group {
     fn apply(&mut self, entry: &Entry) -> Option<Applied> {
+        self.store.advance(entry.log_time, &self.settings);
         (entry.kind == EntryKind::Command).then(|| {
             let answer = decode(&entry.payload).map_or(Answer::Malformed, |command| self.execute(entry.index, command));
+            // A range that it has just begun to serve may hold keys that are overdue.
+            self.store.advance(entry.log_time, &self.settings);
             Applied { index: entry.index, client: entry.client, number: entry.number, result: encode(&answer) }
         })
     }
@@ -101,11 +122,24 @@ impl Machine for Group {
     }
 
     fn snapshot(&self, _ranges: Option<&[u64]>) -> (Digest, Bytes) {
-        (self.digest(), encode(&(&self.store, &self.map)))
+        let bytes = match self.store.trailer(&self.settings) {
+            Some(trailer) => encode(&(&self.store, &self.map, trailer)),
+            None => encode(&(&self.store, &self.map)),
+        };
+        (self.digest(), bytes)
     }
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
-        (self.store, self.map) = decode(&snapshot.data).ok_or(NotAState)?;
+        let ((mut store, map), rest): ((Store, _), _) =
+            postcard::take_from_bytes(&snapshot.data).map_err(|_| NotAState)?;
+        if !rest.is_empty() {
+            store.take_trailer(decode(rest).ok_or(NotAState)?);
+        }
+        (self.store, self.map) = (store, map);
         Ok(())
+    }
+
+    fn next_expiry(&self) -> Option<Wall> {
+        self.store.next_expiry()
     }
 }

@@ -6,10 +6,12 @@
 use core::fmt;
 
 use bytes::Bytes;
+use quorumscope_core::machine::kv::{Action, Item, Update, Written};
 use quorumscope_core::types::{LogIndex, RequestNumber};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::sessions::Receipt;
+use super::store::Annex;
 use super::{Map, Range, Refusal, Session, Slot};
 
 /// A move, named by the index of its order in the global log. A later move has a higher one.
@@ -41,20 +43,6 @@ pub struct Write {
     /// With a session the write happens at most once. A client numbers its requests across all groups, and has one
     /// open at a time.
     pub request: Option<(Session, RequestNumber)>,
-}
-
-/// The result of a write. It has a fixed size, because each session keeps one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Written {
-    /// The write has happened.
-    Done {
-        /// It is higher than that of each earlier write of this key, in whichever group.
-        revision: u64,
-        /// Whether the key had a value before.
-        existed: bool,
-    },
-    /// The group has no room for the value.
-    Full,
 }
 
 /// What a key holds.
@@ -89,6 +77,14 @@ pub struct Chunk {
     pub(super) revision: u64,
     /// `None` in the last chunk.
     pub next: Option<Cursor>,
+    /// `None` from a store that is not upgraded. The encoding then ends before it, as in older logs. So a chunk must
+    /// come last in its message.
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "unless_ended")]
+    pub(super) annex: Option<Annex>,
+}
+
+fn unless_ended<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Annex>, D::Error> {
+    Option::deserialize(from).or(Ok(None))
 }
 
 /// An entry of a group's log.
@@ -116,6 +112,25 @@ pub enum Command {
     Release(MoveId, Verdict),
     /// To the global group: both groups are free for another move.
     Finish(MoveId),
+    /// To the group that serves the key: a write with a condition or a time to live. The request is that of a [`Write`].
+    Update(Box<Update>, Option<(Session, RequestNumber)>),
+    /// To any group: begin to keep a history.
+    Upgrade,
+}
+
+impl Command {
+    /// Whether it stores a client's value. A node with a full disk refuses such a command.
+    #[must_use]
+    pub fn adds_data(&self) -> bool {
+        matches!(self, Self::Write(Write { value: Some(_), .. }))
+            || matches!(self, Self::Update(update, _) if matches!(update.action, Action::Set { .. }))
+    }
+
+    /// Whether a second attempt does no harm. Only a write without a session could happen twice.
+    #[must_use]
+    pub fn may_repeat(&self) -> bool {
+        !matches!(self, Self::Write(Write { request: None, .. }) | Self::Update(_, None))
+    }
 }
 
 /// A linearizable read of a group.
@@ -127,6 +142,10 @@ pub enum Query {
     Map,
     /// To the source: the chunk that begins here.
     Export(MoveId, Cursor),
+    /// To the group that serves the key: its value and its deadline.
+    Read(String),
+    /// To any group. The answering replica has applied all that the group had decided before.
+    Barrier,
 }
 
 /// A command or a read.
@@ -184,4 +203,8 @@ pub enum Answer {
     Over,
     /// The bytes are no question for this group.
     Malformed,
+    /// The result of a read.
+    Item(Option<Item>),
+    /// The group is upgraded, or has passed a barrier.
+    Done,
 }

@@ -10,8 +10,11 @@
 //! Left out: commands over several keys, merging ranges, and adding groups. A split starts no group: it cuts a range in
 //! the map, and either part can then move.
 //!
-//! Read `message` first, then `store`, `map` and `mover`.
+//! Read `message` first, then `store`, `map` and `mover`. `across` lists and watches the keys of all groups.
 
+mod across;
+#[cfg(test)]
+mod across_tests;
 mod group;
 mod map;
 mod message;
@@ -27,10 +30,12 @@ use quorumscope_core::crypto::Hash256;
 use quorumscope_core::types::NodeId;
 use serde::{Deserialize, Serialize};
 
+pub use across::Across;
 pub use group::Group;
 pub use map::{MAX_RANGES, Map, Move, Refusal};
-pub use message::{Answer, Chunk, Command, Cursor, MoveId, Query, Question, Usage, Value, Verdict, Write, Written};
+pub use message::{Answer, Chunk, Command, Cursor, MoveId, Query, Question, Usage, Value, Verdict, Write};
 pub use mover::{Mover, Stage};
+pub use quorumscope_core::machine::kv::Written;
 pub use sessions::Session;
 pub use store::Store;
 

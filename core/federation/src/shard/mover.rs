@@ -111,6 +111,8 @@ impl Mover {
             | Answer::Malformed
             | Answer::Written(_)
             | Answer::Value(_)
+            | Answer::Item(_)
+            | Answer::Done
             | Answer::NotHere
             | Answer::NoSession
             | Answer::Outdated

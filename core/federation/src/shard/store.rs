@@ -6,14 +6,18 @@
 //! The map gives a group one move at a time, with rising numbers. The group remembers its part in the latest one, and
 //! ignores the steps of all earlier ones.
 
+mod recent;
+
 use std::collections::BTreeMap;
 
+use quorumscope_core::machine::kv::Update;
+use quorumscope_core::types::RequestNumber;
 use serde::{Deserialize, Serialize};
 
 use super::sessions::Sessions;
-use super::{
-    Answer, Chunk, Cursor, MoveId, Range, Rule, Session, Settings, Slot, Usage, Value, Verdict, Write, Written,
-};
+use super::{Answer, Chunk, Cursor, MoveId, Range, Rule, Session, Settings, Slot, Usage, Value, Verdict};
+pub(super) use recent::Annex;
+use recent::Recent;
 
 /// What a key or a session costs beside its text. It bounds the number of empty values too.
 const ITEM_BYTES: u64 = 64;
@@ -47,6 +51,9 @@ pub struct Store {
     sessions: Sessions,
     latest: MoveId,
     part: Part,
+    /// A snapshot holds it in its trailer.
+    #[serde(skip)]
+    recent: Recent,
 }
 
 impl Store {
@@ -82,27 +89,20 @@ impl Store {
     }
 
     /// The sender's map may be old, and a `Freeze` may precede the write in the log. So the check is here.
-    pub(super) fn write(&mut self, Write { key, value, request }: Write, settings: &Settings) -> Answer {
-        let place = (Slot::of(&key), key);
-        if !self.serves(place.0) && settings.rules.on(Rule::CheckAtApply) {
+    pub(super) fn write(
+        &mut self,
+        update: Update,
+        request: Option<(Session, RequestNumber)>,
+        settings: &Settings,
+    ) -> Answer {
+        let slot = Slot::of(&update.key);
+        if !self.serves(slot) && settings.rules.on(Rule::CheckAtApply) {
             return Answer::NotHere;
         }
         if let Some(answer) = request.and_then(|(session, number)| self.sessions.recall(session, number)) {
             return answer;
         }
-        let value = value.map(|bytes| Value { bytes, revision: self.revision + 1 });
-        let size = |value: Option<&Value>| value.map_or(0, |value| size(&place, value));
-        let (old, new) = (size(self.keys.get(&place)), size(value.as_ref()));
-        let written = if new > old && self.bytes - old + new > settings.group_bytes {
-            Written::Full
-        } else {
-            (self.revision, self.bytes) = (self.revision + 1, self.bytes - old + new);
-            let before = match value {
-                Some(value) => self.keys.insert(place, value),
-                None => self.keys.remove(&place),
-            };
-            Written::Done { revision: self.revision, existed: before.is_some() }
-        };
+        let written = self.change(slot, update, settings);
         if let Some((session, number)) = request {
             self.sessions.remember(session, (number, written), settings.sessions);
         }
@@ -118,11 +118,13 @@ impl Store {
     }
 
     /// The keys do not change while they are frozen. The sessions do, but any later receipt will do for the target.
-    pub(super) fn export(&self, id: MoveId, from: Cursor, settings: &Settings) -> Answer {
+    pub(super) fn export(&self, source: u16, id: MoveId, from: Cursor, settings: &Settings) -> Answer {
         let Some(range) = self.frozen(id) else { return Answer::Over };
         let (forgotten, revision) = (self.sessions.forgotten, self.revision);
-        let mut chunk = Chunk { from, keys: Vec::new(), sessions: Vec::new(), forgotten, revision, next: None };
+        let mut chunk =
+            Chunk { from, keys: Vec::new(), sessions: Vec::new(), forgotten, revision, next: None, annex: None };
         chunk.next = self.fill(&mut chunk, range, settings);
+        chunk.annex = self.annex(source, &chunk);
         Answer::Chunk(Box::new(chunk))
     }
 
@@ -155,6 +157,7 @@ impl Store {
         if self.bytes + bytes > settings.group_bytes {
             return self.refuse(id);
         }
+        self.take_annex(&chunk, settings);
         self.keys.extend(chunk.keys);
         (self.bytes, self.revision) = (self.bytes + bytes, self.revision.max(chunk.revision));
         if settings.rules.on(Rule::SessionsTravel) {
@@ -229,11 +232,13 @@ impl Store {
                 Err(place) => self.edges.insert(place, edge),
             }
         }
+        self.replan(range);
     }
 
     fn delete(&mut self, range: Range) {
         let keys = self.keys.extract_if((range.start, String::new()).., |(slot, _), _| *slot < range.end);
         self.bytes = self.bytes.saturating_sub(keys.map(|(place, value)| size(&place, &value)).sum());
+        self.forget(range);
     }
 }
 

@@ -1,0 +1,233 @@
+//! Conditions, deadlines, lists and watches while ranges move and replicas lag.
+
+use std::collections::BTreeMap;
+
+use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::executor::Machine as _;
+use quorumscope_core::machine::kv::{self, Action, Change, Condition, Effect, List, Update, WatchError};
+use quorumscope_core::membership::Membership;
+use quorumscope_core::rng::Rng;
+use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
+use quorumscope_core::types::{LogIndex, Mono, RequestNumber, Span, Term, Wall};
+
+use super::*;
+use crate::types::{decode, encode};
+
+const IDS: [GroupId; 4] = [GroupId::Global, GroupId::Shard(1), GroupId::Shard(2), GroupId::Shard(3)];
+
+/// A node's replicas of the global group and of g1 to g3, with the entries that each has applied.
+struct Node {
+    groups: [Group; 4],
+    logs: [Vec<Entry>; 4],
+    time: u64,
+    mover: Option<Mover>,
+}
+
+impl Node {
+    fn new() -> Self {
+        Self { groups: IDS.map(|id| Group::new(id, settings())), logs: Default::default(), time: 0, mover: None }
+    }
+
+    fn execute(&mut self, id: GroupId, command: &Command) -> Answer {
+        let place = IDS.iter().position(|other| *other == id).unwrap();
+        let (client, number, class, tags) = Default::default();
+        let (index, term, log_time) = (LogIndex(self.logs[place].len() as u64 + 1), Term(1), Wall(self.time));
+        let (kind, payload) = (EntryKind::Command, encode(command));
+        let entry = Entry { index, term, log_time, kind, client, number, class, tags, payload };
+        let answer = decode(&self.groups[place].apply(&entry).unwrap().result).unwrap();
+        self.logs[place].push(entry);
+        answer
+    }
+
+    fn update(&mut self, update: Update, request: Option<(Session, RequestNumber)>) -> Answer {
+        let id = self.groups[0].map().unwrap().group_of(Slot::of(&update.key));
+        self.execute(id, &Command::Update(Box::new(update), request))
+    }
+
+    fn order(&mut self, slot: Slot, to: u16) {
+        if self.mover.is_none() && matches!(self.execute(IDS[0], &Command::Move(slot, to)), Answer::Ordered(_)) {
+            self.mover = Some(Mover::new(self.groups[0].map().unwrap().moves()[0], Rules::default(), Mono(0)));
+        }
+    }
+
+    /// Takes one step of the move, if there is one.
+    fn step(&mut self) -> bool {
+        let Some(mut mover) = self.mover.take() else { return false };
+        let Some((_, id, question)) = mover.question(Mono(0)) else { return false };
+        let answer = match question {
+            Question::Command(command) => self.execute(id, &command),
+            Question::Query(query) => {
+                let place = IDS.iter().position(|other| *other == id).unwrap();
+                decode(&self.groups[place].read(&encode(&query))).unwrap()
+            }
+        };
+        mover.on_answer(Mono(0), answer);
+        self.mover = Some(mover);
+        true
+    }
+
+    /// Applies up to `most` further entries of another node's group.
+    fn follow(&mut self, leader: &Self, place: usize, most: usize) {
+        for entry in leader.logs[place].iter().skip(self.logs[place].len()).take(most) {
+            self.groups[place].apply(entry);
+            self.logs[place].push(entry.clone());
+        }
+    }
+
+    fn reload(&mut self, place: usize) {
+        let (digest, data) = self.groups[place].snapshot(None);
+        let (index, term, log_time, membership) = (LogIndex(1), Term(1), Wall(0), Membership::of(Vec::new()));
+        let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
+        self.groups[place] = Group::new(IDS[place], settings());
+        self.groups[place].restore(&Snapshot { meta, data }).unwrap();
+        assert_eq!(self.groups[place].digest(), digest);
+    }
+
+    fn across(&self) -> Across<'_> {
+        Across(self.groups[1..].iter().map(|group| &group.store).collect())
+    }
+
+    /// All keys, from pages of two.
+    fn keys(&self) -> Option<Vec<(String, u64)>> {
+        let mut keys: Vec<(String, u64)> = Vec::new();
+        loop {
+            let after = keys.last().map(|(key, _)| key.clone());
+            let page = self.across().list(&List { prefix: "k".into(), after, limit: 2 })?;
+            keys.extend(page.items.into_iter().map(|(key, item)| (key, item.revision)));
+            if !page.more {
+                return Some(keys);
+            }
+        }
+    }
+}
+
+fn settings() -> Settings {
+    Settings { chunk_bytes: 100, ..Settings::new(3) }
+}
+
+fn lease(key: &str, ttl: u64) -> Update {
+    Update { action: Action::Set { value: "held".into(), ttl: Some(Span(ttl)) }, ..Update::delete(key) }
+}
+
+fn revision(answer: Answer) -> u64 {
+    let Answer::Written(Written::Done { revision, .. }) = answer else { panic!("{answer:?}") };
+    revision
+}
+
+/// The watcher changes between two nodes whose groups lag, and often stops in the middle of a run.
+#[test]
+fn a_watcher_hears_each_change_of_a_key_once_and_in_order_across_moves() {
+    for seed in 0..12 {
+        let (mut rng, mut leader, mut nodes) = (Rng::new(seed, 1), Node::new(), [Node::new(), Node::new()]);
+        let (mut cursor, mut heard) = (leader.across().cursor().unwrap(), Vec::<Change>::new());
+        let mut written = Vec::new();
+        for round in 0..400 {
+            leader.time += 1;
+            let key = format!("k{}", rng.below(6));
+            let update = match rng.below(6) {
+                0 => Update::delete(&key).when(Condition::exists()),
+                1 => lease(&key, 1 + rng.below(20)),
+                2 => Update::set(&key, "free").when(Condition::absent()),
+                _ => Update::set(&key, "set"),
+            };
+            if let Answer::Written(Written::Done { revision, .. }) = leader.update(update, None) {
+                written.push((key, revision));
+            }
+            leader.order(Slot(u32::try_from(rng.below(SLOTS.into())).unwrap()), 1 + round % 3);
+            (0..rng.below(6)).for_each(|_| _ = leader.step());
+            let (node, place) =
+                (&mut nodes[usize::from(rng.below(2) == 0)], usize::try_from(1 + rng.below(3)).unwrap());
+            node.follow(&leader, place, usize::try_from(rng.below(30)).unwrap());
+            if rng.below(20) == 0 {
+                node.reload(place);
+            }
+            let run = node.across().changes("k", &cursor).unwrap();
+            let taken = usize::try_from(rng.below(8)).unwrap();
+            cursor = run.changes.get(taken).map_or(run.next, |(_, cursor)| cursor.clone());
+            heard.extend(run.changes.into_iter().take(taken + 1).map(|(change, _)| change));
+        }
+        while leader.step() {}
+        while let Some(run) = leader.across().changes("k", &cursor).ok().filter(|run| run.next != cursor) {
+            heard.extend(run.changes.into_iter().map(|(change, _)| change));
+            cursor = run.next;
+        }
+        let (mut last, mut state) = (BTreeMap::new(), BTreeMap::new());
+        for Change { revision, key, effect } in heard.clone() {
+            assert!(last.insert(key.clone(), revision) < Some(revision), "seed {seed}: {key} at {revision}");
+            match effect {
+                Effect::Set(_) => _ = state.insert(key, revision),
+                Effect::Deleted | Effect::Expired => assert!(state.remove(&key).is_some(), "seed {seed}"),
+            }
+        }
+        assert_eq!(leader.keys(), Some(state.into_iter().collect()), "seed {seed}");
+        let (expired, asked): (Vec<_>, Vec<_>) = heard.into_iter().partition(|change| change.effect == Effect::Expired);
+        let mut asked: Vec<_> = asked.into_iter().map(|change| (change.key, change.revision)).collect();
+        asked.sort();
+        written.sort();
+        assert!(asked == written && !expired.is_empty(), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_deadline_and_a_refusal_travel_with_their_range() {
+    let (mut node, request) = (Node::new(), Some((Session { opened: LogIndex(1), nonce: 0 }, RequestNumber(2))));
+    let (key, slot) = ("abc", Slot::of("abc"));
+    let token = revision(node.update(lease(key, 10), None));
+    let renewal = Update { action: Action::Renew { ttl: Span(50) }, ..Update::delete(key) };
+    assert_eq!(revision(node.update(renewal.when(Condition::revision(token)), None)), token);
+    let take = || lease(key, 10).when(Condition::absent());
+    let refused = Answer::Written(Written::Unmet { current: Some(token) });
+    assert_eq!(node.update(take(), request), refused);
+    node.order(slot, 1);
+    while node.groups[3].store.serves(slot) {
+        node.step();
+    }
+    assert_eq!((node.groups[3].next_expiry(), node.keys()), (None, None), "no group serves the key");
+    while node.step() {}
+    node.reload(1);
+    assert_eq!([1, 3].map(|place| node.groups[place].next_expiry()), [Some(Wall(50)), None]);
+    node.time = 50;
+    assert_eq!(node.update(take(), request), refused, "a retry gets the first answer");
+    assert!(revision(node.update(take(), None)) > token);
+}
+
+#[test]
+fn no_watch_begins_while_a_source_lags_and_a_list_has_each_key_once() {
+    let (mut leader, mut node) = (Node::new(), Node::new());
+    let key = (0..).map(|number| format!("k{number}")).find(|key| Slot::of(key).0 < SLOTS / 3).unwrap();
+    leader.update(Update::set(&key, "1"), None);
+    node.follow(&leader, 1, 1);
+    leader.update(Update::set(&key, "2"), None);
+    leader.order(Slot(0), 2);
+    while leader.step() {}
+    node.follow(&leader, 2, usize::MAX);
+    assert_eq!((node.across().cursor(), node.keys()), (None, Some(vec![(key, 2)])));
+    node.follow(&leader, 1, 1);
+    assert_eq!(node.across().cursor(), Some(kv::Cursor(vec![2, 3, 0])));
+    assert_eq!(node.across().changes("", &kv::Cursor::after(0)), Err(WatchError::Foreign));
+}
+
+#[test]
+fn a_store_writes_the_bytes_of_older_releases_until_it_is_upgraded() {
+    let mut node = Node::new();
+    let write = Command::Write(Write { key: "abc".into(), value: Some("1".into()), request: None });
+    node.execute(IDS[3], &write);
+    node.order(Slot::of("abc"), 1);
+    while node.step() {}
+    let install = node.logs[1].last().unwrap().payload.clone();
+    assert!(install.ends_with(&[3, b'a', b'b', b'c', 1, b'1', 1, 0, 0, 0, 1, 0]), "{install:?}");
+    assert_eq!(node.groups[1].snapshot(None).1, encode(&(&node.groups[1].store, None::<Map>)));
+    assert!(matches!(node.across().changes("", &kv::Cursor(vec![0; 3])), Err(WatchError::Gone { .. })));
+    assert_eq!(revision(node.update(Update::delete("abc").when(Condition::revision(1)), None)), 2);
+}
+
+#[test]
+fn a_restored_store_continues_above_all_groups_and_above_the_clock() {
+    let mut node = Node::new();
+    let cursor = node.across().cursor().unwrap();
+    for (highest, floor, above) in [(7, 0, 7 + kv::RESTORED_ABOVE), (0, 1 << 50, 1 << 50)] {
+        node.groups.iter_mut().for_each(|group| group.store.restart_revisions(highest, floor));
+        assert_eq!(revision(node.update(Update::set("abc", "1"), None)), above + 1);
+        assert!(matches!(node.across().changes("", &cursor), Err(WatchError::Gone { .. })));
+    }
+}

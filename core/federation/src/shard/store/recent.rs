@@ -1,0 +1,253 @@
+//! How does a group evaluate conditions, expire keys and remember changes?
+//!
+//! Each change takes the group's next revision. A target continues above its source, so a key's revisions rise across
+//! moves. Only the group that serves a key expires it: a frozen range must not change, and its deadlines travel with it.
+//!
+//! Older releases knew none of this. A store is *upgraded* by its first [`Update`], by
+//! [`Command::Upgrade`](crate::shard::Command::Upgrade), or by a chunk of an upgraded store. Until then its snapshots,
+//! chunks and digests are those of the older releases.
+
+use core::hash::{Hash, Hasher};
+use core::ops::Bound;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
+
+use quorumscope_core::machine::kv::{
+    Action, HISTORY_BYTES, History, Item, List, Note, NoteKind, RESTORED_ABOVE, SAVED_HISTORY_BYTES, SavedHistory,
+    Update,
+};
+use quorumscope_core::types::{Span, Wall};
+use serde::{Deserialize, Serialize};
+
+use super::{Place, Store, size};
+use crate::shard::{Answer, Chunk, Range, Settings, Slot, Value, Written};
+
+/// The groups share the bytes of one ordinary history. Each gets at least an eighth, so that its memory holds several
+/// large values.
+const LEAST_SHARE: u16 = 8;
+
+/// What a store holds beyond the older releases' state.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Recent {
+    /// `None` until the store is upgraded.
+    history: Option<History>,
+    deadlines: BTreeMap<Place, Wall>,
+    /// For each group that gave it a range: that group's revision at the last such move.
+    sources: BTreeMap<u16, u64>,
+    /// The deadlines of the keys that it serves, soonest first.
+    due: BTreeSet<(Wall, Place)>,
+    /// The keys in their own order. The first list builds it, so other stores do not pay for it.
+    sorted: OnceLock<BTreeSet<(String, Slot)>>,
+    /// The log time of the entry that is being applied.
+    now: Wall,
+}
+
+/// The end of an upgraded store's snapshot.
+#[derive(Serialize, Deserialize)]
+pub(in crate::shard) enum Trailer {
+    First { history: SavedHistory, deadlines: Vec<(Place, Wall)>, sources: Vec<(u16, u64)> },
+}
+
+/// The end of an upgraded store's chunk.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::shard) struct Annex {
+    /// The number of the source.
+    source: u16,
+    /// The deadline of each key of the chunk.
+    deadlines: Vec<Option<Wall>>,
+}
+
+/// The history does not count: replicas keep more or less of it.
+impl Hash for Recent {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        if self.history.is_some() {
+            (&self.deadlines, &self.sources).hash(state);
+        }
+    }
+}
+
+impl Store {
+    /// Whether it keeps deadlines and a history. Older releases cannot read such a store.
+    pub fn is_upgraded(&self) -> bool {
+        self.recent.history.is_some()
+    }
+
+    /// What a key holds, whether the group serves it or not.
+    pub fn item(&self, place: &(Slot, String)) -> Option<Item> {
+        let Value { bytes, revision } = self.keys.get(place)?.clone();
+        Some(Item { value: bytes, revision, expires: self.recent.deadlines.get(place).copied() })
+    }
+
+    /// Continues above all revisions that the cluster of a backup may have handed out, and drops the history. `highest` is
+    /// the highest revision of all groups in the backup. [`restored`](quorumscope_core::machine::kv::restored) explains
+    /// `floor`.
+    pub fn restart_revisions(&mut self, highest: u64, floor: u64) {
+        self.revision = highest.max(self.revision).saturating_add(RESTORED_ABOVE).max(floor);
+        (self.recent.history, self.recent.sources) = (Some(History::after(self.revision)), BTreeMap::new());
+    }
+
+    pub(in crate::shard) fn upgrade(&mut self) {
+        self.recent.history.get_or_insert(History::after(self.revision));
+    }
+
+    pub(in crate::shard) fn read(&self, key: String) -> Answer {
+        let slot = Slot::of(&key);
+        if self.serves(slot) { Answer::Item(self.item(&(slot, key))) } else { Answer::NotHere }
+    }
+
+    /// Expires the keys that are due.
+    pub(in crate::shard) fn advance(&mut self, log_time: Wall, settings: &Settings) {
+        self.recent.now = log_time;
+        while self.next_expiry().is_some_and(|at| at <= log_time)
+            && let Some((_, place)) = self.recent.due.pop_first()
+        {
+            self.remove(&place, NoteKind::Expired, settings);
+        }
+    }
+
+    pub(in crate::shard) fn next_expiry(&self) -> Option<Wall> {
+        self.recent.due.first().map(|(at, _)| *at)
+    }
+
+    pub(in crate::shard) fn history(&self) -> Option<&History> {
+        self.recent.history.as_ref()
+    }
+
+    pub(in crate::shard) fn sources(&self) -> &BTreeMap<u16, u64> {
+        &self.recent.sources
+    }
+
+    /// The keys that it serves with the list's prefix, in order, from the list's start.
+    pub(in crate::shard) fn sorted(&self, list: &List) -> impl Iterator<Item = (&str, Item)> {
+        let all = self.recent.sorted.get_or_init(|| self.keys.keys().map(|(slot, key)| (key.clone(), *slot)).collect());
+        let start = match list.start() {
+            Bound::Excluded(key) => Bound::Excluded((key.to_owned(), Slot(u32::MAX))),
+            other => other.map(|key| (key.to_owned(), Slot(0))),
+        };
+        let keys = all.range((start, Bound::Unbounded)).take_while(|(key, _)| key.starts_with(&list.prefix));
+        let served = keys.filter(|(_, slot)| self.serves(*slot));
+        served.filter_map(|(key, slot)| Some((key.as_str(), self.item(&(*slot, key.clone()))?)))
+    }
+
+    pub(in crate::shard) fn trailer(&self, settings: &Settings) -> Option<Trailer> {
+        Some(Trailer::First {
+            history: self.history()?.save(share(SAVED_HISTORY_BYTES, settings)),
+            deadlines: self.recent.deadlines.iter().map(|(place, at)| (place.clone(), *at)).collect(),
+            sources: self.recent.sources.iter().map(|(group, revision)| (*group, *revision)).collect(),
+        })
+    }
+
+    pub(in crate::shard) fn take_trailer(&mut self, Trailer::First { history, deadlines, sources }: Trailer) {
+        self.recent.history = Some(history.into());
+        self.recent.sources.extend(sources);
+        deadlines.into_iter().for_each(|(place, at)| self.set_deadline(&place, Some(at)));
+    }
+
+    pub(super) fn annex(&self, source: u16, chunk: &Chunk) -> Option<Annex> {
+        let deadlines = chunk.keys.iter().map(|(place, _)| self.recent.deadlines.get(place).copied());
+        self.is_upgraded().then(|| Annex { source, deadlines: deadlines.collect() })
+    }
+
+    /// Takes the deadlines of a chunk. After the last chunk the history notes the move, so that a watcher hears the
+    /// source's changes of the range before the target's.
+    pub(super) fn take_annex(&mut self, chunk: &Chunk, settings: &Settings) {
+        self.recent.sorted.take();
+        let Some(Annex { source, deadlines }) = &chunk.annex else { return };
+        self.upgrade();
+        chunk.keys.iter().zip(deadlines).for_each(|((place, _), at)| self.set_deadline(place, *at));
+        if chunk.next.is_none() {
+            self.revision = self.revision.max(chunk.revision) + 1;
+            self.recent.sources.insert(*source, chunk.revision);
+            self.note(NoteKind::Arrived { from: *source, through: chunk.revision }, "", &[], settings);
+        }
+    }
+
+    /// Evaluates the condition and makes the change, in one step.
+    pub(super) fn change(&mut self, slot: Slot, update: Update, settings: &Settings) -> Written {
+        let Update { key, action, condition } = update;
+        let place = (slot, key);
+        let held = self.keys.get(&place);
+        let (current, old) = (held.map(|value| value.revision), held.map_or(0, |value| size(&place, value)));
+        if let Some(refusal) = action.refusal(&condition, current) {
+            return refusal;
+        }
+        match action {
+            Action::Delete => self.remove(&place, NoteKind::Deleted, settings),
+            Action::Set { ttl: Some(Span(0)), .. } | Action::Renew { ttl: Span(0) } => {
+                self.remove(&place, NoteKind::Expired, settings);
+            }
+            Action::Renew { ttl } => {
+                self.set_deadline(&place, Some(self.recent.now + ttl));
+                return Written::Done { revision: current.unwrap_or_default(), existed: true };
+            }
+            Action::Set { value, ttl } => {
+                let value = Value { bytes: value, revision: self.revision + 1 };
+                let new = size(&place, &value);
+                if new > old && self.bytes - old + new > settings.group_bytes {
+                    return Written::Full;
+                }
+                (self.revision, self.bytes) = (value.revision, self.bytes - old + new);
+                self.note(NoteKind::Set, &place.1, &value.bytes, settings);
+                self.set_deadline(&place, ttl.map(|ttl| self.recent.now + ttl));
+                if let (None, Some(sorted)) = (current, self.recent.sorted.get_mut()) {
+                    sorted.insert((place.1.clone(), slot));
+                }
+                self.keys.insert(place, value);
+            }
+        }
+        Written::Done { revision: self.revision, existed: current.is_some() }
+    }
+
+    /// The group has begun or stopped to serve a range.
+    pub(super) fn replan(&mut self, range: Range) {
+        let serves = self.serves(range.start);
+        let Recent { deadlines, due, .. } = &mut self.recent;
+        for (place, at) in deadlines.range((range.start, String::new())..(range.end.max(range.start), String::new())) {
+            let planned = (*at, place.clone());
+            if serves {
+                due.insert(planned)
+            } else {
+                due.remove(&planned)
+            };
+        }
+    }
+
+    /// The group has dropped the keys of a range that it does not serve.
+    pub(super) fn forget(&mut self, range: Range) {
+        self.recent.sorted.take();
+        self.recent.deadlines.retain(|(slot, _), _| !range.contains(*slot));
+    }
+
+    /// It takes a revision also if the key is absent, as the older releases do.
+    fn remove(&mut self, place: &Place, kind: NoteKind, settings: &Settings) {
+        self.revision += 1;
+        let Some(value) = self.keys.remove(place) else { return };
+        self.bytes = self.bytes.saturating_sub(size(place, &value));
+        self.set_deadline(place, None);
+        self.note(kind, &place.1, &[], settings);
+        if let Some(sorted) = self.recent.sorted.get_mut() {
+            sorted.remove(&(place.1.clone(), place.0));
+        }
+    }
+
+    fn set_deadline(&mut self, place: &Place, at: Option<Wall>) {
+        if let Some((place, before)) = self.recent.deadlines.remove_entry(place) {
+            self.recent.due.remove(&(before, place));
+        }
+        let Some(at) = at else { return };
+        self.recent.deadlines.insert(place.clone(), at);
+        if self.serves(place.0) {
+            self.recent.due.insert((at, place.clone()));
+        }
+    }
+
+    fn note(&mut self, kind: NoteKind, key: &str, value: &[u8], settings: &Settings) {
+        if let Some(history) = &mut self.recent.history {
+            history.push(Note { revision: self.revision, kind, key, value }, share(HISTORY_BYTES, settings));
+        }
+    }
+}
+
+fn share(bytes: usize, settings: &Settings) -> usize {
+    bytes / usize::from(settings.shards.clamp(1, LEAST_SHARE))
+}

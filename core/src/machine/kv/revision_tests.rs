@@ -1,0 +1,267 @@
+//! Revisions, conditions, pages and changes, on stores without a log.
+
+use super::*;
+use crate::entry::{Entry, EntryKind};
+use crate::machine::session::Sessions;
+use crate::membership::Membership;
+use crate::snapshot::{Snapshot, SnapshotMeta};
+use crate::types::Term;
+
+/// A store with its index and its log time.
+#[derive(Clone, Default)]
+struct Replica {
+    store: KeyValue,
+    index: u64,
+    time: u64,
+}
+
+impl Replica {
+    fn upgraded() -> Self {
+        let mut replica = Self::default();
+        replica.apply(upgrade());
+        replica
+    }
+
+    fn apply(&mut self, operation: impl Into<Operation>) -> Answer {
+        self.index += 1;
+        Answer::decode(&self.store.apply(LogIndex(self.index), Wall(self.time), &operation.into().encode())).unwrap()
+    }
+
+    fn write(&mut self, update: Update) -> Written {
+        let Answer::Written { written, .. } = self.apply(update) else { panic!("an update answers its result") };
+        written
+    }
+
+    fn done(&mut self, update: Update) -> u64 {
+        let Written::Done { revision, .. } = self.write(update) else { panic!("the update happens") };
+        revision
+    }
+
+    fn reloaded(&self) -> Self {
+        let mut store = KeyValue::default();
+        store.restore(&self.store.snapshot()).unwrap();
+        Self { store, ..*self }
+    }
+
+    fn changes(&self, prefix: &str, after: &Cursor) -> Result<Changes, WatchError> {
+        self.store.changes(prefix, after, self.store.revision_at(LogIndex(self.index)))
+    }
+
+    fn effects(&self, prefix: &str) -> Vec<(u64, Effect)> {
+        let changes = self.changes(prefix, &Cursor::after(0)).unwrap().changes;
+        changes.into_iter().map(|(change, _)| (change.revision, change.effect)).collect()
+    }
+
+    /// A new cluster that begins at `index` from a backup of this one.
+    fn restored(&self, index: u64, floor: u64) -> Self {
+        let meta = SnapshotMeta {
+            index: LogIndex(self.index),
+            term: Term(1),
+            log_time: Wall(0),
+            membership: Membership::of(Vec::new()),
+            digest: Digest(0),
+            subscription: None,
+        };
+        let backup = Snapshot { meta, data: Sessions::of(self.store.clone()).snapshot() };
+        let (digest, data) = restored(&backup, LogIndex(index), floor).unwrap();
+        let mut state = Sessions::<KeyValue>::default();
+        state.restore(&data).unwrap();
+        assert_eq!(state.digest(), digest);
+        Self { store: state.machine().clone(), index, time: 0 }
+    }
+}
+
+fn upgrade() -> Operation {
+    plain(FORMAT_KEY, "3")
+}
+
+fn plain(key: &str, value: &str) -> Operation {
+    Operation::Set { key: key.into(), value: value.into() }
+}
+
+fn lease(key: &str, ttl: u64) -> Update {
+    Update { action: Action::Set { value: "held".into(), ttl: Some(Span(ttl)) }, ..Update::delete(key) }
+}
+
+fn renew(key: &str, ttl: u64) -> Update {
+    Update { action: Action::Renew { ttl: Span(ttl) }, ..Update::delete(key) }
+}
+
+#[test]
+fn a_condition_holds_as_rfc_9110_says() {
+    let these = |list: &[u64]| Some(Revisions::These(list.to_vec()));
+    for (one_of, none_of, holds) in [
+        (None, None, [true, true, true]),
+        (Some(Revisions::Any), None, [false, true, true]),
+        (None, Some(Revisions::Any), [true, false, false]),
+        (these(&[4, 9]), None, [false, true, false]),
+        (these(&[]), None, [false, false, false]),
+        (None, these(&[4, 9]), [true, false, true]),
+        (Some(Revisions::Any), these(&[4]), [false, false, true]),
+    ] {
+        let condition = Condition { one_of, none_of };
+        assert_eq!([None, Some(4), Some(6)].map(|current| condition.holds(current)), holds, "{condition:?}");
+    }
+}
+
+#[test]
+fn a_stale_revision_changes_nothing_also_after_a_delete() {
+    let mut replica = Replica::upgraded();
+    let first = replica.done(Update::set("x", "1").when(Condition::absent()));
+    assert_eq!(replica.write(Update::set("x", "2").when(Condition::absent())), Written::Unmet { current: Some(first) });
+    let deleted = replica.done(Update::delete("x").when(Condition::revision(first)));
+    let again = replica.done(Update::set("x", "1"));
+    assert_eq!(
+        replica.write(Update::delete("x").when(Condition::revision(first))),
+        Written::Unmet { current: Some(again) }
+    );
+    replica.done(Update::delete("absent"));
+    let set = || Effect::Set("1".into());
+    assert_eq!(replica.effects(""), [(first, set()), (deleted, Effect::Deleted), (again, set())]);
+}
+
+#[test]
+fn a_renewal_keeps_the_revision_and_an_expiry_precedes_the_write_of_its_entry() {
+    let mut replica = Replica::upgraded();
+    assert_eq!(replica.write(renew("lock", 9)), Written::NoKey);
+    let token = replica.done(lease("lock", 10));
+    replica.time = 9;
+    assert_eq!(replica.done(renew("lock", 10).when(Condition::revision(token))), token);
+    assert_eq!(replica.store.item("lock").unwrap().remaining(Wall(12)), Some(Span(7)));
+    replica.time = 18;
+    assert_eq!(replica.write(lease("lock", 10).when(Condition::absent())), Written::Unmet { current: Some(token) });
+    replica.time = 19;
+    let next = replica.done(lease("lock", 10).when(Condition::absent()));
+    let held = || Effect::Set("held".into());
+    assert_eq!(replica.effects("lock"), [(token, held()), (next - 1, Effect::Expired), (next, held())]);
+}
+
+#[test]
+fn an_expiry_without_a_command_has_the_revision_of_its_entry() {
+    let mut replica = Replica::upgraded();
+    replica.done(lease("x", 10));
+    let mut state = Sessions::of(replica.store);
+    let (client, number, class, tags, payload) = Default::default();
+    let (index, term, log_time, kind) = (LogIndex(7), Term(1), Wall(10), EntryKind::Tick);
+    state.apply_entry(&Entry { index, term, log_time, kind, client, number, class, tags, payload });
+    let replica = Replica { store: state.machine().clone(), index: 7, time: 10 };
+    assert_eq!(replica.effects("x").last(), Some(&(13, Effect::Expired)));
+}
+
+#[test]
+fn a_watcher_resumes_after_any_change_at_a_replica_that_loaded_a_snapshot() {
+    let mut replica = Replica::upgraded();
+    ["a/1", "b", "a/2", "a/3"].into_iter().for_each(|key| _ = replica.done(lease(key, 10)));
+    replica.time = 10;
+    replica.done(Update::set("a/1", vec![0, 0xff]));
+    let (all, other) = (replica.changes("a/", &Cursor::after(0)).unwrap(), replica.reloaded());
+    assert_eq!(all.changes.len(), 7);
+    assert_eq!(all.changes[3..].iter().map(|(_, it)| it.to_string()).collect::<Vec<_>>(), ["11.1", "11.3", "11", "12"]);
+    for (place, (_, cursor)) in all.changes.iter().enumerate() {
+        let rest = other.changes("a/", &cursor.to_string().parse().unwrap()).unwrap();
+        assert_eq!((&rest.changes[..], &rest.next), (&all.changes[place + 1..], &all.next));
+    }
+    assert_eq!(other.store.item("a/1").unwrap().value, [0, 0xff][..]);
+    assert_eq!(other.changes("", &Cursor::after(99)).unwrap().next, Cursor::after(99));
+    for text in ["", "+1", "1.", "0.1", "1.2.3", "x", "18446744073709551616"] {
+        assert_eq!(text.parse().and_then(|cursor| other.changes("", &cursor)), Err(WatchError::Foreign), "{text}");
+    }
+}
+
+#[test]
+fn the_history_is_bounded_and_all_replicas_save_the_same_part() {
+    let mut replica = Replica::upgraded();
+    let (value, mut other) = (Bytes::from(vec![7; 400_000]), replica.clone());
+    for round in 0..45 {
+        let update = if round % 9 == 0 { Update::set("small", "1") } else { Update::set("x", value.clone()) };
+        assert_eq!(replica.done(update.clone()), other.done(update));
+        other = if round % 7 == 0 { other.reloaded() } else { other };
+    }
+    (0..3).for_each(|_| {
+        assert_eq!(replica.done(Update::set("x", value.clone())), other.done(Update::set("x", value.clone())))
+    });
+    assert_eq!(replica.store.snapshot(), other.store.snapshot());
+    assert!(replica.store.snapshot().len() < value.len() + SAVED_HISTORY_BYTES);
+    let Err(WatchError::Gone { oldest }) = replica.changes("", &Cursor::after(0)) else { panic!("17 MB were written") };
+    let run = replica.changes("", &oldest).unwrap();
+    assert_eq!((run.changes.len(), run.changes[0].0.revision), (3, oldest.0[0] + 2));
+    assert!(matches!(replica.reloaded().changes("", &oldest), Err(WatchError::Gone { .. })));
+}
+
+#[test]
+fn pages_end_by_count_and_by_bytes_and_hide_the_format() {
+    let mut replica = Replica::upgraded();
+    for (key, bytes) in [("a", 1), ("b/1", 600_000), ("b/2", 600_000), ("b/3", 0), ("c", 1)] {
+        replica.done(Update::set(key, vec![0; bytes]));
+    }
+    let page = |prefix: &str, after: Option<&str>, limit| {
+        let page = replica.store.list(&List { prefix: prefix.into(), after: after.map(Into::into), limit });
+        page.items.iter().map(|(key, _)| key.as_str()).chain(page.more.then_some("…")).collect::<Vec<_>>().join(" ")
+    };
+    assert_eq!(page("", None, 0), "a …");
+    assert_eq!(page("b/", Some("a"), 9), "b/1 b/2 …");
+    assert_eq!(page("b/", Some("b/1"), 2), "b/2 b/3");
+    assert_eq!([page("b/", Some("b/3"), 9), page("b/", Some("z"), 9), page("\0", None, 9)], ["", "", ""]);
+}
+
+#[test]
+fn replicas_that_loaded_older_snapshots_at_any_index_agree_on_revisions() {
+    let log = [plain("x", "1"), plain("y", "1"), plain("x", "2"), upgrade(), plain("y", "2")];
+    let run = |loaded| {
+        let mut replica = Replica::default();
+        for (place, operation) in log.iter().enumerate() {
+            replica = if place == loaded { replica.reloaded() } else { replica };
+            replica.apply(operation.clone());
+        }
+        (["x", "y"].map(|key| replica.store.item(key).unwrap().revision), replica.store.snapshot())
+    };
+    (0..log.len()).for_each(|loaded| assert_eq!(run(loaded), ([1, 10], run(0).1)));
+}
+
+#[test]
+fn snapshot_and_digest_are_those_of_older_releases_until_the_format_rises() {
+    let mut replica = Replica::default();
+    replica.apply(plain("x", "1"));
+    assert_eq!(replica.store.snapshot(), [1, 1, b'x', 1, b'1', 0][..]);
+    let mut chain = crate::digest::Chain::new();
+    BTreeMap::from([("x", ("1", None::<Due>))]).hash(&mut chain);
+    assert_eq!(replica.store.digest(), Digest(chain.finish()));
+    replica.apply(upgrade());
+    assert_eq!(replica.changes("", &Cursor::after(2)), Err(WatchError::Gone { oldest: Cursor::after(4) }));
+}
+
+#[test]
+fn an_edge_gives_its_keys_the_revisions_of_the_whole() {
+    let (mut whole, ranges) = (Replica::default(), [range_of("x")]);
+    let mut edge = whole.clone();
+    let swap = Update::set("x", "3").when(Condition::revision(8));
+    for operation in [plain("x", "1"), upgrade(), plain("y", "1"), plain("x", "2"), swap.into()] {
+        whole.apply(operation.clone());
+        if KeyValue::ranges(&operation.encode()).iter().all(|range| ranges.contains(range)) {
+            edge.apply(operation);
+        }
+        edge.index = whole.index;
+        assert_eq!(edge.store.digest(), whole.store.project(&ranges).digest());
+    }
+    assert_eq!(edge.store.get("x"), Some("3"));
+}
+
+#[test]
+fn revisions_rise_over_two_restores_of_one_backup_and_under_a_wrong_clock() {
+    const NOW: u64 = 1_800_000_000_000_000;
+    let mut old = Replica::upgraded();
+    let kept = old.done(Update::set("x", "1"));
+    let (backup, mut highest) = (old.clone(), old.done(Update::set("x", "2")));
+    for (index, floor) in [(1 << 32, 0), (0, NOW), (1 << 32, NOW + 1_000)] {
+        let mut new = backup.restored(index, floor);
+        assert_eq!(new.store.item("x").unwrap().revision, kept);
+        assert!(matches!(new.changes("", &Cursor::after(highest)), Err(WatchError::Gone { .. })));
+        let revision = new.done(Update::set("x", "3"));
+        assert!(highest < revision && revision < 1 << 53);
+        assert!(new.restored(0, 0).done(Update::delete("x")) > revision);
+        highest = revision;
+    }
+    let mut older = Replica::default();
+    older.apply(plain("x", "1"));
+    assert_eq!(older.restored(0, NOW).store.item("x").unwrap().revision, NOW);
+}

@@ -1,0 +1,207 @@
+//! What can a client ask of one key, and what does it hear?
+//!
+//! The ordinary store and the shards share these types. A condition has the two parts of RFC 9110 §13.1: `If-Match` and
+//! `If-None-Match`. A store evaluates it when it applies the entry, so no write can come between test and write.
+
+use core::fmt;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::types::{Span, Wall};
+
+/// The most revisions that one part of a condition should list.
+pub const MAX_REVISIONS: usize = 64;
+
+/// Changes one key if a condition holds.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Update {
+    /// The key.
+    pub key: String,
+    /// The change.
+    pub action: Action,
+    /// If it does not hold, nothing changes.
+    pub condition: Condition,
+}
+
+/// The change that an [`Update`] makes. A time to live counts from the log time of its entry. Zero removes the key.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Action {
+    /// Stores a value under a new revision.
+    Set {
+        /// Any bytes.
+        value: Bytes,
+        /// `None` keeps the value for ever.
+        ttl: Option<Span>,
+    },
+    /// Removes the key.
+    Delete,
+    /// Replaces the time to live. Value and revision stay, and watchers hear nothing.
+    Renew {
+        /// The new time to live.
+        ttl: Span,
+    },
+}
+
+/// A test of a key's revision. The default always holds.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Condition {
+    /// The key must exist with one of these revisions.
+    pub one_of: Option<Revisions>,
+    /// The key must not exist with one of these revisions.
+    pub none_of: Option<Revisions>,
+}
+
+/// A set of revisions.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Revisions {
+    /// All revisions.
+    Any,
+    /// The listed ones. The list may be empty.
+    These(Vec<u64>),
+}
+
+/// The result of a write. It has a fixed size, because each session of a shard keeps one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Written {
+    /// The write has happened.
+    Done {
+        /// It is higher than that of each earlier write of this key. A renewal returns the key's revision.
+        revision: u64,
+        /// Whether the key had a value before.
+        existed: bool,
+    },
+    /// The shard has no room for the value.
+    Full,
+    /// The condition does not hold.
+    Unmet {
+        /// The key's revision, if the key exists.
+        current: Option<u64>,
+    },
+    /// The key of a renewal does not exist.
+    NoKey,
+}
+
+/// A key's value with its revision.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Item {
+    /// The value.
+    pub value: Bytes,
+    /// The revision of the write that set it. It is 0 while the store has no revisions.
+    pub revision: u64,
+    /// The log time at which it expires.
+    pub expires: Option<Wall>,
+}
+
+impl Update {
+    /// Sets a key for ever, without a condition.
+    pub fn set(key: impl Into<String>, value: impl Into<Bytes>) -> Self {
+        Self {
+            key: key.into(),
+            action: Action::Set { value: value.into(), ttl: None },
+            condition: Condition::default(),
+        }
+    }
+
+    /// Deletes a key, without a condition.
+    pub fn delete(key: impl Into<String>) -> Self {
+        Self { key: key.into(), action: Action::Delete, condition: Condition::default() }
+    }
+
+    /// The same update under a condition.
+    #[must_use]
+    pub fn when(self, condition: Condition) -> Self {
+        Self { condition, ..self }
+    }
+}
+
+impl Action {
+    /// The answer if it must not change a key with this revision. `None` stands for an absent key.
+    #[must_use]
+    pub fn refusal(&self, condition: &Condition, current: Option<u64>) -> Option<Written> {
+        if !condition.holds(current) {
+            return Some(Written::Unmet { current });
+        }
+        (current.is_none() && matches!(self, Self::Renew { .. })).then_some(Written::NoKey)
+    }
+}
+
+impl Condition {
+    /// The key has this revision: compare-and-swap.
+    #[must_use]
+    pub fn revision(revision: u64) -> Self {
+        Self { one_of: Some(Revisions::These(vec![revision])), none_of: None }
+    }
+
+    /// The key exists.
+    #[must_use]
+    pub fn exists() -> Self {
+        Self { one_of: Some(Revisions::Any), none_of: None }
+    }
+
+    /// The key does not exist.
+    #[must_use]
+    pub fn absent() -> Self {
+        Self { one_of: None, none_of: Some(Revisions::Any) }
+    }
+
+    /// Whether it holds for a key with this revision. `None` stands for an absent key.
+    #[must_use]
+    pub fn holds(&self, current: Option<u64>) -> bool {
+        let matches = |revisions: &Revisions| match revisions {
+            Revisions::Any => current.is_some(),
+            Revisions::These(these) => these.iter().any(|revision| current == Some(*revision)),
+        };
+        self.one_of.as_ref().is_none_or(matches) && !self.none_of.as_ref().is_some_and(matches)
+    }
+}
+
+impl Item {
+    /// The time that the value has left to live at `now`.
+    #[must_use]
+    pub fn remaining(&self, now: Wall) -> Option<Span> {
+        self.expires.map(|expires| Span(expires.0.saturating_sub(now.0)))
+    }
+}
+
+impl fmt::Display for Update {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { key, action, condition } = self;
+        match action {
+            Action::Set { value, .. } => write!(f, "set {key} = {}", String::from_utf8_lossy(value))?,
+            Action::Delete => write!(f, "delete {key}")?,
+            Action::Renew { .. } => write!(f, "renew {key}")?,
+        }
+        if let Action::Set { ttl: Some(ttl), .. } | Action::Renew { ttl } = action {
+            write!(f, " for {} ms", ttl.0 / 1_000)?;
+        }
+        for (word, part) in [("if", &condition.one_of), ("unless", &condition.none_of)] {
+            match part {
+                Some(Revisions::Any) => write!(f, " {word} it exists")?,
+                Some(Revisions::These(these)) => {
+                    write!(f, " {word} it has revision")?;
+                    these.iter().try_for_each(|revision| write!(f, " {revision}"))?;
+                }
+                None => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for Written {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Done { revision, .. } => write!(f, "revision {revision}"),
+            Self::Full => f.write_str("refused: the group is full"),
+            Self::Unmet { current: Some(revision) } => write!(f, "refused: the key has revision {revision}"),
+            Self::Unmet { current: None } | Self::NoKey => f.write_str("refused: the key does not exist"),
+        }
+    }
+}
+
+impl fmt::Display for Item {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} at revision {}", String::from_utf8_lossy(&self.value), self.revision)
+    }
+}
