@@ -38,6 +38,7 @@ pub use net::link::Address;
 pub use net::peers;
 pub use node::handle::{Commit, Commits, Compacted, Executed, FORMAT_KEY, Handle, InSession, Session};
 pub use node::hooks::{Hooks, NoHooks};
+pub use node::keys::{Found, Listed, Updated};
 pub use node::observed::{Counters, LATENCY_BOUNDS_US, Observed, Span};
 pub use node::propose::{Placed, ProposeError};
 pub use node::settings::ROOM;

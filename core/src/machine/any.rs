@@ -95,7 +95,7 @@ impl AnyCommand {
         }
     }
 
-    /// Reads a command's text. The key-value store's commands are written otherwise.
+    /// Reads a command's text. The key-value store's plain operations have none.
     ///
     /// # Errors
     /// One line that says how commands of this machine are written.
@@ -104,7 +104,9 @@ impl AnyCommand {
             return Look::new(kind, name.trim()).map(Self::Look).map_err(|error| error.to_string());
         }
         match kind {
-            MachineKind::Kv => Err("the key-value store takes set, get and delete".into()),
+            MachineKind::Kv => Operation::from_text(text).map(Self::Kv).ok_or_else(|| {
+                "the key-value store takes set, get and delete, or a command such as \"set x = 1 if revision 4\"".into()
+            }),
             MachineKind::Workflow => {
                 text.parse().map(Self::Workflow).map_err(|error: workflow::NotACommand| error.to_string())
             }

@@ -21,6 +21,7 @@ use crate::types::{Digest, LogIndex, Span, Wall};
 mod history;
 mod page;
 mod revisions;
+mod text;
 mod update;
 mod watch;
 

@@ -179,7 +179,7 @@ proptest! {
                 Operation::Set { key, value } => drop(writes.insert(key, (value, None))),
                 Operation::SetFor { key, value, ttl } => drop(writes.insert(key, (value, Some(now.time + ttl.0)))),
                 Operation::Delete { key } => drop(writes.remove(&key)),
-                Operation::Get { .. } => {}
+                Operation::Get { .. } | Operation::Read { .. } | Operation::Update(_) => {}
             }
             let AnyMachine::Kv(store) = &machine else { unreachable!("a store stays one") };
             let held: BTreeMap<String, String> = store.iter().map(|(key, value)| (key.into(), value.into())).collect();

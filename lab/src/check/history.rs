@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use quorumscope_core::machine::any::AnyCommand;
+use quorumscope_core::machine::kv::Answer;
 use quorumscope_core::types::{ClientId, RequestNumber, Time, Wall};
 
 /// An operation's outcome, as its client knows it.
@@ -32,6 +33,8 @@ pub(super) struct Invoked {
     /// When the client learned that its entry was applied, regardless of the result.
     pub(super) heard: Option<Time>,
     pub(super) outcome: Outcome,
+    /// The answer of an update or a read with its revision.
+    pub(super) answer: Option<Answer>,
 }
 
 /// The clients' operations, in order. Cheap to clone until it changes.
@@ -45,8 +48,8 @@ impl History {
     /// A client asked for an operation. Retries of the same number are not new invocations.
     pub fn invoke(&mut self, at: Time, client: ClientId, number: RequestNumber, operation: AnyCommand) {
         let order = self.next();
-        let (log_time, heard) = (None, None);
-        let invoked = Invoked { client, number, operation, order, at, log_time, heard, outcome: Outcome::Open };
+        let (log_time, heard, answer) = (None, None, None);
+        let invoked = Invoked { client, number, operation, order, at, log_time, heard, outcome: Outcome::Open, answer };
         Arc::make_mut(&mut self.operations).push(invoked);
     }
 
@@ -72,6 +75,15 @@ impl History {
     pub fn answer(&mut self, at: Time, client: ClientId, number: RequestNumber, before: Option<&str>) {
         let order = self.next();
         self.settle(client, number, Outcome::Answered { order, at, before: before.map(str::to_owned) });
+    }
+
+    /// The client learned the answer of an update, or of a read with its revision.
+    pub fn answer_with(&mut self, at: Time, client: ClientId, number: RequestNumber, answer: Answer) {
+        if let Some(asked) = self.find(client, number).filter(|asked| self.operations[*asked].outcome == Outcome::Open)
+        {
+            Arc::make_mut(&mut self.operations)[asked].answer = Some(answer);
+            self.answer(at, client, number, None);
+        }
     }
 
     /// The client learned that it did not happen and will not.

@@ -10,6 +10,8 @@
 //! has passed, so a value that expires too early or too late has no valid order. If a log time is unknown (the commits
 //! were not observed), such a value may expire at any time after its write was invoked.
 //!
+//! `swap` checks the keys that have an operation with a revision or a condition.
+//!
 //! The other machines' commands are not searched; their replicas are compared.
 //!
 //! An operation whose outcome the client never learned stays open for ever: it
@@ -29,7 +31,7 @@ use quorumscope_core::types::{Span, Wall};
 use super::block::{self, Block, NEVER, NOTHING, Text, Value};
 pub use super::history::History;
 use super::history::{Invoked, Outcome};
-use super::order;
+use super::{order, swap};
 
 /// The most alternative values that an explanation tries for a wrong answer.
 const MAX_TRIED: usize = 16;
@@ -58,6 +60,14 @@ pub fn check(history: &History, budget: u64) -> Verdict {
     let mut left = budget;
     let mut undecided = false;
     for (name, operations) in keys {
+        if operations.iter().any(|invoked| swap::has_revision(invoked)) {
+            match swap::check(name, &operations, &mut left) {
+                Verdict::Linearizable => {}
+                Verdict::Undecided => undecided = true,
+                wrong @ Verdict::NotLinearizable(_) => return wrong,
+            }
+            continue;
+        }
         let key = Key::new(name, operations);
         match key.has_order(Seen::ALL, &mut left) {
             Some(true) => {}
@@ -73,7 +83,7 @@ fn written(invoked: &Invoked) -> Option<Option<&str>> {
     match &invoked.operation {
         AnyCommand::Kv(Operation::Set { value, .. } | Operation::SetFor { value, .. }) => Some(Some(value)),
         AnyCommand::Kv(Operation::Delete { .. }) => Some(None),
-        AnyCommand::Kv(Operation::Get { .. })
+        AnyCommand::Kv(Operation::Get { .. } | Operation::Read { .. } | Operation::Update(_))
         | AnyCommand::Workflow(_)
         | AnyCommand::Cluster(_)
         | AnyCommand::Look(_) => None,
@@ -84,7 +94,13 @@ fn written(invoked: &Invoked) -> Option<Option<&str>> {
 fn mortal(invoked: &Invoked) -> Option<(&str, Span)> {
     match &invoked.operation {
         AnyCommand::Kv(Operation::SetFor { value, ttl, .. }) => Some((value, *ttl)),
-        AnyCommand::Kv(Operation::Set { .. } | Operation::Delete { .. } | Operation::Get { .. })
+        AnyCommand::Kv(
+            Operation::Set { .. }
+            | Operation::Delete { .. }
+            | Operation::Get { .. }
+            | Operation::Read { .. }
+            | Operation::Update(_),
+        )
         | AnyCommand::Workflow(_)
         | AnyCommand::Cluster(_)
         | AnyCommand::Look(_) => None,

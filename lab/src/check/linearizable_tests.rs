@@ -300,7 +300,7 @@ fn where_few_values_are_written_again_and_again_a_real_store_is_found_good() {
             match operation {
                 Operation::Set { value: new, .. } => value = Some(new),
                 Operation::Delete { .. } => value = None,
-                Operation::SetFor { .. } | Operation::Get { .. } => {}
+                Operation::SetFor { .. } | Operation::Get { .. } | Operation::Read { .. } | Operation::Update(_) => {}
             }
             open.push((name, before));
             if open.len() > 10 {
@@ -386,7 +386,7 @@ fn history_of(moves: &[(u64, u8, u8, u8, u8)], has_log_time: bool) -> History {
             Operation::Set { value: new, .. } => held = (Some(new.clone()), NEVER),
             Operation::SetFor { value: new, ttl, .. } => held = (Some(new.clone()), now + *ttl),
             Operation::Delete { .. } => held = (None, NEVER),
-            Operation::Get { .. } => {}
+            Operation::Get { .. } | Operation::Read { .. } | Operation::Update(_) => {}
         }
         if *fate != 0 && *fate != 3 {
             waiting.push((at + usize::from(*delay), name, answer));

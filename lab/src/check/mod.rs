@@ -24,6 +24,7 @@ mod oracle;
 mod order;
 pub mod property;
 mod raft;
+mod swap;
 
 use std::sync::Arc;
 

@@ -242,6 +242,11 @@ pub(crate) fn read_result(bytes: &[u8]) -> (Verdict, String, Option<Answer>) {
             Some(Answer::Refused(refusal)) => {
                 (Verdict::Ok, Recorded::Refused(&refusal.to_string()).to_string(), Some(Answer::Refused(refusal)))
             }
+            Some(answer @ Answer::Written { written, .. }) => (Verdict::Ok, written.to_string(), Some(answer)),
+            Some(Answer::Item(item)) => {
+                let text = item.as_ref().map_or_else(|| Recorded::Nothing.to_string(), ToString::to_string);
+                (Verdict::Ok, text, Some(Answer::Item(item)))
+            }
             Some(Answer::Malformed) | None => (Verdict::Unknown, "unreadable answer".into(), None),
         },
         Some(SessionAnswer::NoSession) => (Verdict::Unknown, "no session".into(), None),

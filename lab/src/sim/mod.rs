@@ -7,7 +7,7 @@
 
 mod active_faults;
 mod any_subject;
-mod client;
+pub(crate) mod client;
 mod count;
 mod coverage;
 mod epochs;

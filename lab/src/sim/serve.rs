@@ -307,7 +307,9 @@ impl<P: Subject> World<P> {
         client.left -= 1;
         client.think = 0;
         let operation = client.draw_command(self.setup.machine.kind, &workload);
-        let how = workload.reads.filter(|_| matches!(operation, AnyCommand::Kv(Operation::Get { .. })));
+        let how = workload
+            .reads
+            .filter(|_| matches!(operation, AnyCommand::Kv(Operation::Get { .. } | Operation::Read { .. })));
         let class = if workload.mixed { client.draw_class() } else { client.setup.class };
         // Any node answers these reads, so all stale reads and half of the index reads go to a random node.
         let anywhere = match how {

@@ -152,6 +152,8 @@ pub struct Workload {
     pub ttl: Option<(Span, Span)>,
     /// Whether each write draws its class.
     pub mixed: bool,
+    /// Whether it reads revisions and writes under conditions, in place of the plain operations.
+    pub swaps: bool,
 }
 
 impl Workload {
@@ -159,7 +161,7 @@ impl Workload {
     /// live.
     #[must_use]
     pub fn of(operations: u32, keys: u32, think: (Span, Span)) -> Self {
-        Self { operations, keys, think, reads: None, ttl: None, mixed: false }
+        Self { operations, keys, think, reads: None, ttl: None, mixed: false, swaps: false }
     }
 }
 

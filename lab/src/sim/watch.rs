@@ -250,6 +250,9 @@ impl<P: Subject> World<P> {
                 self.history.answer(self.now, client, number, value.as_deref());
             }
             (Verdict::Ok, Some(Answer::Refused(_))) => self.history.answer(self.now, client, number, None),
+            (Verdict::Ok, Some(answer @ (Answer::Written { .. } | Answer::Item(_)))) => {
+                self.history.answer_with(self.now, client, number, answer.clone());
+            }
             (Verdict::Failed, _) => self.history.refuse(client, number),
             (Verdict::Ok, Some(Answer::Malformed) | None) | (Verdict::Unknown | Verdict::Early, _) => {}
         }

@@ -8,7 +8,7 @@ use quorumscope_core::entry::Class;
 use quorumscope_core::machine::Refusal;
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::cluster::{self, Verb};
-use quorumscope_core::machine::kv::{Answer, Operation};
+use quorumscope_core::machine::kv::{Action, Answer, Condition, Operation, Revisions, Update, Written};
 use quorumscope_core::machine::workflow::{self, Change};
 use quorumscope_core::types::Span;
 
@@ -22,6 +22,7 @@ impl Client {
     /// Draws the next command of the workload.
     pub(crate) fn draw_command(&mut self, kind: MachineKind, workload: &Workload) -> AnyCommand {
         match kind {
+            MachineKind::Kv if workload.swaps => self.draw_swap(workload).into(),
             MachineKind::Kv => self.draw_operation(workload).into(),
             MachineKind::Workflow => AnyCommand::Workflow(self.draw_change(workload)),
             MachineKind::Cluster => AnyCommand::Cluster(self.draw_order()),
@@ -48,6 +49,39 @@ impl Client {
             }
             _ => Operation::Get { key },
         }
+    }
+
+    /// Draws a read (a quarter) or an update. Most updates name the revision that this client has last heard of.
+    fn draw_swap(&mut self, workload: &Workload) -> Operation {
+        let key = self.draw_key(workload);
+        let heard = self.versions.get(&key).copied().filter(|revision| *revision > 0);
+        let condition = match self.rng.below(12) {
+            0..=2 => return Operation::Read { key },
+            3 => Condition::default(),
+            4 => Condition::exists(),
+            5 => Condition { one_of: None, none_of: Some(Revisions::These(heard.into_iter().collect())) },
+            _ => heard.map_or_else(Condition::absent, Condition::revision),
+        };
+        let value = format!("{}-{}", self.setup.id, self.last.0 + 1).into();
+        let action = match (self.rng.below(8), workload.ttl) {
+            (0, _) => Action::Delete,
+            (1, Some(between)) => Action::Renew { ttl: self.rng.span(between) },
+            (2, Some(between)) => Action::Set { value, ttl: Some(self.rng.span(between)) },
+            _ => Action::Set { value, ttl: None },
+        };
+        Update { key, action, condition }.into()
+    }
+
+    /// Records a key's revision from an answer, or 0 if the key is absent.
+    fn learn_revision(&mut self, operation: &Operation, answer: &Answer) {
+        let deletes = matches!(operation, Operation::Update(update) if update.action == Action::Delete);
+        let revision = match answer {
+            Answer::Item(item) => item.as_ref().map(|item| item.revision),
+            Answer::Written { written: Written::Done { revision, .. }, .. } => (!deletes).then_some(*revision),
+            Answer::Written { written: Written::Unmet { current }, .. } => *current,
+            Answer::Written { .. } | Answer::Value(_) | Answer::Refused(_) | Answer::Malformed => return,
+        };
+        self.versions.insert(operation.key().into(), revision.unwrap_or(0));
     }
 
     /// Draws a change of a case. Cases are named like keys, so that an edge can hold some of them.
@@ -93,7 +127,8 @@ impl Client {
     /// Records a name's current version from an answer.
     pub(crate) fn learn(&mut self, command: &AnyCommand, answer: &Answer) {
         let (name, made) = match command {
-            AnyCommand::Kv(_) | AnyCommand::Look(_) => return,
+            AnyCommand::Kv(operation) => return self.learn_revision(operation, answer),
+            AnyCommand::Look(_) => return,
             AnyCommand::Workflow(command) => (&command.case, command.version),
             AnyCommand::Cluster(command) if command.verb == Verb::Configure => (&command.name, command.number),
             AnyCommand::Cluster(_) => return,
@@ -106,6 +141,8 @@ impl Client {
             Answer::Refused(
                 Refusal::Unknown | Refusal::Epoch(_) | Refusal::InUse | Refusal::Quarantined | Refusal::Full(_),
             )
+            | Answer::Written { .. }
+            | Answer::Item(_)
             | Answer::Malformed => return,
         };
         self.versions.insert(name.clone(), version);
@@ -137,7 +174,7 @@ mod tests {
                 let answer = Answer::decode(&answer).expect("an answer");
                 client.learn(&command, &answer);
                 match answer {
-                    Answer::Value(_) => done += 1,
+                    Answer::Value(_) | Answer::Written { .. } | Answer::Item(_) => done += 1,
                     Answer::Refused(_) => refused += 1,
                     Answer::Malformed => panic!("{command} cannot be read"),
                 }

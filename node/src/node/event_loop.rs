@@ -25,6 +25,7 @@ use crate::net::link::Link;
 use crate::net::peers::Peers;
 use crate::node::gateway::Gateway;
 use crate::node::handle::{Control, FORMAT_KEY};
+use crate::node::keys::Numbering;
 use crate::node::monitor::Monitor;
 use crate::node::propose::ProposeError;
 use crate::node::protocols::Native;
@@ -58,6 +59,7 @@ pub(super) struct EventLoop<P: Native> {
     /// A protocol asks for one snapshot at a time, which bounds this channel.
     pub(super) made: mpsc::UnboundedSender<Made>,
     pub(super) applied: watch::Sender<LogIndex>,
+    pub(super) numbering: Arc<Numbering>,
     pub(super) broken: watch::Sender<Option<String>>,
     /// The longest election timeout.
     pub(super) patience: Duration,
@@ -238,6 +240,7 @@ impl<P: Native> EventLoop<P> {
         let applied = self.executor.applied();
         if self.applied.send_if_modified(|known| std::mem::replace(known, applied) != applied) || self.work.format == 0
         {
+            self.numbering.publish(self.executor.values());
             let level = self.executor.values().get(FORMAT_KEY).and_then(|level| level.parse().ok()).unwrap_or(1);
             if std::mem::replace(&mut self.work.format, level) < level && level > 1 {
                 self.writer.set_format(level);

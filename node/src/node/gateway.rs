@@ -154,7 +154,7 @@ impl Gateway {
     pub(crate) fn read(&mut self, now: Mono, key: String, how: ReadHow, caller: Caller<Executed>) {
         self.reader.1 += 1;
         let (client, number) = (self.reader.0, RequestNumber(self.reader.1));
-        self.reads.push(ReadRequest { client, number, how, query: Operation::Get { key }.encode() });
+        self.reads.push(ReadRequest { client, number, how, query: Operation::Read { key }.encode() });
         let waiting = Waiting { wish: Wish::Read(caller), since: now, proposal: None, repeated: None };
         self.waiting.insert((client, number), waiting);
     }
@@ -319,7 +319,10 @@ fn executed(result: Result<Placed, ProposeError>) -> Result<Executed, ProposeErr
     let Placed { index, term, result } = result?;
     match result.as_deref().and_then(SessionAnswer::decode) {
         Some(SessionAnswer::Result(result)) => match Answer::decode(&result) {
-            Some(Answer::Value(value)) => Ok(Executed { index, term, value }),
+            Some(Answer::Value(value)) => Ok(Executed { index, term, value, answer: None }),
+            answer @ Some(Answer::Written { .. } | Answer::Item(_)) => {
+                Ok(Executed { index, term, value: None, answer })
+            }
             // The number was used before, for something else than an operation.
             Some(Answer::Malformed | Answer::Refused(_)) | None => Err(ProposeError::Forgotten),
         },

@@ -8,13 +8,15 @@ use std::time::Duration;
 
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::executor::Report;
-use quorumscope_core::machine::kv::Operation;
+pub use quorumscope_core::machine::kv::FORMAT_KEY;
+use quorumscope_core::machine::kv::{Answer, Operation};
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::{OperatorAnswer, ReadHow};
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term};
 use tokio::sync::{mpsc, oneshot, watch};
 
+use crate::node::keys::{Found, Look, Numbering};
 use crate::node::observed::Observed;
 use crate::node::propose::{Placed, ProposeError};
 
@@ -23,6 +25,7 @@ use crate::node::propose::{Placed, ProposeError};
 pub struct Handle {
     pub(crate) control: mpsc::Sender<Control>,
     pub(crate) applied: watch::Receiver<LogIndex>,
+    pub(crate) numbering: Arc<Numbering>,
 }
 
 /// A client session (Ongaro's thesis §6.3). The cluster applies each of its request numbers at most once.
@@ -54,6 +57,8 @@ pub struct Executed {
     pub term: Term,
     /// The value that a get found, or that a set or delete replaced.
     pub value: Option<String>,
+    /// The answer to an [`Operation::Update`] or an [`Operation::Read`], in place of the value.
+    pub answer: Option<Answer>,
 }
 
 /// A command in the applied log. A retried command can appear twice, although the cluster executes it once.
@@ -100,14 +105,12 @@ pub(crate) enum Control {
     Change(MembershipChange, oneshot::Sender<Option<OperatorAnswer>>),
     Observe(oneshot::Sender<Observed>),
     Report(oneshot::Sender<Report>),
+    Look(Look),
     SetPaused(bool),
     Timeout,
     Snapshot,
     Stop,
 }
-
-/// The key whose value is the cluster's disk format. Clients may not use keys that start with its first character.
-pub const FORMAT_KEY: &str = "\0format";
 
 impl Handle {
     /// Executes an operation through the log. Without a session, the node uses one of its own.
@@ -118,12 +121,14 @@ impl Handle {
         self.request(|caller| Control::Execute(operation, session, caller)).await
     }
 
-    /// Reads a key. The Byzantine protocols order every read that is not stale through the log.
+    /// Reads a key as text. [`Self::get`] returns its bytes and its revision.
     ///
     /// # Errors
     /// The node cannot read with this consistency now.
     pub async fn read(&self, key: String, how: ReadHow) -> Result<Executed, ProposeError> {
-        self.request(|caller| Control::Read(key, how, caller)).await
+        let Found { index, term, item } = self.get(key, how).await?;
+        let value = item.map(|item| String::from_utf8_lossy(&item.value).into_owned());
+        Ok(Executed { index, term, value, answer: None })
     }
 
     /// Opens a session. Any node of the cluster accepts its requests.
@@ -202,11 +207,11 @@ impl Handle {
         self.ask(Control::Report).await
     }
 
-    async fn request<T>(&self, control: impl FnOnce(Caller<T>) -> Control) -> Result<T, ProposeError> {
+    pub(super) async fn request<T>(&self, control: impl FnOnce(Caller<T>) -> Control) -> Result<T, ProposeError> {
         self.ask(control).await.ok_or(ProposeError::Stopped)?
     }
 
-    async fn ask<T>(&self, control: impl FnOnce(oneshot::Sender<T>) -> Control) -> Option<T> {
+    pub(super) async fn ask<T>(&self, control: impl FnOnce(oneshot::Sender<T>) -> Control) -> Option<T> {
         let (ask, answer) = oneshot::channel();
         self.control.send(control(ask)).await.ok()?;
         answer.await.ok()

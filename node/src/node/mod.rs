@@ -26,6 +26,7 @@ mod event_loop;
 pub(crate) mod gateway;
 pub(crate) mod handle;
 pub(crate) mod hooks;
+pub(crate) mod keys;
 mod monitor;
 pub(crate) mod observed;
 pub(crate) mod packet;
@@ -167,6 +168,7 @@ impl Node {
             gateway: gateway::Gateway::new(node, seed),
             monitor: Monitor::new(hooks, clock, tracing, seed),
             applied: watch::Sender::new(executor.applied()),
+            numbering: std::sync::Arc::default(),
             broken: watch::Sender::new(None),
             executor,
             signer,
@@ -179,8 +181,10 @@ impl Node {
             log_limit,
             work: event_loop::Work::default(),
         };
-        let (handle, broken) =
-            (Handle { control, applied: event_loop.applied.subscribe() }, event_loop.broken.subscribe());
+        event_loop.numbering.publish(event_loop.executor.values());
+        let handle =
+            Handle { control, applied: event_loop.applied.subscribe(), numbering: event_loop.numbering.clone() };
+        let broken = event_loop.broken.subscribe();
         let task = tokio::spawn(event_loop.run(Inboxes { controls, packets, written: written.clone(), snapshots }));
         Ok(Self { handle, task, written, broken })
     }

@@ -55,6 +55,9 @@ pub enum ProposeError {
     /// Refused: the session holds too many results.
     #[error("the session holds too many results; acknowledge some")]
     Unacknowledged,
+    /// Refused: the cluster still writes the format of an older release.
+    #[error("the cluster's format has no revisions yet; upgrade all nodes, and run `admin upgrade`")]
+    OldFormat,
     /// It was appended, and then the node led no more: it may still happen.
     #[error("the node lost its leadership before the command was committed: it may still happen")]
     LeadershipLost,
@@ -75,7 +78,7 @@ impl ProposeError {
     pub fn is_refusal(&self) -> bool {
         match self {
             Self::NotLeader { .. } | Self::Overloaded | Self::TooLarge { .. } | Self::Waits => true,
-            Self::DiskFull | Self::NoSession | Self::Forgotten | Self::Unacknowledged => true,
+            Self::DiskFull | Self::NoSession | Self::Forgotten | Self::Unacknowledged | Self::OldFormat => true,
             Self::LeadershipLost | Self::TimedOut | Self::Storage(_) | Self::Stopped => false,
         }
     }

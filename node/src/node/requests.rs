@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorumscope_core::client::request::Bundle;
 use quorumscope_core::entry::{EntryKind, Proposal};
-use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::machine::kv::{Answer, Operation};
 use quorumscope_core::machine::session::{Payload, Sessions};
 use quorumscope_core::protocol::{Outcome, ReadHow};
 use quorumscope_core::record::Body;
@@ -19,6 +19,7 @@ use tokio::sync::oneshot;
 use super::event_loop::EventLoop;
 use crate::node::gateway::Finished;
 use crate::node::handle::{Caller, Commit, Commits, Compacted, Control, Executed, FORMAT_KEY, InSession};
+use crate::node::keys::Format;
 use crate::node::observed::{Counters, Observed};
 use crate::node::propose::ProposeError;
 use crate::node::protocols::Native;
@@ -54,6 +55,7 @@ impl<P: Native> EventLoop<P> {
             Control::State(answer) => self.back_up(answer),
             Control::Observe(answer) => drop(answer.send(self.observe(now))),
             Control::Report(answer) => drop(answer.send(self.executor.report())),
+            Control::Look(look) => self.on_look(look),
             Control::SetPaused(paused) => self.set_paused(paused),
             Control::Stop => self.begin_to_stop(),
             Control::Timeout | Control::Snapshot | Control::Transfer(..) | Control::Change(..) if self.work.paused => {}
@@ -82,7 +84,7 @@ impl<P: Native> EventLoop<P> {
 
     fn execute(&mut self, now: Mono, operation: &Operation, session: Option<InSession>, caller: Caller<Executed>) {
         self.monitor.counters.submitted += 1;
-        let adds = matches!(operation, Operation::Set { .. } | Operation::SetFor { .. });
+        let adds = operation.adds_data();
         let full = (adds && self.is_full() && operation.key() != FORMAT_KEY).then_some(ProposeError::DiskFull);
         match self.refusal().or(full) {
             Some(why) => {
@@ -97,12 +99,15 @@ impl<P: Native> EventLoop<P> {
         match (self.refusal(), how) {
             (Some(why), _) => drop(caller.send(Err(why))),
             (None, ReadHow::Stale) => {
-                let (index, value) = (self.executor.applied(), self.executor.values().get(&key).map(str::to_owned));
+                let (index, answer) = (self.executor.applied(), Some(Answer::Item(self.executor.values().item(&key))));
                 let term = self.executor.log().term_at(index).unwrap_or_default();
                 self.monitor.counters.reads += 1;
-                drop(caller.send(Ok(Executed { index, term, value })));
+                drop(caller.send(Ok(Executed { index, term, value: None, answer })));
             }
-            (None, _) if self.signer.is_some() => self.execute(now, &Operation::Get { key }, None, caller),
+            (None, _) if self.signer.is_some() => {
+                let read = if self.format() == Format::Old { Operation::Get { key } } else { Operation::Read { key } };
+                self.execute(now, &read, None, caller);
+            }
             (None, how) => self.gateway.read(now, key, how, caller),
         }
     }
@@ -198,7 +203,7 @@ impl<P: Native> EventLoop<P> {
             if entry.kind == EntryKind::Command
                 && let Some(Payload::Command { command, .. }) = Payload::decode(&entry.payload)
                 && let Some(operation) = Operation::decode(&command)
-                && !matches!(operation, Operation::Get { .. })
+                && !matches!(operation, Operation::Get { .. } | Operation::Read { .. })
                 && operation.key() != FORMAT_KEY
             {
                 run.commands.push(Commit { index: entry.index, term: entry.term, operation });

@@ -78,6 +78,8 @@ pub struct Cluster {
     pub protocol: ProtocolKind,
     /// The name of the backup from which the cluster began, if it did.
     pub backup: Option<String>,
+    /// When the cluster was generated for that backup, in microseconds of unix time.
+    pub restored_us: Option<u64>,
     /// What each founder offers to agents. With it the cluster is a federation, and stores no keys.
     pub agents: Option<Capacity>,
     /// The number of Raft groups among which the keys are divided, if the cluster is sharded.
@@ -334,6 +336,13 @@ impl NodeConfig {
 }
 
 impl Cluster {
+    /// The revisions of a restored cluster lie above this one, and so above those of each earlier restore.
+    #[must_use]
+    pub fn revision_floor(&self) -> u64 {
+        // A clock that is far ahead must not use up the numbers that JSON can hold.
+        self.restored_us.unwrap_or(0).min(1 << 52)
+    }
+
     /// The member with this id.
     #[must_use]
     pub fn member(&self, id: NodeId) -> Option<&Member> {

@@ -170,6 +170,7 @@ pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, KeysError> {
         name,
         protocol: plan.protocol,
         backup: plan.backup.clone(),
+        restored_us: plan.backup.is_some().then(crate::os::clock::unix_now_us),
         agents: plan.agents,
         shards: plan.shards,
         regions: plan.regions.clone(),

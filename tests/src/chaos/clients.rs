@@ -122,7 +122,9 @@ impl Client {
             Operation::Set { key, value } => (format!("PUT /kv/{key}"), value.clone()),
             Operation::Delete { key } => (format!("DELETE /kv/{key}"), String::new()),
             Operation::Get { key } => (format!("GET /kv/{key}?consistency={}", self.style.reads), String::new()),
-            Operation::SetFor { .. } => unreachable!("the clients set no time to live"),
+            Operation::SetFor { .. } | Operation::Update(_) | Operation::Read { .. } => {
+                unreachable!("these clients use the plain operations")
+            }
         };
         let reads = matches!(operation, Operation::Get { .. });
         let headers = if reads { String::new() } else { self.next_write(node) };

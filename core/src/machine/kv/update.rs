@@ -164,31 +164,6 @@ impl Item {
     }
 }
 
-impl fmt::Display for Update {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { key, action, condition } = self;
-        match action {
-            Action::Set { value, .. } => write!(f, "set {key} = {}", String::from_utf8_lossy(value))?,
-            Action::Delete => write!(f, "delete {key}")?,
-            Action::Renew { .. } => write!(f, "renew {key}")?,
-        }
-        if let Action::Set { ttl: Some(ttl), .. } | Action::Renew { ttl } = action {
-            write!(f, " for {} ms", ttl.0 / 1_000)?;
-        }
-        for (word, part) in [("if", &condition.one_of), ("unless", &condition.none_of)] {
-            match part {
-                Some(Revisions::Any) => write!(f, " {word} it exists")?,
-                Some(Revisions::These(these)) => {
-                    write!(f, " {word} it has revision")?;
-                    these.iter().try_for_each(|revision| write!(f, " {revision}"))?;
-                }
-                None => {}
-            }
-        }
-        Ok(())
-    }
-}
-
 impl fmt::Display for Written {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -3,12 +3,15 @@
 //! Clients, the operator and movers each have one open question, and repeat it at the next voter until it is answered.
 //! A client keeps its map until a group refuses it, so it finds a group that serves a key for too long.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use quorumscope_core::entry::Proposal;
+use quorumscope_core::machine::kv::{Action, Condition, Update};
 use quorumscope_core::protocol::{Input, Outcome, ReadRequest};
 use quorumscope_core::types::{ClientId, Mono, NodeId, RequestNumber, Span, Time};
 use quorumscope_federation::shard::{
-    Answer, Command, GroupId, Map, MoveId, Mover, Query, Question, Session, Slot, Write,
+    Answer, Command, GroupId, Map, MoveId, Mover, Query, Question, Session, Slot, Write, Written,
 };
 use quorumscope_federation::types::{decode, encode};
 
@@ -48,6 +51,8 @@ pub struct Client {
     /// `None` after a group has refused a key.
     map: Option<Map>,
     open: Option<(Request, Time)>,
+    /// The revision of each key, as it last heard it.
+    revisions: BTreeMap<String, Option<u64>>,
 }
 
 impl Client {
@@ -61,8 +66,8 @@ impl World {
     pub fn add_clients(&mut self) {
         for (scope, reads_ppm) in self.script.clients.clone() {
             let (served, session, map, open) = (None, None, None, None);
-            let (longest_wait, number) = (Span(0), RequestNumber(0));
-            let client = Client { served, longest_wait, scope, reads_ppm, session, number, map, open };
+            let (longest_wait, number, revisions) = (Span(0), RequestNumber(0), BTreeMap::new());
+            let client = Client { served, longest_wait, scope, reads_ppm, session, number, map, open, revisions };
             self.add_caller(OUTSIDE, Job::Client(Box::new(client)));
         }
     }
@@ -150,8 +155,15 @@ impl World {
             } else {
                 client.number.0 += 1;
                 let value = (self.sim.rng.below(5) > 0).then(|| Bytes::from(self.sim.rng.bits().to_string()));
-                let write = Write { key: key.clone(), value, request: Some((session, client.number)) };
-                Question::Command(Command::Write(write))
+                let (key, request) = (key.clone(), Some((session, client.number)));
+                Question::Command(if self.script.swaps && self.sim.rng.below(4) > 0 {
+                    let heard = client.revisions.get(&key).copied().flatten();
+                    let condition = heard.map_or_else(Condition::absent, Condition::revision);
+                    let action = value.map_or(Action::Delete, |value| Action::Set { value, ttl: None });
+                    Command::Update(Box::new(Update { key, action, condition }), request)
+                } else {
+                    Command::Write(Write { key, value, request })
+                })
             };
             (self.checker.borrow().invoked((client.scope, key), question), self.sim.now)
         });
@@ -174,6 +186,13 @@ impl World {
             (client.session, client.open) = (None, None);
         } else if let Some((request, began)) = client.open.take() {
             checker.completed(&request, &answer);
+            let heard = match answer {
+                Answer::Value(value) => value.map(|value| value.revision),
+                Answer::Written(Written::Done { revision, .. }) => Some(revision),
+                Answer::Written(Written::Unmet { current }) => current,
+                _ => None,
+            };
+            client.revisions.insert(request.key.1, heard);
             if client.served.replace(began).is_some() {
                 client.longest_wait = client.longest_wait.max(Span(self.sim.now.0 - began.0));
             }

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorumscope_core::entry::Entry;
+use quorumscope_core::machine::kv::{Action, Update};
 use quorumscope_core::protocol::Applied;
 use quorumscope_core::types::{Digest, RequestNumber};
 use quorumscope_federation::shard::{
@@ -116,10 +117,15 @@ impl Checker {
         let changed = digests.last() != Some(&digest);
         digests.push(digest);
         let before = core::mem::replace(latest, group.clone());
+        let ran = group.store.revision != before.store.revision;
         let answer = applied.and_then(|applied| decode(&applied.result));
         match (decode(&entry.payload), answer) {
-            (Some(Command::Write(write)), Some(Answer::Written(written))) => {
-                self.wrote(id, write, written, group.store.revision != before.store.revision);
+            (Some(Command::Write(Write { key, value, request })), Some(Answer::Written(written))) => {
+                let action = value.map_or(Action::Delete, |value| Action::Set { value, ttl: None });
+                self.wrote(id, Update { action, ..Update::delete(key) }, request, written, ran);
+            }
+            (Some(Command::Update(update, request)), Some(Answer::Written(written))) => {
+                self.wrote(id, *update, request, written, ran);
             }
             (Some(command), Some(answer)) if changed || matches!(answer, Answer::Refused(_)) => {
                 self.tell(id, group, &command, &answer);
@@ -144,9 +150,16 @@ impl Checker {
             (Question::Query(_), Answer::Value(value)) => {
                 (*floor..=history.values.len()).find(|writes| history.after(*writes) == value.as_ref())
             }
-            (Question::Command(Command::Write(write)), Answer::Written(written)) => {
-                let done = write.request.and_then(|request| self.done.get(&request));
-                let in_order = |writes: &usize| writes > floor || *written == Written::Full;
+            (
+                Question::Command(Command::Write(Write { request, .. }) | Command::Update(_, request)),
+                Answer::Written(written),
+            ) => {
+                let done = request.and_then(|request| self.done.get(&request));
+                let in_order = |writes: &usize| match written {
+                    Written::Done { .. } => writes > floor,
+                    Written::Unmet { .. } | Written::NoKey => writes >= floor,
+                    Written::Full => true,
+                };
                 done.filter(|(_, first, _)| first == written).map(|(.., writes)| *writes).filter(in_order)
             }
             _ => None,
@@ -176,7 +189,14 @@ impl Checker {
     }
 
     /// `ran` says whether the write changed the group's revision.
-    fn wrote(&mut self, id: GroupId, Write { key, value, request }: Write, written: Written, ran: bool) {
+    fn wrote(
+        &mut self,
+        id: GroupId,
+        Update { key, action, condition }: Update,
+        request: Option<(Session, RequestNumber)>,
+        written: Written,
+        ran: bool,
+    ) {
         let Some(request) = request else { return };
         if let Some(&(first, result, _)) = self.done.get(&request) {
             self.coverage.retries_recalled += 1;
@@ -190,9 +210,13 @@ impl Checker {
             self.require(false, Invariant::OneGroup, || format!("{id} wrote {key}, which {other} serves"));
         }
         let history = self.histories.entry((scope(id), key.clone())).or_default();
-        let mut continues = true;
+        let current = history.after(history.values.len()).map(|value| value.revision);
+        let is_unmet = written == Written::Unmet { current };
+        self.coverage.conditions_unmet += u64::from(is_unmet);
+        let mut continues = if condition.holds(current) { !matches!(written, Written::Unmet { .. }) } else { is_unmet };
         if let Written::Done { revision, existed } = written {
-            continues = revision > history.revision && existed == history.after(history.values.len()).is_some();
+            continues &= revision > history.revision && existed == current.is_some();
+            let value = if let Action::Set { value, .. } = action { Some(value) } else { None };
             history.values.push(value.map(|bytes| Value { bytes, revision }));
             (history.revision, self.coverage.writes) = (revision, self.coverage.writes + 1);
         }
@@ -250,7 +274,9 @@ impl Checker {
             (Command::Record(order, verdict), _) => Decision::Recorded(*order, *verdict),
             (Command::Release(order, verdict), _) => Decision::Released(*order, *verdict),
             (Command::Finish(order), _) => Decision::Finished(*order),
-            (Command::Write(_) | Command::Open | Command::Refuse(_), _) => return,
+            (Command::Write(_) | Command::Update(..) | Command::Upgrade | Command::Open | Command::Refuse(_), _) => {
+                return;
+            }
         };
         self.lines.push(Line::Decided(id, decision));
     }

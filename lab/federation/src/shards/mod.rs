@@ -39,6 +39,8 @@ pub struct Script {
     pub keys: u64,
     /// Each client's group, or `None` for sharded keys; and how many of a million requests are reads.
     pub clients: Vec<(Option<GroupId>, u32)>,
+    /// Whether the clients' writes have conditions, such as compare-and-swap.
+    pub swaps: bool,
     /// The faults and the operator's commands. One that waits for a stage happens while the mover asks for it.
     pub steps: Vec<(When<Stage>, Action)>,
 }
@@ -72,6 +74,8 @@ counters! {
     answers,
     /// Writes that happened.
     writes,
+    /// Writes whose condition did not hold.
+    conditions_unmet,
     /// Retries that a session answered.
     retries_recalled,
     /// Those of them that another group had run.

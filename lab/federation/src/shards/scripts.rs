@@ -59,6 +59,7 @@ pub(super) fn calm(seed: u64, shards: u16) -> Script {
         loss_ppm: 0,
         keys: 12,
         clients: vec![(None, 0), (None, 500_000), (Some(GroupId::Global), 500_000), (Some(local), 500_000)],
+        swaps: false,
         steps: Vec::new(),
     }
 }
@@ -93,6 +94,7 @@ pub fn heavy(seed: u64) -> Script {
     script.settings.chunk_bytes = dice.pick([1, 200, 4_096]);
     script.settings.group_bytes = dice.pick([500, 1 << 20, 1 << 20]);
     script.settings.sessions = dice.pick([3, 64, 64]);
+    script.swaps = Rng::new(seed, 0xCA5).below(2) == 0;
     script.clients.extend([(None, 0), (None, 200_000), (None, 1_000_000)]);
     (script.latency, script.loss_ppm) = ((Span(200), dice.millis(1, 30)), dice.pick([0, 10_000, 50_000]));
     for _ in 0..12 + seed % 13 {

@@ -1,6 +1,11 @@
 //! Whole runs: the witnesses, a small sweep, and moves whose nodes are killed.
 
-use quorumscope_federation::shard::Rule;
+use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::executor::Machine as _;
+use quorumscope_core::machine::kv::{Condition, Update};
+use quorumscope_core::types::{LogIndex, RequestNumber};
+use quorumscope_federation::shard::{Command, Group, Rule, Session};
+use quorumscope_federation::types::encode;
 
 use super::scripts::{at, calm, killed};
 use super::*;
@@ -75,4 +80,22 @@ fn a_target_without_a_quorum_freezes_nothing() {
     script.steps[0].1 = Action::Crash(Nodes::of(&[3]), Span::from_secs(8));
     assert_eq!(passes(&script, "").coverage.moves_refused, 1);
     assert!(waits(&script)[0] < Span::from_millis(50));
+}
+
+#[test]
+fn a_group_that_ignores_a_condition_is_caught() {
+    let (script, id) = (calm(1, 1), GroupId::Shard(1));
+    let violation = |executed: Condition| {
+        let (world, mut group) = (World::new(&script), Group::new(id, script.settings));
+        let entry = |condition| {
+            let request = Some((Session { opened: LogIndex(1), nonce: 0 }, RequestNumber(1)));
+            let payload = encode(&Command::Update(Box::new(Update::set("k0", "1").when(condition)), request));
+            let (term, log_time, client, number, class, tags) = Default::default();
+            Entry { index: LogIndex(1), term, kind: EntryKind::Command, log_time, client, number, class, tags, payload }
+        };
+        let applied = group.apply(&entry(executed));
+        world.checker.borrow_mut().applied(id, &entry(Condition::exists()), &group, applied.as_ref());
+        world.sim.violation().map(|violation| violation.invariant)
+    };
+    assert_eq!([Condition::exists(), Condition::default()].map(violation), [None, Some(Invariant::Linearizable)]);
 }

@@ -12,6 +12,9 @@ use crate::scenario::document::Scenario;
 /// These choices have their own random stream.
 const CONCERN: u64 = 0x_0C0D;
 
+/// So has the choice of compare-and-swap.
+const SWAP_CONCERN: u64 = 0x_0CA5;
+
 /// The choices drawn for a seed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Kind {
@@ -31,6 +34,8 @@ pub(crate) struct Kind {
     ttl: Option<(Span, Span)>,
     /// Clients that draw the class of each write.
     mixed: bool,
+    /// Clients that compare and swap.
+    swaps: bool,
     /// The message limits that are tight.
     pub(crate) limits: Limits,
     /// The trigger for snapshots.
@@ -82,7 +87,8 @@ impl Kind {
         let session_timeout = short.then_some(timeout);
         let hangs = rng.below(4) == 0;
         let ttl = expiring.then_some((Span::from_millis(50), Span::from_millis(3_000)));
-        Self { zones, leases, loses_disk, hangs, machine, session_timeout, ttl, mixed, limits, snapshots }
+        let swaps = Rng::new(seed, SWAP_CONCERN).below(2) == 0;
+        Self { zones, leases, loses_disk, hangs, machine, session_timeout, ttl, mixed, swaps, limits, snapshots }
     }
 
     /// Applies the choices to a scenario.
@@ -92,6 +98,7 @@ impl Kind {
         for workload in scenario.clients.iter_mut().filter_map(|client| client.workload.as_mut()) {
             workload.ttl = self.ttl.filter(|_| self.machine == MachineKind::Kv);
             workload.mixed = self.mixed;
+            workload.swaps = self.swaps && self.machine == MachineKind::Kv;
         }
         for client in &mut scenario.clients {
             client.class = if self.mixed { Default::default() } else { client.class };

@@ -314,6 +314,7 @@ impl From<AnyCommand> for Operation {
             kv::Operation::SetFor { key, value, ttl } => Self::Set { key, value, ttl: Some(ttl) },
             kv::Operation::Get { key } => Self::Get(key),
             kv::Operation::Delete { key } => Self::Delete(key),
+            other @ (kv::Operation::Update(_) | kv::Operation::Read { .. }) => Self::Command(other.into()),
         }
     }
 }

@@ -43,8 +43,8 @@ pub(crate) const KEYS: [&str; 21] = [
 ];
 
 /// The keys of `[[client]]`.
-pub(crate) const CLIENT: [&str; 10] =
-    ["id", "operations", "keys", "think", "reads", "ttl", "timeout", "pause", "attempts", "class"];
+pub(crate) const CLIENT: [&str; 11] =
+    ["id", "operations", "keys", "think", "reads", "ttl", "swaps", "timeout", "pause", "attempts", "class"];
 
 /// The keys of `[network]`.
 pub(crate) const NETWORK: [&str; 4] = ["latency", "between", "drop", "duplicate"];
@@ -291,6 +291,10 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
             ("keys", Some(workload)) => workload.keys = value.count()?,
             ("think", Some(workload)) => workload.think = value.range()?,
             ("ttl", Some(workload)) => workload.ttl = Some(value.range()?),
+            ("swaps", Some(_)) if table.names.machine != MachineKind::Kv => {
+                return Err(value.error("\"swaps\" is for machine = \"kv\": remove this line"));
+            }
+            ("swaps", Some(workload)) => workload.swaps = bool::deserialize(value)?,
             ("reads", Some(workload)) => {
                 let index = value.one_of("way to read", vec!["log", "index", "lease", "stale"])?;
                 workload.reads = (index > 0).then(|| ReadHow::deserialize(value)).transpose()?;

@@ -121,6 +121,7 @@ impl File {
             self.put_if(workload.think != DEFAULT_THINK, "think", range(workload.think));
             self.put("reads", line(&workload.reads));
             self.put("ttl", workload.ttl.map(range).unwrap_or_default());
+            self.put_if(workload.swaps, "swaps", line(&true));
         }
         self.put_if(client.timeout != default.timeout, "timeout", span(client.timeout));
         self.put_if(client.pause != default.pause, "pause", span(client.pause));

@@ -2,7 +2,7 @@
 //!
 //! An answer becomes a sign (yes, no, unknown) and a word. `messages` draws the answer in flight.
 
-use quorumscope_core::machine::kv::Answer;
+use quorumscope_core::machine::kv::{Answer, Written};
 use quorumscope_core::machine::session::SessionAnswer;
 use quorumscope_core::protocol::{Outcome, ReadHow};
 use quorumscope_core::record::{Fate, Verdict};
@@ -62,7 +62,10 @@ fn applied(result: &[u8]) -> OutcomeFace {
         Some(SessionAnswer::Closed) => (Sign::Plus, "session closed".into()),
         Some(SessionAnswer::Result(bytes)) => match Answer::decode(&bytes) {
             Some(Answer::Value(Some(value))) => (Sign::Plus, value),
-            Some(Answer::Value(None)) => (Sign::Plus, Recorded::Nothing.to_string()),
+            Some(Answer::Written { written: done @ Written::Done { .. }, .. }) => (Sign::Plus, done.to_string()),
+            Some(Answer::Written { written, .. }) => (Sign::Minus, written.to_string()),
+            Some(Answer::Item(Some(item))) => (Sign::Plus, item.to_string()),
+            Some(Answer::Value(None) | Answer::Item(None)) => (Sign::Plus, Recorded::Nothing.to_string()),
             Some(Answer::Refused(refusal)) => (Sign::Minus, text!("refused: {reason}", reason = refusal.to_string())),
             Some(Answer::Malformed) => (Sign::Minus, "could not be read".into()),
             None => (Sign::Plus, "done".into()),

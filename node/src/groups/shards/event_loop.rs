@@ -16,6 +16,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
 use super::handle::{Handle, Status};
+use super::keys::{Look, Shared};
 use super::{groups_of, number};
 use crate::groups::{self, Event, Groups};
 use crate::os::clock::Clock;
@@ -45,6 +46,7 @@ pub(super) enum Told {
 pub(super) enum Control {
     Ask(GroupId, Kind, Bytes, oneshot::Sender<Told>),
     Status(oneshot::Sender<Vec<Status>>),
+    Look(Look),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -81,11 +83,12 @@ impl EventLoop {
         members: Vec<NodeId>,
         shards: u16,
         groups: Groups<Group>,
+        shared: Shared,
         seed: u64,
     ) -> (Handle, impl Future<Output = String>) {
         let (control, controls) = mpsc::channel(CONTROL_QUEUE);
         let (map, seen) = watch::channel((LogIndex::ZERO, Map::new(shards)));
-        let (handle, asked) = (Handle { control, map: seen }, RequestNumber(seed >> 12));
+        let (handle, asked) = (Handle { control, map: seen, shared: shared.into() }, RequestNumber(seed >> 12));
         let (waiting, movers) = (BTreeMap::new(), BTreeMap::new());
         let event_loop = Self { node, members, shards, groups, handle: handle.clone(), map, asked, waiting, movers };
         (handle, event_loop.run(controls))
@@ -106,6 +109,9 @@ impl EventLoop {
                 self.publish_map();
                 self.start_movers();
             }
+            if events.iter().any(|event| matches!(event, Event::Applied(_))) {
+                self.handle.shared.applied.send_replace(());
+            }
             for event in events.drain(..) {
                 match event {
                     Event::Message(from, bytes) if self.members.contains(&from) => self.on_packet(from, &bytes),
@@ -119,6 +125,7 @@ impl EventLoop {
             if clock.now().mono >= sweep {
                 sweep = clock.now().mono + SWEEP;
                 self.sweep();
+                self.handle.shared.review(&self.groups);
                 self.start_movers();
             }
         }
@@ -132,6 +139,7 @@ impl EventLoop {
         let (group, kind, bytes, caller) = match control {
             Control::Ask(group, kind, bytes, caller) => (number(group), kind, bytes, caller),
             Control::Status(caller) => return drop(caller.send(self.status())),
+            Control::Look(Look(read)) => return read(&self.groups),
         };
         self.asked.0 += 1;
         let (number, refusal) = (self.asked, Told::Outcome(Outcome::NotLeader { leader: None }));

@@ -3,16 +3,18 @@
 //! The handle repeats a request that was refused: a group had no leader, or its range was moving. After an unknown
 //! outcome it repeats only a request that is safe to repeat.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::types::LogIndex;
-use quorumscope_federation::shard::{Answer, Command, GroupId, Map, Move, Mover, Query, Question, Rules, Usage, Write};
+use quorumscope_federation::shard::{Answer, GroupId, Map, Move, Mover, Query, Question, Rules, Usage};
 use quorumscope_federation::types::{decode, encode};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::event_loop::{Control, Kind, Told};
+use super::keys::Shared;
 use crate::node::observed::Reading;
 use crate::os::clock::Clock;
 
@@ -28,6 +30,7 @@ pub(crate) struct Handle {
     pub(super) control: mpsc::Sender<Control>,
     /// The last entry of the global group that this node has applied, and the map after it.
     pub(crate) map: watch::Receiver<(LogIndex, Map)>,
+    pub(super) shared: Arc<Shared>,
 }
 
 /// A group as this node sees it.
@@ -47,6 +50,7 @@ pub(crate) enum Failed {
     DiskFull,
     Stopped,
     Unknown,
+    OldFormat,
 }
 
 impl Handle {
@@ -60,8 +64,7 @@ impl Handle {
         let (kind, bytes, repeats) = match question {
             Question::Query(query) => (Kind::Read, encode(&query), true),
             Question::Command(command) => {
-                let is_set = matches!(command, Command::Write(Write { value: Some(_), .. }));
-                let repeats = !matches!(command, Command::Write(Write { request: None, .. }));
+                let (is_set, repeats) = (command.adds_data(), command.may_repeat());
                 (if is_set { Kind::Set } else { Kind::Command }, encode(&command), repeats)
             }
         };

@@ -7,6 +7,7 @@
 
 mod event_loop;
 mod handle;
+mod keys;
 
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::{self, HardState};
@@ -24,6 +25,7 @@ use crate::storage::disk::{DiskSettings, DiskStore};
 use crate::storage::store::{Store as _, StoreError};
 use event_loop::EventLoop;
 pub(crate) use handle::{Failed, Handle, Status};
+pub(crate) use keys::Scope;
 
 /// Each of up to 66 stores keeps a spare segment and a reserve.
 const SEGMENT_BYTES: u64 = 4 << 20;
@@ -59,7 +61,8 @@ pub(crate) async fn start(config: &NodeConfig, shards: u16) -> Result<Launched<H
     tracing::info!(%node, cluster, shards, incarnation = incarnation.0, %api, "started");
 
     let (peers, mut tasks) = (groups.peers().clone(), JoinSet::new());
-    let (handle, event_loop) = EventLoop::start(node, members, shards, groups, random_seed()?);
+    let shared = keys::Shared::new(config, shards, &groups);
+    let (handle, event_loop) = EventLoop::start(node, members, shards, groups, shared, random_seed()?);
     tasks.spawn(event_loop);
     Ok(Launched { handle, tasks, listener, peers })
 }

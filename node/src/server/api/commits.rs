@@ -89,7 +89,7 @@ impl Stream {
                     ("set", key, json!({ "key": key, "value": value, "ttl_ms": ttl.0 / 1_000 }))
                 }
                 Operation::Delete { key } => ("delete", key, json!({ "key": key })),
-                Operation::Get { .. } => continue,
+                Operation::Get { .. } | Operation::Read { .. } | Operation::Update(_) => continue,
             };
             if !kv::is_reserved(key) && self.capability.prefixes.iter().any(|prefix| key.starts_with(prefix)) {
                 let data = json!({ "index": index, "term": term, name: command });

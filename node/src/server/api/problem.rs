@@ -123,6 +123,7 @@ impl From<ProposeError> for Problem {
             ProposeError::DiskFull => (StatusCode::SERVICE_UNAVAILABLE, "disk-full"),
             ProposeError::NoSession => (StatusCode::CONFLICT, "no-session"),
             ProposeError::Forgotten => (StatusCode::CONFLICT, "forgotten"),
+            ProposeError::OldFormat => (StatusCode::CONFLICT, "old-format"),
             ProposeError::Waits => {
                 let detail = "an earlier attempt of this request still waits and may happen; repeat it later";
                 return Self::new(StatusCode::GATEWAY_TIMEOUT, "unknown-outcome", detail);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_core::entry::EntryKind;
-use quorumscope_core::machine::kv::KeyValue;
+use quorumscope_core::machine::kv::{self, KeyValue};
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft, raft};
@@ -70,9 +70,11 @@ impl Daemon {
             let advice = "this cluster was not generated for this backup; make a new one with `keys generate --backup`";
             return Err(DaemonError::input(advice));
         }
-        let (_, Snapshot { meta, data }) = backup::decode(backup).map_err(DaemonError::input)?;
-        let index = LogIndex(meta.index.0.saturating_add(RESTORED_ABOVE));
-        let meta = SnapshotMeta { index, term: Term(0), membership: settings::first_members(config), ..meta };
+        let (_, old) = backup::decode(backup).map_err(DaemonError::input)?;
+        let index = LogIndex(old.meta.index.0.saturating_add(RESTORED_ABOVE));
+        let (digest, data) = kv::restored(&old, index, config.cluster.revision_floor()).map_err(DaemonError::input)?;
+        let meta =
+            SnapshotMeta { index, term: Term(0), membership: settings::first_members(config), digest, ..old.meta };
         match config.cluster.protocol {
             ProtocolKind::Raft => format::<raft::HardState>(config, Some(Snapshot { meta, data })),
             ProtocolKind::Paxos => format::<paxos::HardState>(config, Some(Snapshot { meta, data })),

@@ -197,6 +197,10 @@ impl Client {
             Some(SessionAnswer::Result(bytes)) => match Answer::decode(&bytes) {
                 Some(Answer::Value(value)) => (Verdict::Ok, value.unwrap_or_else(|| "nothing".into()) + remark),
                 Some(Answer::Refused(refusal)) => (Verdict::Ok, format!("refused: {refusal}")),
+                Some(Answer::Written { written, .. }) => (Verdict::Ok, written.to_string()),
+                Some(Answer::Item(item)) => {
+                    (Verdict::Ok, item.map_or("nothing".into(), |item| item.to_string()) + remark)
+                }
                 Some(Answer::Malformed) | None => (Verdict::Unknown, "unreadable answer".into()),
             },
             Some(SessionAnswer::NoSession) => {

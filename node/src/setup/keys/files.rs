@@ -77,9 +77,10 @@ fn hex(key: &PublicKey) -> String {
 }
 
 pub(super) fn cluster(cluster: &Cluster) -> String {
-    let Cluster { id, name, protocol, backup, agents, shards, regions, members, others: _ } = cluster;
+    let Cluster { id, name, protocol, backup, restored_us, agents, shards, regions, members, others: _ } = cluster;
     let mut text = format!("[cluster]\nid = \"{id:016x}\"\nname = {}\nprotocol = \"{protocol}\"\n", quoted(name));
     text.extend(backup.as_deref().map(|backup| format!("backup = {}\n", quoted(backup))));
+    text.extend(restored_us.map(|at| format!("restored_us = {at}\n")));
     text.extend(shards.map(|shards| format!("shards = {shards}\n")));
     text.extend((!regions.0.is_empty()).then(|| format!("regions = {}\n", serde_json::Value::from(&regions.0[..]))));
     if let Some(Capacity { cpu_milli, memory_mib }) = agents {

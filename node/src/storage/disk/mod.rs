@@ -45,8 +45,8 @@ use log::{End, Log};
 use recover::Recovered;
 use slots::{Label, SLOTS, Slots, UNFINISHED};
 
-/// The newest format that this release reads and writes. Format 2 compresses snapshots.
-pub const NEWEST_FORMAT: u8 = 2;
+/// The newest format that this release reads and writes. Format 2 compresses snapshots. Format 3 has revisions.
+pub const NEWEST_FORMAT: u8 = 3;
 
 /// The keeper updates the slots and measures free space this often.
 const KEEPER_PERIOD: Duration = Duration::from_secs(1);

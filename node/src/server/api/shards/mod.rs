@@ -251,6 +251,10 @@ impl From<Failed> for Problem {
             Failed::DiskFull => Self::unavailable("disk-full", "the leader's disk is nearly full; free space"),
             Failed::Stopped => Self::stopped(),
             Failed::Unknown => ProposeError::TimedOut.into(),
+            Failed::OldFormat => {
+                let detail = "this request needs format 3; run this release on all nodes, without `max_format`";
+                Self::conflict("old-format", detail)
+            }
         }
     }
 }

@@ -1,0 +1,317 @@
+//! Is the history of a key with revisions and conditions linearizable?
+//!
+//! The model is a register whose revision rises with each write. An update takes effect exactly if its condition holds.
+//! The search is that of Wing and Gong, with Lowe's memory of visited states. Revisions leave it few choices.
+//!
+//! A write without an answer has an unknown revision, which a later answer reveals. The search tries such a write only
+//! if the answered operations are stuck without it.
+//!
+//! Left out: log time. A value with a time to live may expire at any moment. The previous value of an update is not
+//! checked either, because its revision says more.
+
+use core::hash::{Hash, Hasher as _};
+use std::collections::BTreeMap;
+
+use quorumscope_core::digest::Chain;
+use quorumscope_core::machine::any::AnyCommand;
+use quorumscope_core::machine::kv::{Action, Answer, Condition, Operation, Revisions, Written};
+use quorumscope_core::types::Span;
+
+use super::history::{Invoked, Outcome};
+use super::linearizable::Verdict;
+
+/// Stands for an unknown revision that no condition lists.
+const UNLISTED: u64 = u64::MAX;
+
+static ALWAYS: Condition = Condition { one_of: None, none_of: None };
+
+/// The state of the key.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+struct Register<'a> {
+    value: Option<&'a [u8]>,
+    /// `None` until an answer reveals it.
+    revision: Option<u64>,
+    /// Whether a plain set wrote the value. Such a value may have revision 0 or 1.
+    is_plain: bool,
+    may_expire: bool,
+    /// The highest revision that is known so far.
+    highest: u64,
+}
+
+/// An operation of any kind, as the register sees it.
+#[derive(Clone, Copy)]
+struct Call<'a> {
+    invoked: &'a Invoked,
+    change: Change<'a>,
+    condition: &'a Condition,
+    is_plain: bool,
+    /// The position of its answer among all invocations and answers; `u64::MAX` if it is open.
+    answered: u64,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Change<'a> {
+    Nothing,
+    /// The value, and whether it may expire.
+    Put(&'a [u8], bool),
+    Remove,
+    Renew,
+}
+
+/// The order so far ends with `call`.
+struct Frame<'a> {
+    call: Option<usize>,
+    register: Register<'a>,
+    /// The register before `call`, if that is open.
+    before_open: Option<Register<'a>>,
+    /// All answered calls before this one are in the order.
+    first: usize,
+    /// The next call must have been invoked before this position.
+    deadline: u64,
+    /// A digest of the set of calls in the order.
+    taken: u64,
+    /// The moves to try, last first.
+    moves: Vec<(usize, Register<'a>)>,
+    has_tried_open: bool,
+}
+
+struct Search<'a> {
+    /// The answered calls, then the open writes. Both are in the order of their invocations.
+    calls: Vec<Call<'a>>,
+    answered: usize,
+    is_taken: Vec<bool>,
+    /// The value of each revision that a client has read.
+    values: BTreeMap<u64, &'a [u8]>,
+}
+
+/// Whether an operation needs this checker.
+pub(super) fn has_revision(invoked: &Invoked) -> bool {
+    matches!(invoked.operation, AnyCommand::Kv(Operation::Update(_) | Operation::Read { .. }))
+}
+
+/// Searches for an order of one key's operations. It takes its steps from `left`.
+pub(super) fn check(key: &str, operations: &[&Invoked], left: &mut u64) -> Verdict {
+    let mut search = Search::new(operations);
+    let mut visited = BTreeMap::new();
+    let mut stack = vec![search.frame(None, Register::default(), None, 0, 0)];
+    let mut furthest = 0;
+    while let Some(frame) = stack.last_mut() {
+        if frame.first == search.answered {
+            return Verdict::Linearizable;
+        }
+        furthest = furthest.max(frame.deadline);
+        if frame.moves.is_empty() && !core::mem::replace(&mut frame.has_tried_open, true) {
+            frame.moves = search.open_moves(frame);
+        }
+        let Some((call, register)) = frame.moves.pop() else {
+            frame.call.into_iter().for_each(|call| search.is_taken[call] = false);
+            stack.pop();
+            continue;
+        };
+        let Some(less) = left.checked_sub(1) else { return Verdict::Undecided };
+        *left = less;
+        let (taken, before_open) = (frame.taken ^ digest(&call), (call >= search.answered).then_some(frame.register));
+        if visited.insert(digest(&(taken, register, before_open)), 0_u64).is_none() {
+            search.is_taken[call] = true;
+            let next = search.frame(Some(call), register, before_open, frame.first, taken);
+            stack.push(next);
+        }
+    }
+    let culprit = search.calls.iter().find(|call| call.answered == furthest);
+    let said = culprit.map(|call| describe(call.invoked)).unwrap_or_default();
+    Verdict::NotLinearizable(format!("{said}, and no order of the operations on {key} explains that"))
+}
+
+impl<'a> Search<'a> {
+    fn new(operations: &[&'a Invoked]) -> Self {
+        let all = || operations.iter().filter_map(|invoked| Call::of(invoked));
+        let mut calls: Vec<_> = all().filter(|call| call.answered < u64::MAX).collect();
+        let (answered, mut values) = (calls.len(), BTreeMap::new());
+        calls.extend(all().filter(|call| call.answered == u64::MAX && call.change != Change::Nothing));
+        for invoked in operations {
+            if let Some(Answer::Item(Some(item))) = &invoked.answer {
+                values.insert(item.revision, &item.value[..]);
+            }
+        }
+        Self { is_taken: vec![false; calls.len()], calls, answered, values }
+    }
+
+    /// A frame with the moves of the answered calls.
+    fn frame(
+        &self,
+        call: Option<usize>,
+        register: Register<'a>,
+        before_open: Option<Register<'a>>,
+        first: usize,
+        taken: u64,
+    ) -> Frame<'a> {
+        let mut waiting = (first..self.answered).filter(|call| !self.is_taken[*call]).peekable();
+        let (first, mut deadline, mut moves) = (waiting.peek().copied().unwrap_or(self.answered), u64::MAX, Vec::new());
+        while let Some(next) = waiting.next_if(|next| self.calls[*next].invoked.order < deadline) {
+            deadline = deadline.min(self.calls[next].answered);
+            self.add_moves(next, register, before_open, &mut moves);
+        }
+        // A call that only looks, and fits now, loses nothing by going first.
+        let is_forced = |(call, after): &&(usize, Register<'_>)| *after == register && self.calls[*call].only_looks();
+        let forced = moves.iter().find(is_forced).copied();
+        quorumscope_core::few::sort(&mut moves, |a, b| a.1.highest > b.1.highest);
+        let (moves, has_tried_open) = (forced.map_or(moves, |forced| vec![forced]), forced.is_some());
+        Frame { call, register, before_open, first, deadline, taken, moves, has_tried_open }
+    }
+
+    /// The moves of the open calls. Of equal operations, one stands for all.
+    fn open_moves(&self, frame: &Frame<'a>) -> Vec<(usize, Register<'a>)> {
+        let mut moves: Vec<(usize, Register<'a>)> = Vec::new();
+        for (place, call) in self.calls.iter().enumerate().skip(self.answered) {
+            let is_same = |(other, _): &(usize, _)| self.calls[*other].invoked.operation == call.invoked.operation;
+            if !self.is_taken[place] && call.invoked.order < frame.deadline && !moves.iter().any(is_same) {
+                self.add_moves(place, frame.register, frame.before_open, &mut moves);
+            }
+        }
+        moves
+    }
+
+    fn add_moves(
+        &self,
+        place: usize,
+        register: Register<'a>,
+        before_open: Option<Register<'a>>,
+        moves: &mut Vec<(usize, Register<'a>)>,
+    ) {
+        let call = &self.calls[place];
+        let overwrites = !call.only_looks() && call.change != Change::Renew;
+        // The open write before it was needless if this one fits without it.
+        if !(overwrites && before_open.is_some_and(|before| !self.outcomes(call, before).is_empty())) {
+            moves.extend(self.outcomes(call, register).into_iter().map(|after| (place, after)));
+        }
+    }
+
+    /// The registers that a call can leave. The value may have expired, and an unknown revision may be one that it names.
+    fn outcomes(&self, call: &Call<'a>, register: Register<'a>) -> Vec<Register<'a>> {
+        let mut found = vec![register];
+        if register.may_expire {
+            found.push(register.emptied());
+        }
+        if let (Some(value), None) = (register.value, register.revision) {
+            for revision in call.named_revisions() {
+                let is_plain = register.is_plain && revision <= 1;
+                if is_plain
+                    || revision > register.highest && self.values.get(&revision).is_none_or(|read| *read == value)
+                {
+                    found.push(Register {
+                        revision: Some(revision),
+                        highest: register.highest.max(revision),
+                        ..register
+                    });
+                }
+            }
+        }
+        found.into_iter().filter_map(|register| call.apply(register)).collect()
+    }
+}
+
+impl Register<'_> {
+    fn emptied(self) -> Self {
+        Self { highest: self.highest, ..Self::default() }
+    }
+}
+
+impl<'a> Call<'a> {
+    fn of(invoked: &'a Invoked) -> Option<Self> {
+        let AnyCommand::Kv(operation) = &invoked.operation else { return None };
+        let put = |value, ttl| if ttl == Some(Span(0)) { Change::Remove } else { Change::Put(value, ttl.is_some()) };
+        let change = match operation {
+            Operation::Get { .. } | Operation::Read { .. } => Change::Nothing,
+            Operation::Set { value, .. } => put(value.as_bytes(), None),
+            Operation::SetFor { value, ttl, .. } => put(value.as_bytes(), Some(*ttl)),
+            Operation::Delete { .. } => Change::Remove,
+            Operation::Update(update) => match &update.action {
+                Action::Set { value, ttl } => put(value, *ttl),
+                Action::Delete | Action::Renew { ttl: Span(0) } => Change::Remove,
+                Action::Renew { .. } => Change::Renew,
+            },
+        };
+        let condition = if let Operation::Update(update) = operation { &update.condition } else { &ALWAYS };
+        let answered = if let Outcome::Answered { order, .. } = invoked.outcome { order } else { u64::MAX };
+        Some(Self { invoked, change, condition, is_plain: !has_revision(invoked), answered })
+    }
+
+    fn written(&self) -> Option<Written> {
+        if let Some(Answer::Written { written, .. }) = self.invoked.answer { Some(written) } else { None }
+    }
+
+    fn only_looks(&self) -> bool {
+        self.change == Change::Nothing || self.written().is_some_and(|written| !matches!(written, Written::Done { .. }))
+    }
+
+    /// The revisions that its condition and its answer may attribute to the value before it.
+    fn named_revisions(&self) -> Vec<u64> {
+        match (&self.invoked.answer, self.written()) {
+            (Some(Answer::Item(Some(item))), _) => vec![item.revision],
+            (_, Some(Written::Unmet { current: Some(revision) })) => vec![revision],
+            (_, Some(Written::Done { revision, .. })) if self.change == Change::Renew => vec![revision],
+            _ => match &self.condition.one_of {
+                Some(Revisions::These(these)) => these.clone(),
+                Some(Revisions::Any) | None => Vec::new(),
+            },
+        }
+    }
+
+    /// The register afterwards, if this one explains the answer. An open call must take effect.
+    fn apply(&self, register: Register<'a>) -> Option<Register<'a>> {
+        let current = register.value.map(|_| register.revision.unwrap_or(UNLISTED));
+        let holds = self.condition.holds(current);
+        let runs = holds && (current.is_some() || self.change != Change::Renew);
+        let (fits, revision) = match (&self.invoked.outcome, &self.invoked.answer) {
+            (_, Some(Answer::Item(item))) => {
+                let read = item.as_ref().map(|item| (&item.value[..], item.revision));
+                (read == register.value.zip(current), None)
+            }
+            (_, Some(Answer::Written { written, .. })) => match *written {
+                Written::Unmet { current: said } => (!holds && said == current, None),
+                Written::NoKey => (holds && current.is_none(), None),
+                Written::Full => (holds, None),
+                Written::Done { revision, .. } if self.change == Change::Renew => {
+                    (runs && current == Some(revision), None)
+                }
+                Written::Done { revision, existed } => {
+                    let rises = revision > register.highest || revision == 0;
+                    (runs && existed == current.is_some() && rises, Some(revision))
+                }
+            },
+            (Outcome::Answered { before, .. }, _) => (before.as_deref().map(str::as_bytes) == register.value, None),
+            (Outcome::Open | Outcome::Refused, _) => (runs, None),
+        };
+        let highest = register.highest.max(revision.unwrap_or(0));
+        // A store of an older format answers with revision 0.
+        let (is_plain, revision) = (self.is_plain || revision == Some(0), revision.filter(|revision| *revision > 0));
+        fits.then(|| match self.change {
+            Change::Put(value, may_expire) if !self.only_looks() => {
+                Register { value: Some(value), revision, is_plain, may_expire, highest }
+            }
+            Change::Remove if !self.only_looks() => Register { highest, ..Register::default() },
+            Change::Renew if !self.only_looks() => Register { may_expire: true, ..register },
+            Change::Nothing | Change::Put(..) | Change::Remove | Change::Renew => register,
+        })
+    }
+}
+
+fn digest(value: &impl Hash) -> u64 {
+    let mut chain = Chain::new();
+    value.hash(&mut chain);
+    chain.finish()
+}
+
+fn describe(Invoked { client, number, operation, outcome, answer, .. }: &Invoked) -> String {
+    let said = match (answer, outcome) {
+        (Some(Answer::Written { written, .. }), _) => written.to_string(),
+        (Some(Answer::Item(Some(item))), _) => item.to_string(),
+        (_, Outcome::Answered { before: Some(value), .. }) => value.clone(),
+        _ => "nothing".into(),
+    };
+    format!("{client}{number} {operation} answered \"{said}\"")
+}
+
+#[cfg(test)]
+#[path = "swap_tests.rs"]
+mod tests;

@@ -1,0 +1,111 @@
+//! The simulator's clients against a real store, and against stores with a fault.
+
+use quorumscope_core::machine::StateMachine as _;
+use quorumscope_core::machine::any::{AnyCommand, MachineKind};
+use quorumscope_core::machine::kv::{Answer, Condition, Item, KeyValue, Operation, Written};
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Span, Time, Wall};
+
+use crate::check::linearizable::{History, Verdict, check};
+use crate::sim::client::Client;
+use crate::sim::{ClientSetup, Workload};
+
+const BUDGET: u64 = 200_000;
+
+/// Eight clients overlap. One operation in 25 loses its request or its answer. `tamper` changes what the store executes.
+fn run(seed: u64, steps: u64, ttl: Option<(Span, Span)>, tamper: fn(&mut Operation)) -> History {
+    let (mut rng, mut store, mut history) = (Rng::new(seed, 1), KeyValue::default(), History::default());
+    let workload = Workload { swaps: true, ttl, ..Workload::of(0, 1, (Span(0), Span(0))) };
+    let new = |id| (Client::new(ClientSetup::by_hand(ClientId(id)), seed, NodeId(1)), None, None);
+    let mut clients: Vec<(Client, Option<AnyCommand>, Option<Answer>)> = (1..=8).map(new).collect();
+    for step in 1..=steps {
+        let (client, asked, answer) = &mut clients[usize::try_from(rng.below(8)).unwrap()];
+        let id = client.setup.id;
+        match (asked.take(), answer.take()) {
+            (None, _) => {
+                let command = client.draw_command(MachineKind::Kv, &workload);
+                client.last.0 += 1;
+                history.invoke(Time(step), id, client.last, command.clone());
+                *asked = Some(command);
+            }
+            (Some(_), _) if rng.below(50) == 0 => {}
+            (Some(command), None) => {
+                let AnyCommand::Kv(mut operation) = command.clone() else { unreachable!("the machine is the store") };
+                tamper(&mut operation);
+                *answer = Answer::decode(&store.apply(LogIndex(step), Wall(step), &operation.encode()));
+                *asked = Some(command);
+            }
+            (Some(command), Some(answer)) => {
+                client.learn(&command, &answer);
+                history.answer_with(Time(step), id, client.last, answer);
+            }
+        }
+    }
+    history
+}
+
+/// Operations that follow each other. One without an answer stays open.
+fn verdict(calls: &[(&str, Option<Answer>)]) -> Verdict {
+    let mut history = History::default();
+    for (number, (text, answer)) in (1..).map(RequestNumber).zip(calls) {
+        history.invoke(Time(0), ClientId(1), number, Operation::from_text(text).unwrap().into());
+        answer.iter().for_each(|answer| history.answer_with(Time(0), ClientId(1), number, answer.clone()));
+    }
+    check(&history, BUDGET)
+}
+
+#[test]
+fn the_histories_of_the_real_store_are_linearizable() {
+    for seed in 0..40 {
+        let ttl = (seed % 2 == 0).then_some((Span(1), Span(30)));
+        assert_eq!(check(&run(seed, 900, ttl, |_| {}), BUDGET), Verdict::Linearizable, "seed {seed}");
+    }
+    let long = run(0, 30_000, None, |_| {});
+    assert_eq!([check(&long, BUDGET), check(&long, 100)], [Verdict::Linearizable, Verdict::Undecided]);
+}
+
+#[test]
+fn a_store_that_ignores_conditions_is_caught() {
+    let ignore = |operation: &mut Operation| {
+        if let Operation::Update(update) = operation {
+            update.condition = Condition::default();
+        }
+    };
+    for seed in 0..20 {
+        assert!(matches!(check(&run(seed, 300, None, ignore), BUDGET), Verdict::NotLinearizable(_)), "seed {seed}");
+    }
+}
+
+#[test]
+fn each_wrong_answer_is_caught_and_an_open_write_explains_one_revision() {
+    let written = |written| Some(Answer::Written { written, previous: None });
+    let done = |revision, existed| written(Written::Done { revision, existed });
+    let unmet = |revision| written(Written::Unmet { current: Some(revision) });
+    let item =
+        |value: &'static str, revision| Some(Answer::Item(Some(Item { value: value.into(), revision, expires: None })));
+    let first = || ("set x = 1 if absent", done(4, false));
+    let open = || ("set x = 2 if revision 4", None);
+    assert_eq!(
+        verdict(&[first(), open(), ("delete x if revision 4", unmet(6)), ("read x", item("2", 6))]),
+        Verdict::Linearizable
+    );
+    assert_eq!(
+        verdict(&[first(), ("set x = 2 if revision 4", done(6, true)), ("set x = 3 if revision 4", done(8, true))]),
+        Verdict::NotLinearizable(format!(
+            "c1{} set x = 3 if revision 4 answered \"revision 8\", and no order of the operations on x explains that",
+            RequestNumber(3)
+        ))
+    );
+    for wrong in [
+        vec![first(), ("set x = 2 if revision 4", unmet(4))],
+        vec![first(), ("delete x", done(6, true)), ("set x = 1", done(4, false))],
+        vec![first(), ("read x", item("1", 6))],
+        vec![first(), ("read x", Some(Answer::Item(None)))],
+        vec![first(), ("renew x for 5 ms", done(6, true))],
+        vec![first(), open(), ("read x", item("2", 6)), ("read x", item("1", 4))],
+        vec![first(), open(), ("read x", item("2", 6)), ("delete x if revision 6", unmet(8))],
+        vec![first(), ("set x = 2 if absent", None), ("read x", item("2", 6))],
+    ] {
+        assert!(matches!(verdict(&wrong), Verdict::NotLinearizable(_)), "{wrong:?}");
+    }
+}

@@ -1,0 +1,246 @@
+//! Revisions, conditions, lists and watches of a sharded node.
+//!
+//! An update goes to the group that serves its key. Lists and watches read this node's own replicas, after a barrier in
+//! each group has made them fresh.
+//!
+//! Older releases cannot apply an update. Older data folders therefore get the plain writes, until a request needs more
+//! and all members offer the newer format. The first such request raises the format.
+
+use core::fmt;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+
+use quorumscope_core::machine::kv::{
+    Action, Changes, Condition, Cursor, Item, List, Page, REVISIONS_FORMAT, Update, WatchError,
+};
+use quorumscope_core::types::{NodeId, RequestNumber, Span, Wall};
+use quorumscope_federation::shard::{
+    Across, Answer, Command, Group, GroupId, Map, Query, Question, Session, Slot, Write,
+};
+use tokio::sync::{oneshot, watch};
+use tokio::time::{Instant, timeout_at};
+
+use super::event_loop::Control;
+use super::{Failed, Handle, number};
+use crate::groups::Groups;
+use crate::os::clock::unix_now_us;
+use crate::setup::config::NodeConfig;
+
+/// A kind of keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Scope {
+    Sharded,
+    Global,
+    Local,
+}
+
+/// What the handles share with the event loop.
+#[derive(Debug)]
+pub(crate) struct Shared {
+    node: NodeId,
+    shards: u16,
+    /// Whether this node's settings allow the newer format.
+    offers: bool,
+    /// Whether the logs may take entries that older releases cannot apply.
+    is_upgraded: AtomicBool,
+    /// Whether all members offer that format.
+    may_upgrade: AtomicBool,
+    /// Whether this node's stores were told to raise their format.
+    is_raised: AtomicBool,
+    /// Signals that a group has applied entries.
+    pub(super) applied: watch::Sender<()>,
+}
+
+/// Reads the replicas on the event loop.
+pub(super) struct Look(pub(super) Box<Reader>);
+
+type Reader = dyn FnOnce(&Groups<Group>) + Send;
+
+impl fmt::Debug for Look {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Look")
+    }
+}
+
+impl Handle {
+    /// Changes a key if the condition holds. The answer is `Written`, `NoSession` or `Outdated`.
+    pub(crate) async fn update(
+        &self,
+        scope: Scope,
+        update: Update,
+        request: Option<(Session, RequestNumber)>,
+        deadline: Instant,
+    ) -> Result<(GroupId, Answer), Failed> {
+        let route = self.route(scope, &update.key);
+        let is_plain = !self.is_upgraded() && update.condition == Condition::default();
+        let command = match update.action {
+            Action::Set { value, ttl: None } if is_plain && str::from_utf8(&value).is_ok() => {
+                Command::Write(Write { key: update.key, value: Some(value), request })
+            }
+            Action::Delete if is_plain => Command::Write(Write { key: update.key, value: None, request }),
+            _ if self.may_upgrade() => Command::Update(Box::new(update), request),
+            _ => return Err(Failed::OldFormat),
+        };
+        self.ask(route, Question::Command(command), deadline).await
+    }
+
+    /// A linearizable read.
+    pub(crate) async fn get(
+        &self,
+        scope: Scope,
+        key: String,
+        deadline: Instant,
+    ) -> Result<(GroupId, Option<Item>), Failed> {
+        match self.ask(self.route(scope, &key), Question::Query(Query::Read(key)), deadline).await? {
+            (group, Answer::Item(item)) => Ok((group, item)),
+            _ => Err(Failed::Unknown),
+        }
+    }
+
+    /// One page of keys. Each key's value is as fresh as a get's.
+    pub(crate) async fn list(&self, scope: Scope, list: List, deadline: Instant) -> Result<Page, Failed> {
+        self.settled(scope, move |across| across.list(&list), deadline).await
+    }
+
+    /// The cursor after all writes that were answered before the call.
+    pub(crate) async fn cursor(&self, scope: Scope, deadline: Instant) -> Result<Cursor, Failed> {
+        let upgraded = self.look(scope, |across| across.0.iter().map(|store| store.is_upgraded()).collect::<Vec<_>>());
+        let upgraded = upgraded.await.ok_or(Failed::Stopped)?;
+        for (group, _) in self.groups(scope).into_iter().zip(upgraded).filter(|(_, is_upgraded)| !is_upgraded) {
+            if !self.may_upgrade() {
+                return Err(Failed::OldFormat);
+            }
+            // Nothing that a client asked for is in doubt.
+            let refusal = |failed| if failed == Failed::Unknown { Failed::NoLeader } else { failed };
+            self.ask(|_| group, Question::Command(Command::Upgrade), deadline).await.map_err(refusal)?;
+        }
+        self.settled(scope, |across| across.cursor(), deadline).await
+    }
+
+    /// Waits until the cursor can move, and returns the next changes. `None`: the node has stopped.
+    pub(crate) async fn changes(
+        &self,
+        scope: Scope,
+        prefix: &str,
+        after: &Cursor,
+    ) -> Option<Result<Changes, WatchError>> {
+        let mut applied = self.shared.applied.subscribe();
+        loop {
+            match self.changes_now(scope, prefix, after).await? {
+                Ok(run) if run.next == *after => self.until_applied(&mut applied).await?,
+                result => return Some(result),
+            }
+        }
+    }
+
+    /// Whether a watch can begin at this cursor. `None`: the node has stopped.
+    pub(crate) async fn check_cursor(&self, scope: Scope, cursor: &Cursor) -> Option<Result<(), WatchError>> {
+        Some(self.changes_now(scope, "\0", cursor).await?.map(drop))
+    }
+
+    /// The time that a value has left to live, by this node's wall clock.
+    #[expect(clippy::unused_self, reason = "the handles of both sorts of node have the same methods")]
+    pub(crate) fn remaining(&self, item: &Item) -> Option<Span> {
+        item.remaining(Wall(unix_now_us()))
+    }
+
+    /// Whether the logs take entries that older releases cannot apply.
+    pub(crate) fn is_upgraded(&self) -> bool {
+        self.shared.is_upgraded.load(Relaxed)
+    }
+
+    fn may_upgrade(&self) -> bool {
+        self.is_upgraded() || self.shared.may_upgrade.load(Relaxed)
+    }
+
+    fn groups(&self, scope: Scope) -> Vec<GroupId> {
+        match scope {
+            Scope::Sharded => (1..=self.shared.shards).map(GroupId::Shard).collect(),
+            Scope::Global => vec![GroupId::Global],
+            Scope::Local => vec![GroupId::Local(self.shared.node)],
+        }
+    }
+
+    fn route(&self, scope: Scope, key: &str) -> impl Fn(&Map) -> GroupId + use<> {
+        let (slot, node) = (Slot::of(key), self.shared.node);
+        move |map| match scope {
+            Scope::Sharded => map.group_of(slot),
+            Scope::Global => GroupId::Global,
+            Scope::Local => GroupId::Local(node),
+        }
+    }
+
+    /// Makes the replicas fresh, and reads them until no move is in the way.
+    async fn settled<T: Send + 'static>(
+        &self,
+        scope: Scope,
+        read: impl Fn(&Across<'_>) -> Option<T> + Clone + Send + 'static,
+        deadline: Instant,
+    ) -> Result<T, Failed> {
+        for group in self.groups(scope) {
+            self.ask(|_| group, Question::Query(Query::Barrier), deadline).await?;
+        }
+        let mut applied = self.shared.applied.subscribe();
+        loop {
+            if let Some(answer) = self.look(scope, read.clone()).await.ok_or(Failed::Stopped)? {
+                return Ok(answer);
+            }
+            let waited = timeout_at(deadline, self.until_applied(&mut applied)).await;
+            waited.map_err(|_| Failed::Moving)?.ok_or(Failed::Stopped)?;
+        }
+    }
+
+    async fn until_applied(&self, applied: &mut watch::Receiver<()>) -> Option<()> {
+        tokio::select! {
+            changed = applied.changed() => changed.ok(),
+            () = self.control.closed() => None,
+        }
+    }
+
+    async fn changes_now(&self, scope: Scope, prefix: &str, after: &Cursor) -> Option<Result<Changes, WatchError>> {
+        let (prefix, after) = (prefix.to_owned(), after.clone());
+        self.look(scope, move |across| across.changes(&prefix, &after)).await
+    }
+
+    async fn look<T: Send + 'static>(
+        &self,
+        scope: Scope,
+        read: impl FnOnce(&Across<'_>) -> T + Send + 'static,
+    ) -> Option<T> {
+        let (ids, (caller, answer)) = (self.groups(scope), oneshot::channel());
+        let look = move |groups: &Groups<Group>| {
+            let stores = ids.into_iter().filter_map(|id| groups.get(number(id))).map(|group| &group.machine().store);
+            drop(caller.send(read(&Across(stores.collect()))));
+        };
+        self.control.send(Control::Look(Look(Box::new(look)))).await.ok()?;
+        answer.await.ok()
+    }
+}
+
+impl Shared {
+    pub(super) fn new(config: &NodeConfig, shards: u16, groups: &Groups<Group>) -> Self {
+        let (node, offers) = (config.node.id, config.offered_format() >= REVISIONS_FORMAT);
+        let (is_upgraded, may_upgrade, is_raised, applied) = Default::default();
+        let shared = Self { node, shards, offers, is_upgraded, may_upgrade, is_raised, applied };
+        shared.review(groups);
+        shared
+    }
+
+    /// Decides which entries the logs may take. Once a group is upgraded, the older releases must refuse the folder.
+    pub(super) fn review(&self, groups: &Groups<Group>) {
+        let Some(global) = groups.get(number(GroupId::Global)).filter(|_| !self.is_raised.load(Relaxed)) else {
+            return;
+        };
+        if groups.iter().any(|(_, group)| group.machine().store.is_upgraded()) {
+            groups.iter().for_each(|(_, group)| group.writer.set_format(REVISIONS_FORMAT));
+            self.is_raised.store(true, Relaxed);
+            return self.is_upgraded.store(true, Relaxed);
+        }
+        let (peers, own) = (groups.peers().list(), global.disk().usage().format);
+        let others = global.raft().membership().members().filter(|member| *member != self.node);
+        let offer = |member| Some(peers.iter().find(|peer| peer.node == member)?.max_format? >= REVISIONS_FORMAT);
+        let offers: Vec<_> = others.map(offer).collect();
+        self.is_upgraded.store(own >= REVISIONS_FORMAT && !offers.contains(&Some(false)), Relaxed);
+        self.may_upgrade.store(self.offers && offers.iter().all(|offer| *offer == Some(true)), Relaxed);
+    }
+}
