@@ -137,8 +137,8 @@ pub fn operation(value: &JsValue, machine: MachineKind) -> Result<AnyCommand, Er
             let text = verbs.text("command")?.ok_or("the machine of this run takes { command: \"…\" }")?;
             return AnyCommand::read(machine, &text);
         }
-        if verbs.text("command")?.is_some() {
-            return AnyCommand::read(machine, "");
+        if let Some(text) = verbs.text("command")? {
+            return AnyCommand::read(machine, &text);
         }
         let verb = |name| verbs.read(name, "object", |member| member.is_object().then(|| member.clone()));
         let key = |of: &Members<'_>| of.text("key")?.ok_or_else(|| String::from("the key is missing"));

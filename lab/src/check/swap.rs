@@ -219,7 +219,9 @@ impl Register<'_> {
 impl<'a> Call<'a> {
     fn of(invoked: &'a Invoked) -> Option<Self> {
         let AnyCommand::Kv(operation) = &invoked.operation else { return None };
-        let put = |value, ttl| if ttl == Some(Span(0)) { Change::Remove } else { Change::Put(value, ttl.is_some()) };
+        let put = |value, ttl: Option<Span>| {
+            if ttl == Some(Span(0)) { Change::Remove } else { Change::Put(value, ttl.is_some()) }
+        };
         let change = match operation {
             Operation::Get { .. } | Operation::Read { .. } => Change::Nothing,
             Operation::Set { value, .. } => put(value.as_bytes(), None),

@@ -75,7 +75,7 @@ fn honest(scenario: &mut Scenario) {
     scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Byzantine { .. })));
 }
 
-const CASES: [Case; 73] = [
+const CASES: [Case; 74] = [
     ("late-heartbeat", "followers that keep what follows", |scenario| {
         scenario.rules_off.push(Rule::KeepMatchingSuffix);
     }),
@@ -126,6 +126,9 @@ const CASES: [Case; 73] = [
     }),
     ("workflow", "nobody who sends a change again", |scenario| {
         retell(scenario, |text| text.replace("v5 owner", "v6 owner"));
+    }),
+    ("compare-and-swap", "writes without conditions", |scenario| {
+        retell(scenario, |text| text.replace(" if absent", ""))
     }),
     ("cluster-state", "allocations that last", |scenario| retell(scenario, |text| text.replace(" for 1000", ""))),
     ("cluster-state", "controllers without epochs", |scenario| {
