@@ -6,6 +6,7 @@ mod operations;
 mod recovery;
 mod refusals;
 mod replacement;
+mod revisions;
 mod sorts;
 mod telemetry;
 

@@ -1,0 +1,121 @@
+//! Revisions below the REST API: upgrades of older folders, restores, and the handle of a sharded node.
+
+use std::time::Duration;
+
+use quorumscope_core::machine::kv::{Action, Condition, Cursor, Effect, List, Update, WatchError, Written};
+use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::types::Span;
+use quorumscope_federation::shard::{Answer, Command, GroupId, Question, Slot};
+use tempfile::TempDir;
+use tokio::time::Instant;
+
+use super::{PATIENCE, free_base, until};
+use crate::groups::shards::{self, Scope};
+use crate::setup::backup;
+use crate::setup::config::{NodeConfig, ProtocolKind};
+use crate::setup::keys::{self, Plan};
+use crate::{Daemon, Handle, NEWEST_FORMAT, ProposeError};
+
+/// The settings of a cluster's only node.
+fn generate(plan: Plan) -> (NodeConfig, TempDir) {
+    let dir = TempDir::new().unwrap();
+    let files = keys::generate(dir.path(), &Plan { nodes: 1, port: free_base(), ..plan }).unwrap();
+    let mut config = NodeConfig::load_with(&files[0], []).unwrap();
+    (config.node.segment_bytes, config.consensus.election_timeout) = (Some(1 << 20), Some(Duration::from_millis(150)));
+    (config, dir)
+}
+
+fn init_as(config: &NodeConfig, format: u8) {
+    let mut older = config.clone();
+    older.node.max_format = Some(format);
+    Daemon::init(&older).unwrap();
+}
+
+async fn write(node: &Handle, update: Update) -> u64 {
+    let updated = until(async || node.update(update.clone(), None).await.ok()).await;
+    let Written::Done { revision, .. } = updated.written else { panic!("{updated:?}") };
+    revision
+}
+
+#[tokio::test]
+async fn an_older_folder_takes_plain_writes_until_its_upgrade_and_conditions_afterwards() {
+    for protocol in [ProtocolKind::Raft, ProtocolKind::Pbft] {
+        let (config, _dir) = generate(Plan { protocol, ..Plan::default() });
+        init_as(&config, 2);
+        let daemon = Daemon::start(config).await.unwrap();
+        let node = daemon.node();
+        assert_eq!(write(node, Update::set("x", "old")).await, 0);
+        for needs_more in [Update::delete("x").when(Condition::exists()), Update::set("x", vec![0xff])] {
+            assert_eq!(node.update(needs_more, None).await, Err(ProposeError::OldFormat));
+        }
+        assert_eq!(node.check_cursor(&Cursor::after(0)).await, Some(Err(WatchError::OldFormat)));
+        node.raise_format(NEWEST_FORMAT).await.unwrap();
+        let listed = node.list(List { prefix: String::new(), after: None, limit: 9 }, ReadHow::Index).await.unwrap();
+        assert!(matches!(&listed.page.items[..], [(key, item)] if key == "x" && item.revision == 1));
+        let revision = write(node, Update::set("x", vec![0xff]).when(Condition::revision(1))).await;
+        assert_eq!(node.get("x".into(), ReadHow::Index).await.unwrap().item.unwrap().revision, revision);
+        let run = node.changes("", &listed.cursor).await.unwrap().unwrap();
+        assert!(matches!(&run.changes[..], [(change, _)] if change.revision == revision));
+    }
+}
+
+#[tokio::test]
+async fn two_restores_of_one_backup_hand_out_rising_revisions() {
+    let (config, _dir) = generate(Plan::default());
+    Daemon::init(&config).unwrap();
+    let daemon = Daemon::start(config).await.unwrap();
+    let kept = write(daemon.node(), Update::set("x", "1")).await;
+    let saved = backup::encode(ProtocolKind::Raft, &daemon.node().backup().await.unwrap());
+    let mut highest = write(daemon.node(), Update::set("x", "2")).await;
+    for _ in 0..2 {
+        let (config, _dir) = generate(Plan { backup: backup::name(&saved).ok(), ..Plan::default() });
+        Daemon::restore(&config, &saved).unwrap();
+        let daemon = Daemon::start(config).await.unwrap();
+        let revision = write(daemon.node(), Update::set("x", "3").when(Condition::revision(kept))).await;
+        assert!(revision > highest, "{revision} follows {highest}");
+        let last = daemon.node().update(Update::delete("x"), None).await.unwrap();
+        let Written::Done { revision, .. } = last.written else { panic!("{last:?}") };
+        assert_eq!(daemon.node().index_of(revision), last.index);
+        let stale = daemon.node().check_cursor(&Cursor::after(highest)).await;
+        assert!(matches!(stale, Some(Err(WatchError::Gone { .. }))));
+        highest = revision;
+    }
+}
+
+#[tokio::test]
+async fn an_older_sharded_folder_rises_on_demand_and_a_watcher_hears_an_expiry_after_a_move() {
+    let (config, _dir) = generate(Plan { shards: Some(2), ..Plan::default() });
+    init_as(&config, 2);
+    let launched = shards::start(&config, 2).await.unwrap();
+    let (node, deadline) = (&launched.handle, Instant::now() + PATIENCE);
+    let write = async |update| match node.update(Scope::Sharded, update, None, deadline).await {
+        Ok((group, Answer::Written(Written::Done { revision, .. }))) => (group, revision),
+        other => panic!("{other:?}"),
+    };
+    let (_, first) = write(Update::set("abc", "old")).await;
+    assert!(!node.is_upgraded());
+    let mut cursor = node.cursor(Scope::Sharded, deadline).await.unwrap();
+    let lease = Update {
+        action: Action::Set { value: "new".into(), ttl: Some(Span::from_secs(900)) },
+        ..Update::delete("abc")
+    };
+    let (_, token) = write(lease.when(Condition::revision(first))).await;
+    node.ask(|_| GroupId::Global, Question::Command(Command::Move(Slot::of("abc"), 1)), deadline).await.unwrap();
+    let is_moved = |(group, _): &(GroupId, _)| *group == GroupId::Shard(1);
+    let (_, item) = until(async || node.get(Scope::Sharded, "abc".into(), deadline).await.ok().filter(is_moved)).await;
+    let page = node.list(Scope::Sharded, List { prefix: "a".into(), after: None, limit: 9 }, deadline).await.unwrap();
+    assert_eq!(page.items, [("abc".into(), item.clone().unwrap())]);
+    assert!(item.unwrap().expires.is_some());
+    let renewal = Update { action: Action::Renew { ttl: Span(1_000) }, ..Update::delete("abc") };
+    assert_eq!(write(renewal).await, (GroupId::Shard(1), token));
+    let mut heard = Vec::new();
+    while heard.len() < 2 {
+        let run = node.changes(Scope::Sharded, "a", &cursor).await.unwrap().unwrap();
+        heard.extend(run.changes.into_iter().map(|(change, _)| change.effect));
+        cursor = run.next;
+    }
+    assert_eq!(heard, [Effect::Set("new".into()), Effect::Expired]);
+    let is_raised =
+        |groups: &Vec<shards::Status>| groups.iter().all(|it| it.reading.disk.usage().format == NEWEST_FORMAT);
+    until(async || node.status().await.ok().filter(is_raised)).await;
+}
