@@ -33,8 +33,10 @@ pub(crate) mod packet;
 pub(crate) mod propose;
 pub(crate) mod protocols;
 mod relay;
+pub(crate) mod relief;
 pub(crate) mod replica;
 mod requests;
+pub(crate) mod room;
 pub(crate) mod settings;
 pub(crate) mod signatures;
 
@@ -179,6 +181,7 @@ impl Node {
             peers,
             writer,
             disk,
+            rooms: room::Rooms::new(node),
             made,
             patience,
             log_limit,

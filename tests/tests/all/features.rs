@@ -254,6 +254,7 @@ const CASES: [Case; 74] = [
     ("answer-twice", "a leader that answers once", |scenario| {
         scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::AnswerTwice(_))));
     }),
+    ("wrong-clock", "a leader that trusts its clock", |scenario| scenario.rules_off.push(Rule::MajorityConfirmsTime)),
     ("unknown-outcome", "a client that never gives up", |scenario| scenario.clients[0].attempts = 0),
     ("overload", "no bound on what is uncommitted", |scenario| {
         scenario.settings.raft.config.max_uncommitted_bytes = 1 << 20

@@ -15,8 +15,10 @@
 mod across;
 #[cfg(test)]
 mod across_tests;
+mod backup;
 mod group;
 mod map;
+pub mod members;
 mod message;
 mod mover;
 mod sessions;
@@ -31,6 +33,7 @@ use quorumscope_core::types::NodeId;
 use serde::{Deserialize, Serialize};
 
 pub use across::Across;
+pub use backup::{Torn, join};
 pub use group::Group;
 pub use map::{MAX_RANGES, Map, Move, Refusal};
 pub use message::{Answer, Chunk, Command, Cursor, MoveId, Query, Question, Usage, Value, Verdict, Write};

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::types::LogIndex;
-use quorumscope_federation::shard::{Answer, GroupId, Map, Move, Mover, Query, Question, Rules, Usage};
+use quorumscope_federation::shard::{Answer, Command, GroupId, Map, Move, Mover, Query, Question, Rules, Usage};
 use quorumscope_federation::types::{decode, encode};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -64,7 +64,9 @@ impl Handle {
         let (kind, bytes, repeats) = match question {
             Question::Query(query) => (Kind::Read, encode(&query), true),
             Question::Command(command) => {
-                let (is_set, repeats) = (command.adds_data(), command.may_repeat());
+                // A move holds its range twice for a while.
+                let moves = matches!(command, Command::Move(..) | Command::Expect(..) | Command::Install(..));
+                let (is_set, repeats) = (command.adds_data() || moves, command.may_repeat());
                 (if is_set { Kind::Set } else { Kind::Command }, encode(&command), repeats)
             }
         };
