@@ -105,6 +105,7 @@ impl Profile {
                 attempts: [0, 0, 2, 0],
                 classes: [Class::Critical, Class::Critical, Class::Critical, Class::Relaxed],
                 varied: true,
+                swaps: true,
                 ..calm
             },
             Self::Byzantine => Plan { liars: Liars::UpToFaulty, jumps: false, ..Self::Heavy.plan() },
@@ -210,6 +211,8 @@ pub struct Plan {
     pub signer: Scheme,
     /// Whether the machine, sessions, times to live, classes, message limits and snapshot triggers vary by seed.
     pub varied: bool,
+    /// Whether the clients compare and swap in half of the varied runs of the key-value store.
+    pub swaps: bool,
     /// How many nodes lie.
     pub liars: Liars,
     /// The tricks of all liars. If this is empty, each liar draws its own.
@@ -313,6 +316,7 @@ impl Default for Plan {
             settings: Profile::None.settings(),
             signer: Scheme::Cheap,
             varied: false,
+            swaps: false,
             liars: Liars::None,
             tricks: Vec::new(),
             rules_off: Vec::new(),

@@ -127,6 +127,9 @@ const CASES: [Case; 74] = [
     ("workflow", "nobody who sends a change again", |scenario| {
         retell(scenario, |text| text.replace("v5 owner", "v6 owner"));
     }),
+    ("compare-and-swap", "writes without conditions", |scenario| {
+        retell(scenario, |text| text.replace(" if absent", ""))
+    }),
     ("cluster-state", "allocations that last", |scenario| retell(scenario, |text| text.replace(" for 1000", ""))),
     ("cluster-state", "controllers without epochs", |scenario| {
         retell(scenario, |text| text.replace("epoch 2 ", "epoch 1 "));

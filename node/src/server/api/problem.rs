@@ -125,6 +125,7 @@ impl From<ProposeError> for Problem {
             ProposeError::NoSession => (StatusCode::CONFLICT, "no-session"),
             ProposeError::NumberReused => (StatusCode::CONFLICT, "number-reused"),
             ProposeError::Forgotten => (StatusCode::CONFLICT, "forgotten"),
+            ProposeError::OldFormat => (StatusCode::CONFLICT, "old-format"),
             ProposeError::Waits => {
                 let detail = "an earlier attempt of this request still waits and may happen; repeat it later";
                 return Self::new(StatusCode::GATEWAY_TIMEOUT, "unknown-outcome", detail);
