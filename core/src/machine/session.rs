@@ -114,6 +114,11 @@ impl<S: StateMachine> Sessions<S> {
         &self.convicted
     }
 
+    /// Forgets all convictions. The nodes of a restored cluster have the old ids, but they are other nodes.
+    pub(crate) fn forget_convictions(&mut self) {
+        self.convicted.clear();
+    }
+
     /// How many sessions are open.
     #[must_use]
     pub fn open_count(&self) -> u64 {

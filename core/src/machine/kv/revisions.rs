@@ -49,6 +49,7 @@ enum Trailer {
 pub fn restored(backup: &Snapshot, index: LogIndex, floor: u64) -> Result<(Digest, Bytes), NotAState> {
     let mut state = Sessions::<KeyValue>::default();
     state.restore(&backup.data)?;
+    state.forget_convictions();
     let store = state.machine_mut();
     let first = store.revision_at(backup.meta.index).saturating_add(RESTORED_ABOVE).max(floor);
     store.origin = first.saturating_sub(index.0.saturating_mul(2));

@@ -46,6 +46,21 @@ fn the_first_piece_against_a_node_convicts_it_and_the_second_changes_nothing() {
 }
 
 #[test]
+fn a_restored_cluster_inherits_no_conviction() {
+    use crate::snapshot::{Snapshot, SnapshotMeta};
+    let mut sessions = Sessions::<KeyValue>::default();
+    decide(&mut sessions, 1, of_a_node(2), &decided::payload(&two_commits(1, [1, 2])));
+    assert_eq!(sessions.convicted().len(), 1);
+    let (index, membership) = (LogIndex(1), crate::membership::Membership::of(vec![NodeId(1)]));
+    let (term, log_time, digest) = (Term(1), Wall(1), sessions.snapshot_digest());
+    let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
+    let (_, data) =
+        crate::machine::kv::restored(&Snapshot { meta, data: sessions.snapshot() }, index, 0).expect("a state");
+    sessions.restore(&data).expect("a state");
+    assert_eq!(sessions.convicted(), []);
+}
+
+#[test]
 fn what_convicts_nobody_changes_nothing() {
     let mut sessions = Sessions::<KeyValue>::default();
     let before = sessions.digest();
