@@ -2,7 +2,7 @@
 //!
 //! Operators read the answer. No step of a protocol depends on it.
 
-use super::{Clocks, FRESH, TOLERANCE, ahead_us, apart, latest};
+use super::{Clocks, FRESH, TOLERANCE, ahead_us, latest};
 use crate::quorum::{faulty, majority};
 use crate::types::{NodeId, Now, Span, Wall};
 
@@ -16,7 +16,8 @@ pub struct Survey {
     pub skews_us: Vec<(NodeId, i64)>,
     /// How far the agreed time is ahead of that, after a majority has jumped back.
     pub lead: Span,
-    /// The voters that agreed on another time, if they are so many that no quorum accepts this node's stamps.
+    /// The voters that agreed on a later time, if they are so many that no quorum accepts this node's stamps. An earlier
+    /// time proves nothing, because the reading may be late.
     pub opposed_by: Vec<NodeId>,
 }
 
@@ -37,7 +38,7 @@ impl Clocks {
         let skews_us = nodes.filter_map(heard).map(|(node, reading)| (node, ahead_us(reading.wall, wall))).collect();
         let others = voters.iter().filter(|voter| **voter != self.node).filter_map(heard);
         let mut opposed_by: Vec<_> =
-            others.filter(|(_, reading)| apart(reading.floor, time) > TOLERANCE).map(|(node, _)| node).collect();
+            others.filter(|(_, reading)| reading.floor - time > TOLERANCE).map(|(node, _)| node).collect();
         if !self.stamps_are_checked || opposed_by.len() as u32 <= faulty(voters.len() as u32) {
             opposed_by.clear();
         }

@@ -170,7 +170,7 @@ fn a_leader_that_has_heard_no_majority_stays_at_the_time_of_its_log() {
 fn a_replica_names_the_voters_that_keep_it_from_a_quorum() {
     let mut room = Room::of(&[0; 4]);
     let now = room.now(0);
-    let other = Reading { wall: now.wall, floor: Wall(START - HOUR as u64) };
+    let other = Reading { wall: now.wall, floor: Wall(START + HOUR as u64) };
     for (peer, opposed) in [(1, vec![]), (2, vec![NodeId(1), NodeId(2)])] {
         room.nodes[0].as_mut().unwrap().hear(now.mono, NodeId(peer), other);
         assert_eq!(room.survey(0).opposed_by, opposed);

@@ -200,7 +200,7 @@ fn measure(survey: &Survey) -> Vec<(Finding, u64, Option<String>)> {
         Finding::Opposed => {
             let names: Vec<_> = survey.opposed_by.iter().map(NodeId::to_string).collect();
             format!(
-                "{} keep another time, so no quorum accepts this node's; set all wall clocks right",
+                "{} keep a later time, so no quorum accepts this node's; set all wall clocks right",
                 names.join(", ")
             )
         }
