@@ -9,7 +9,9 @@
 //!
 //! Left out: records for the page, edges, spans, and the repair of a damaged log from a peer.
 
+mod backup;
 pub mod federation;
+mod format;
 mod group;
 mod room;
 pub(crate) mod shards;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_core::entry::EntryKind;
-use quorumscope_core::machine::kv::KeyValue;
+use quorumscope_core::machine::kv::{self, KeyValue};
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft, raft};
@@ -16,13 +16,11 @@ use quorumscope_core::types::{LogIndex, NodeId, Term};
 use super::Daemon;
 use crate::groups::{federation, shards};
 use crate::node::{DaemonError, settings};
-use crate::setup::backup;
+use crate::setup::backup::groups::Saved;
+use crate::setup::backup::{self, RESTORED_ABOVE};
 use crate::setup::config::{NodeConfig, ProtocolKind, Role};
 use crate::storage::disk::{DiskStore, Durable};
 use crate::storage::store::StoreError;
-
-/// A restored cluster continues this far above its backup, so that no index that a client saw gets a second meaning.
-const RESTORED_ABOVE: u64 = 1 << 32;
 
 /// What is left of a retired node.
 #[derive(Clone, Debug)]
@@ -41,15 +39,15 @@ impl Daemon {
     /// # Errors
     /// The folder holds a store or cannot be written, or the node has to begin from a backup.
     pub fn init(config: &NodeConfig) -> Result<(), DaemonError> {
+        let joins = config.cluster.with_role(Role::Joining).contains(&config.node.id);
+        if config.cluster.backup.is_some() && !joins {
+            return Err(DaemonError::input("this cluster begins from a backup; use --restore with that file"));
+        }
         if config.cluster.agents.is_some() {
             return federation::init(config);
         }
         if let Some(count) = config.cluster.shards {
             return shards::init(config, count);
-        }
-        let joins = config.cluster.with_role(Role::Joining).contains(&config.node.id);
-        if config.cluster.backup.is_some() && !joins {
-            return Err(DaemonError::input("this cluster begins from a backup; use --restore with that file"));
         }
         if config.cluster.backup.is_some() && config.cluster.protocol.is_byzantine() {
             return super::founding::format(config, None);
@@ -80,9 +78,18 @@ impl Daemon {
                 "this node joins a running cluster and copies its state; format it without a backup",
             ));
         }
-        let (_, Snapshot { meta, data }) = backup::decode(backup).map_err(DaemonError::input)?;
-        let index = LogIndex(meta.index.0.saturating_add(RESTORED_ABOVE));
-        let meta = SnapshotMeta { index, term: Term(0), membership: settings::first_members(config), ..meta };
+        if let Some(saved) = Saved::decode(backup).map_err(DaemonError::input)? {
+            saved.check_shape(config.cluster.shards, &config.cluster.regions).map_err(DaemonError::input)?;
+            return match saved {
+                Saved::Shards { groups, .. } => shards::restore(config, &groups),
+                Saved::Federation { parts, .. } => federation::backup::restore(config, &parts),
+            };
+        }
+        let (_, old) = backup::decode(backup).map_err(DaemonError::input)?;
+        let index = LogIndex(old.meta.index.0.saturating_add(RESTORED_ABOVE));
+        let (digest, data) = kv::restored(&old, index, config.cluster.revision_floor()).map_err(DaemonError::input)?;
+        let meta =
+            SnapshotMeta { index, term: Term(0), membership: settings::first_members(config), digest, ..old.meta };
         match config.cluster.protocol {
             ProtocolKind::Raft => format::<raft::HardState>(config, Some(Snapshot { meta, data })),
             ProtocolKind::Paxos => format::<paxos::HardState>(config, Some(Snapshot { meta, data })),
@@ -97,11 +104,9 @@ impl Daemon {
     /// # Errors
     /// Without the `lost` nodes a majority remains, or the store cannot be read.
     pub fn retire(config: &NodeConfig, lost: &[NodeId]) -> Result<Retired, DaemonError> {
-        if config.cluster.agents.is_some() {
-            return Err(DaemonError::input("a federation has no backups; keep a majority of its voters"));
-        }
-        if config.cluster.shards.is_some() {
-            return Err(DaemonError::input("a sharded cluster has no backups; keep a majority of its nodes"));
+        if config.cluster.agents.is_some() || config.cluster.shards.is_some() {
+            let sort = config.cluster.sort();
+            return Err(DaemonError::Input(format!("a node of {sort} cannot be retired; restore a backup instead")));
         }
         if config.cluster.protocol != ProtocolKind::Raft {
             return Err(DaemonError::input("only a raft node can be retired; restore a backup instead"));

@@ -6,6 +6,7 @@ mod chaos;
 mod effects;
 mod faults;
 mod federation;
+mod groups;
 mod guards;
 mod logs;
 mod monitoring;
