@@ -9,6 +9,7 @@ use bytes::Bytes;
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::protocol::{Input, Outcome, ReadRequest};
 use quorumscope_core::types::{ClientId, LogIndex, Mono, NodeId, RequestNumber, Span};
+use quorumscope_federation::shard::members::{Change, Refused};
 use quorumscope_federation::shard::{Group, GroupId, Map, MoveId};
 use quorumscope_federation::types::decode;
 use serde::{Deserialize, Serialize};
@@ -16,7 +17,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
 use super::handle::{Handle, Status};
-use super::members::{self, Change, Progress, Refused, Wanted};
+use super::members::{self, Progress, Wanted};
 use super::{groups_of, number};
 use crate::groups::backup::Copied;
 use crate::groups::{self, Event, Groups};

@@ -27,7 +27,7 @@ use crate::storage::store::{Store as _, StoreError};
 pub(crate) use backup::restore;
 use event_loop::EventLoop;
 pub(crate) use handle::{Failed, Handle, Status};
-pub(crate) use members::{Change, Progress, Refused};
+pub(crate) use members::Progress;
 
 /// Each of up to 66 stores keeps a spare segment and a reserve.
 const SEGMENT_BYTES: u64 = 4 << 20;

@@ -6,12 +6,13 @@ use hyper::body::Incoming;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::types::NodeId;
 use quorumscope_federation::shard::GroupId;
+use quorumscope_federation::shard::members::{Change, Refused};
 use serde::Deserialize;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::Api;
-use crate::groups::shards::{Change, Failed, Progress, Refused};
+use crate::groups::shards::{Failed, Progress};
 use crate::server::api::admin::Named;
 use crate::server::api::body::{self, Response};
 use crate::server::api::problem::Problem;
@@ -66,6 +67,7 @@ impl Api {
                     answer["pending"] = json!(pending.iter().map(GroupId::to_string).collect::<Vec<_>>());
                     return Ok(body::json(&answer));
                 }
+                Progress::NotLeader(leader) => return Err(Problem::not_leader(leader)),
                 Progress::Asked if is_late => return Err(Failed::Unknown.into()),
                 Progress::Asked | Progress::Decided { .. } => sleep(POLL).await,
             }
@@ -92,15 +94,11 @@ impl Api {
 
 impl From<Refused> for Problem {
     fn from(refused: Refused) -> Self {
-        let not_yet = |detail: String| Self::unavailable("not-yet", detail);
         match refused {
-            Refused::NotLeader(leader) => Self::not_leader(leader),
-            Refused::Invalid(invalid) => Self::conflict("refused", invalid.to_string()),
-            Refused::NotConnected(node) => not_yet(format!("{node} is not connected; start it, and try again")),
-            Refused::Leaving(node, group) => not_yet(format!("{node} is still leaving {group}; try again")),
-            Refused::NoMajority(group) => not_yet(format!(
-                "the voters that stay would have no majority in {group}; start or remove the nodes that are down first"
-            )),
+            Refused::Invalid(_) => Self::conflict("refused", refused.to_string()),
+            Refused::NotConnected(_) | Refused::Leaving(..) | Refused::NoMajority(_) => {
+                Self::unavailable("not-yet", refused.to_string())
+            }
         }
     }
 }
