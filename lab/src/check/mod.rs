@@ -26,6 +26,7 @@ mod oracle;
 mod order;
 pub mod property;
 mod raft;
+mod swap;
 
 use std::sync::Arc;
 

@@ -81,7 +81,7 @@ pub(crate) fn forgetful(plan: Plan) -> Plan {
 /// Merges the plans of several rules into one.
 #[must_use]
 pub fn plan_for(rules: &[Rule]) -> Plan {
-    let plans = rules.iter().map(|rule| plan(*rule));
+    let plans = rules.iter().map(|rule| Plan { swaps: false, ..plan(*rule) });
     plans
         .reduce(|one, other| Plan {
             crashes: one.crashes.max(other.crashes),

@@ -117,7 +117,7 @@ fn configure(scenario: &mut Scenario, plan: &Plan, drawn: &Kind) {
     scenario.settings = settings.only(protocol);
     scenario.clients = clients(plan);
     if plan.varied {
-        drawn.vary(scenario);
+        drawn.vary(scenario, plan.swaps);
     }
     if !protocol.supports(Feature::EarlyAnswers) {
         let workloads = scenario.clients.iter_mut().filter_map(|client| client.workload.as_mut());

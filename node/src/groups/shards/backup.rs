@@ -46,7 +46,7 @@ pub(crate) fn restore(config: &NodeConfig, saved: &[Snapshot]) -> Result<(), Dae
     let mut groups = join(saved, shards)?;
     groups.push(Group::new(GroupId::Local(config.node.id), Settings::new(shards)));
     let highest = groups.iter().map(|group| group.store.revision).max().unwrap_or(0);
-    groups.iter_mut().for_each(|group| group.store.revision = highest.saturating_add(1 << 32));
+    groups.iter_mut().for_each(|group| group.store.restart_revisions(highest, config.cluster.revision_floor()));
     // The local group begins empty, at the index and the time of the global one.
     let all = groups_of(config.node.id, shards).zip(groups).zip(saved.iter().cycle());
     Ok(format::all(all.map(|((id, group), saved)| {

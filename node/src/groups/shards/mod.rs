@@ -9,6 +9,7 @@
 mod backup;
 mod event_loop;
 mod handle;
+mod keys;
 mod members;
 
 use quorumscope_core::protocols::raft::{self, HardState};
@@ -27,6 +28,7 @@ use crate::storage::store::{Store as _, StoreError};
 pub(crate) use backup::restore;
 use event_loop::EventLoop;
 pub(crate) use handle::{Failed, Handle, Status};
+pub(crate) use keys::Scope;
 pub(crate) use members::Progress;
 
 /// Each of up to 66 stores keeps a spare segment and a reserve.
@@ -56,7 +58,8 @@ pub(crate) async fn start(config: &NodeConfig, shards: u16) -> Result<Launched<H
     tracing::info!(%node, cluster, shards, incarnation = incarnation.0, %api, "started");
 
     let (peers, mut tasks) = (groups.peers().clone(), JoinSet::new());
-    let (handle, event_loop) = EventLoop::start(node, shards, groups, random_seed()?);
+    let shared = keys::Shared::new(config, shards, &groups);
+    let (handle, event_loop) = EventLoop::start(node, shards, groups, shared, random_seed()?);
     tasks.spawn(event_loop);
     Ok(Launched { handle, tasks, listener, peers })
 }
