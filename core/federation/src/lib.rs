@@ -1,7 +1,8 @@
 //! Agents that survive their machines.
 //!
-//! Two consensus groups of the core carry a federation. The *cluster group* decides which nodes are up and which node
-//! runs which agent. The *data group* holds each agent's history. This crate does no I/O and reads no clock.
+//! Three consensus groups of the core carry a federation. The *cluster group* decides which nodes are up and which node
+//! runs which agent. The *data group* holds each agent's history. A third group stores programs. This crate does
+//! no I/O and reads no clock.
 //!
 //! [`shard`] partitions keys and values over many groups. It shares only helpers with the rest.
 //!
@@ -11,6 +12,7 @@
 //! 2. [`scheduler`], [`detector`], [`topology`], [`join`] and [`agent`].
 //! 3. The state machines: [`cluster`] and [`data`].
 //! 4. [`node`]: a host, a failure detector, and the leader's work.
+//! 5. [`process`]: all that a node decides about its peers, its clients' calls and its disk.
 //!
 //! The crate `quorumscope-federation-lab` simulates and checks all of this.
 
@@ -23,6 +25,7 @@ pub mod data;
 pub mod detector;
 pub mod join;
 pub mod node;
+pub mod process;
 pub mod rules;
 pub mod scheduler;
 pub mod shard;

@@ -53,7 +53,7 @@ macro_rules! rules {
         /// Which rules hold. By default all do.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
         pub struct Rules {
-            off: u64,
+            off: u128,
         }
 
         impl Rules {
@@ -170,6 +170,48 @@ rules! {
     RegionOutlivesGateway = "region-outlives-gateway", Safety;
     /// A region whose cluster group does not answer its gateway becomes suspect.
     SilentRegionIsSuspect = "silent-region-is-suspect", Liveness;
+    /// A peer asks a group only about itself and within its role.
+    MayAsk = "may-ask", Safety;
+    /// A replica takes Raft's messages only from voters.
+    RaftFromVoters = "raft-from-voters", Safety;
+    /// A host takes a group's answers only from voters.
+    AnswersFromVoters = "answers-from-voters", Safety;
+    /// A voter takes probes and rumours only from members that are not in quarantine.
+    ProbesFromMembers = "probes-from-members", Liveness;
+    /// A host takes requests only from voters, which check the tokens of clients.
+    CallsFromVoters = "calls-from-voters", Safety;
+    /// A voter takes replies only from members that are not in quarantine.
+    RepliesFromMembers = "replies-from-members", Safety;
+    /// A voter repeats a call that gets no reply.
+    RepeatCalls = "repeat-calls", Liveness;
+    /// A node believes an announcement of the voters only from a voter.
+    VotersNameVoters = "voters-name-voters", Liveness;
+    /// A node without a lease that reaches no majority believes any node's announcement.
+    LostNodeListens = "lost-node-listens", Liveness;
+    /// A node also counts the voters that its own logs name.
+    LogNamesVoters = "log-names-voters", Liveness;
+    /// A node with a slow disk answers no probe.
+    SlowDiskIsSilent = "slow-disk-is-silent", Liveness;
+    /// A node with a slow disk renews no lease and refutes no suspicion.
+    SlowDiskNoLease = "slow-disk-no-lease", Liveness;
+    /// A node with a slow disk hands the cluster group over to another leader.
+    SlowLeaderYields = "slow-leader-yields", Liveness;
+    /// A host runs no request before it has the agent's program.
+    WaitForProgram = "wait-for-program", Safety;
+    /// A voter gives programs only to members that are not in quarantine.
+    ProgramsForMembers = "programs-for-members", Safety;
+    /// A host installs only a program that it has asked for.
+    InstallOnDemand = "install-on-demand", Safety;
+    /// A region asks the global groups only about itself and the agents that it holds.
+    RegionMayAsk = "region-may-ask", Safety;
+    /// A region takes its list of global agents only from its own gateway.
+    GatewayMayAsk = "gateway-may-ask", Liveness;
+    /// A gateway calls only global agents.
+    GlobalCallsOnly = "global-calls-only", Safety;
+    /// A gateway takes a reply only from the region that holds the agent.
+    RepliesFromHolder = "replies-from-holder", Safety;
+    /// An answer from the other level counts only for a question to that level.
+    AnswersByLevel = "answers-by-level", Safety;
 }
 
 /// A text that names no rule.

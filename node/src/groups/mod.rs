@@ -73,9 +73,6 @@ pub enum Event {
     Broken(GroupId, String),
 }
 
-/// Says whether a replica takes a message.
-pub type Guard = fn(&raft::Raft, &raft::Message) -> bool;
-
 /// The Raft groups of one node. Dropping it kills them.
 #[derive(Debug)]
 pub struct Groups<M> {
@@ -88,7 +85,6 @@ pub struct Groups<M> {
     groups: BTreeMap<GroupId, Group<M>>,
     /// The only nodes whose Raft messages count. `None` admits every peer.
     admitted: Option<Vec<NodeId>>,
-    guard: Guard,
     /// Signals a finished write or snapshot, or a new input.
     work: Arc<Notify>,
 }
@@ -117,17 +113,7 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
     #[must_use]
     pub fn new(node: NodeId, (peers, packets): (Peers, mpsc::Receiver<(NodeId, Bytes)>)) -> Self {
         let (clock, groups) = (Clock::since_epoch(0), BTreeMap::new());
-        Self {
-            node,
-            clock,
-            peers,
-            packets,
-            first: None,
-            groups,
-            admitted: None,
-            guard: |_, _| true,
-            work: Arc::default(),
-        }
+        Self { node, clock, peers, packets, first: None, groups, admitted: None, work: Arc::default() }
     }
 
     /// Starts a group from the image that its store gave when it was opened. It replaces a group of that number.
@@ -169,11 +155,6 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
     /// Drops the Raft messages of all other nodes from now on.
     pub fn admit_only(&mut self, nodes: Vec<NodeId>) {
         self.admitted = Some(nodes);
-    }
-
-    /// Drops each Raft message that `guard` refuses from now on.
-    pub fn guard(&mut self, guard: Guard) {
-        self.guard = guard;
     }
 
     /// This node's replica of a group.
@@ -234,6 +215,15 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
 
     /// Handles all that is ready, starts writes and sends messages. It never blocks.
     pub fn turn(&mut self, events: &mut Vec<Event>) {
+        self.turn_admitting(events, |_, _, _| true);
+    }
+
+    /// The same, but a replica takes a peer's message only if `admits` says so.
+    pub fn turn_admitting(
+        &mut self,
+        events: &mut Vec<Event>,
+        admits: impl Fn(NodeId, &raft::Raft, &raft::Message) -> bool,
+    ) {
         for _ in 0..PACKETS_PER_TURN {
             let Some((from, packet)) = self.first.take().or_else(|| self.packets.try_recv().ok()) else { break };
             match packet.split_first() {
@@ -241,7 +231,7 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
                 Some((&FOR_GROUP, rest)) if self.admitted.as_ref().is_none_or(|nodes| nodes.contains(&from)) => {
                     if let Ok((id, message)) = postcard::from_bytes::<(GroupId, raft::Message)>(rest)
                         && let Some(group) = self.groups.get_mut(&id)
-                        && (self.guard)(group.raft(), &message)
+                        && admits(from, group.raft(), &message)
                     {
                         group.step(self.clock.now(), Input::Receive { from, message }, events);
                     }

@@ -24,7 +24,7 @@ const IDLE_AFTER: Duration = Duration::from_millis(100);
 const SLOW_SYNC: Duration = Duration::from_millis(100);
 
 /// A write that waits this long marks a slow disk.
-pub(crate) const SLOW_DISK: Duration = Duration::from_secs(1);
+pub(crate) const SLOW_DISK: Duration = Duration::from_micros(quorumscope_federation::process::SLOW_DISK.0);
 
 /// A node stops if this many writes wait for its disk. The protocols' windows keep a working disk far below.
 const MAX_QUEUED_WRITES: usize = 65_536;

@@ -11,13 +11,20 @@ use crate::cluster::{Refusal, Voters};
 use crate::detector::{Probe, Verdict};
 use crate::types::{AgentId, Epoch, Seq, sender};
 
-/// One of the two consensus groups.
+/// One of the consensus groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Group {
     /// It decides nodes, placements and epochs.
     Cluster,
     /// It holds the histories of agents.
     Data,
+    /// It stores uploaded programs. A host asks it nothing.
+    Programs,
+}
+
+impl Group {
+    /// All groups, in the order of their numbers.
+    pub const ALL: [Self; 3] = [Self::Cluster, Self::Data, Self::Programs];
 }
 
 /// A command or a linearizable read, on its way to a voter of a group.
@@ -74,7 +81,7 @@ pub enum Message {
     TryData,
     /// The data group has answered the sender.
     DataAnswers,
-    /// The latest decision about the voters that the sender knows. The program passes on only a voter's word.
+    /// The latest decision about the voters that the sender knows. The process passes on only a voter's word.
     Voters(Voters),
 }
 

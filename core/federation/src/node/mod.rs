@@ -1,14 +1,14 @@
 //! One node of a federation, without I/O.
 //!
-//! A [`Node`] hosts agents, probes other nodes, and does the leader's work if it leads the cluster group. The program
-//! that runs it also runs the groups' protocols, on their voters. It calls [`Node::tick`] when the node's clock reaches
+//! A [`Node`] hosts agents, probes other nodes, and does the leader's work if it leads the cluster group. A
+//! [`Process`](crate::process::Process) runs it. That calls [`Node::tick`] when the node's clock reaches
 //! [`Node::next_tick`], passes messages to [`Node::receive`], calls [`Node::lead`], [`Node::deliver`] and
 //! [`Node::begin_turn`], and carries out the [`Effect`]s.
 //!
 //! A node stores nothing but the count of its starts. Its lease comes from a linearizable read of its [`View`], and it
 //! guards only reads from memory: the data group fences writes.
 //!
-//! The program must authenticate its peers. The groups believe the node number in a command.
+//! A node believes each message. The process decides whose messages reach it.
 
 mod copy;
 mod deliver;

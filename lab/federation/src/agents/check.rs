@@ -14,9 +14,11 @@ use quorumscope_federation::agent::{Answer, Fault, Runtime, State};
 use quorumscope_federation::cluster::{Agent, Cluster, ClusterGroup, Decision, Health, Role};
 use quorumscope_federation::data::{Command, DataGroup, MAILBOX, Memory, Operation, Outcome, Receipt, Record};
 use quorumscope_federation::node::{Group, Node, Reply, Request};
+use quorumscope_federation::process::Programs;
 use quorumscope_federation::types::{AgentId, Epoch, ProcessId, Resources, Seq, decode, digest, sender};
 
 use super::effects::Mailboxes;
+use super::programs::shipped;
 use super::restraint::Restraint;
 use crate::sim::Judge;
 
@@ -95,6 +97,15 @@ pub enum Invariant {
     /// Memory stays bounded.
     #[error("a mailbox refuses effects only when it is full, and keeps its limit")]
     MailboxFits,
+    /// No node gets round the tokens of clients.
+    #[error("each record is that of a client's request or of an effect")]
+    Requested,
+    /// Programs stay among the members.
+    #[error("no program goes to a node in quarantine, and a host installs only the programs of agents")]
+    Programs,
+    /// The script's promise.
+    #[error("a node whose disk hangs is declared down in time")]
+    HungDisk,
 }
 
 /// One agent's accepted records.
@@ -121,7 +132,7 @@ impl Model {
     }
 
     fn program(&self) -> &str {
-        self.spec.as_ref().map_or(PROGRAM, |(_, program)| program)
+        self.spec.as_ref().map_or(PROGRAM, |(_, program)| shipped(program))
     }
 
     fn last(&self) -> Seq {
@@ -135,13 +146,13 @@ pub struct Checker {
     pub cluster: Cluster,
     pub invited: BTreeSet<NodeId>,
     /// The members that each group has last committed.
-    pub members: [Option<Membership>; 2],
+    pub members: [Option<Membership>; 3],
     pub mailboxes: Mailboxes,
     /// The decisions that the world has not taken yet.
     pub decisions: Vec<Decision>,
     pub judge: Judge<Invariant>,
     /// For each group, the digest after each entry.
-    digests: [Vec<Digest>; 2],
+    digests: [Vec<Digest>; 3],
     owners: BTreeMap<(AgentId, Epoch), (NodeId, ProcessId)>,
     models: BTreeMap<AgentId, Model>,
     banned: BTreeSet<NodeId>,
@@ -158,7 +169,7 @@ impl Checker {
             runtime,
             cluster,
             invited,
-            members: [None, None],
+            members: [None, None, None],
             mailboxes: Mailboxes::default(),
             decisions: Vec::new(),
             judge,
@@ -185,7 +196,7 @@ impl Checker {
         self.models.get(&agent)?.records.last().map(|(record, state)| (record.seq, state.clone()))
     }
 
-    /// A digest of both groups' states after each of their entries.
+    /// A digest of the groups' states after each of their entries.
     pub fn digest(&self) -> Digest {
         digest(&self.digests)
     }
@@ -284,6 +295,10 @@ impl Checker {
                 state.apply(&record.change);
                 model.epoch = epoch;
                 model.records.push((record, state));
+                let is_requested = client == MAILBOX || self.requests.contains_key(&(client, number));
+                self.require(is_requested, Invariant::Requested, || {
+                    format!("no client has asked for {seq} of {agent}")
+                });
                 self.require(first, Invariant::AtMostOnce, || {
                     format!("request {number} of {client} ran again as {seq} of {agent}")
                 });
@@ -301,6 +316,13 @@ impl Checker {
             }
         }
         self.judge.check(self.mailboxes.compare(group.mail(), self.models.len() as u64));
+    }
+
+    /// A replica of the programs' group has applied an entry.
+    pub fn programs_applied(&mut self, entry: &Entry, programs: &Programs) {
+        if self.is_first(Group::Programs, entry.index, digest(&programs.0)) {
+            self.check_members(Group::Programs, entry);
+        }
     }
 
     /// A node has made a step.
@@ -351,6 +373,13 @@ impl Checker {
             self.require(*stale, Invariant::OneReader, || {
                 format!("{node} read {agent} in {epoch} after {other} had got {later}")
             });
+        }
+    }
+
+    /// A voter passes on the reply of another node. A read was checked when it left its host.
+    pub fn passed_on(&mut self, host: NodeId, asked: (ClientId, RequestNumber), reply: &Reply) {
+        if self.requests.get(&asked).is_some_and(|(request, _)| !request.read) {
+            self.replied((host, ProcessId::default()), asked, reply);
         }
     }
 

@@ -2,17 +2,20 @@
 //!
 //! A client has one open request. It stays with the host that answered last, so it finds a host that serves too long.
 //! After a timeout, a redirection or a stale read it sends the same request to another host.
+//!
+//! A *caller* is like the client of a native node. It keeps a connection to one voter, whose process finds the host and
+//! repeats the request. The caller tries another voter only if that process ends or loses its vote.
 
 use bytes::Bytes;
-use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Span, Time};
-use quorumscope_federation::node::{Message, Reply, Request};
+use quorumscope_core::types::{ClientId, Incarnation, NodeId, RequestNumber, Span, Time};
+use quorumscope_federation::node::{Reply, Request};
 use quorumscope_federation::types::{AgentId, Resources, Seq};
 use serde::{Deserialize, Serialize};
 
-use super::machine::Packet;
+use super::machine::{Packet, Site};
 use super::regions::ABROAD;
 use super::world::{Due, World};
-use crate::sim::OUTSIDE;
+use crate::sim::{LOOPBACK, OUTSIDE};
 
 const TIMEOUT: Span = Span::from_millis(400);
 const AFTER_REFUSAL: Span = Span::from_millis(50);
@@ -49,6 +52,16 @@ pub struct Client {
     /// The host that the last reply named.
     hint: Option<NodeId>,
     timer: Time,
+    is_caller: bool,
+    /// The start of the voter's process that has a caller's request.
+    connection: Option<Incarnation>,
+}
+
+impl Client {
+    /// A caller's voter, and the request that it has.
+    pub fn open_call(&self) -> Option<(NodeId, &Request)> {
+        self.connection.and(self.open.as_ref()).map(|(request, _)| (self.host, request))
+    }
 }
 
 impl World {
@@ -64,7 +77,7 @@ impl World {
     }
 
     /// Adds a client that sends its first request after this time.
-    pub fn add_client(&mut self, (agent, reads_ppm): (AgentId, u32), wait: Span) {
+    pub fn add_client(&mut self, (agent, reads_ppm): (AgentId, u32), is_caller: bool, wait: Span) {
         let place = self.clients.len();
         let (id, number, host) =
             (ClientId(self.first_client() + place as u64), RequestNumber(0), self.host_after(OUTSIDE));
@@ -80,6 +93,8 @@ impl World {
             host,
             hint: None,
             timer: self.sim.now,
+            is_caller,
+            connection: None,
         });
         self.set_timer(place, wait);
     }
@@ -87,6 +102,9 @@ impl World {
     pub fn on_client_timer(&mut self, place: usize) {
         if self.clients[place].timer != self.sim.now {
             return;
+        }
+        if self.clients[place].is_caller {
+            return self.call(place);
         }
         let next = self.host_after(self.clients[place].host);
         let client = &mut self.clients[place];
@@ -97,7 +115,7 @@ impl World {
         }
         let (request, began) = client.open.take().unwrap_or_else(|| (self.next_request(place), self.sim.now));
         let client = &mut self.clients[place];
-        let (host, packet) = (client.host, Packet::Node(Message::Request(request.clone())));
+        let (host, packet) = (client.host, Packet::Request(request.clone()));
         client.open = Some((request, began));
         self.send(OUTSIDE, host, packet);
         self.set_timer(place, TIMEOUT);
@@ -110,6 +128,7 @@ impl World {
         else {
             return;
         };
+        client.connection = None;
         client.stale = matches!(reply, Reply::Answered { stale: true, .. });
         let wait = match reply {
             Reply::Answered { seq, stale: false, .. } => {
@@ -136,6 +155,35 @@ impl World {
             Reply::Overloaded | Reply::TooLarge | Reply::Outdated => AFTER_REFUSAL,
         };
         self.set_timer(place, wait);
+    }
+
+    /// A connection loses nothing, so no fault of the network meets it.
+    fn call(&mut self, place: usize) {
+        let Client { id, number, host, connection, .. } = self.clients[place];
+        self.set_timer(place, TIMEOUT);
+        if connection.is_some() {
+            if connection == self.voting_process(host) {
+                return;
+            }
+            self.sim.after(LOOPBACK, Due::Packet(OUTSIDE, host, Packet::Cancel(id, number)));
+        }
+        let count = self.machines.len() as u32;
+        let mut nodes = (0..count).map(|step| NodeId((host.0 + step) % count + 1));
+        let voter = nodes.find_map(|node| Some((node, self.voting_process(node)?)));
+        let open = self.clients[place].open.take().unwrap_or_else(|| (self.next_request(place), self.sim.now));
+        let client = &mut self.clients[place];
+        client.connection = voter.map(|(_, start)| start);
+        if let Some((voter, _)) = voter {
+            client.host = voter;
+            self.sim.after(LOOPBACK, Due::Packet(OUTSIDE, voter, Packet::Call(open.0.clone())));
+        }
+        client.open = Some(open);
+    }
+
+    /// The start of a node's process, if its API takes calls.
+    fn voting_process(&self, node: NodeId) -> Option<Incarnation> {
+        let machine = self.machines.get((node.0 as usize).checked_sub(1)?).filter(|machine| !machine.gone)?;
+        machine.process.as_ref()?.votes(&Site(self, node)).then_some(machine.host.starts)
     }
 
     fn next_request(&mut self, place: usize) -> Request {

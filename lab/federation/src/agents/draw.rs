@@ -9,6 +9,7 @@ use quorumscope_federation::topology::Topology;
 use quorumscope_federation::types::{AgentId, Resources, Zone};
 
 use super::effects::DEVICE;
+use super::guards;
 use super::named::{self, SOURCE, TARGET, agent, room};
 use super::script::{Action, Invitation, Script, When};
 use crate::sim::{Dice, Disturbance, FOREVER, Nodes, Traffic};
@@ -43,10 +44,10 @@ impl Dice {
 }
 
 /// Four to seven nodes with little room, and 8 to 20 faults and commands in twelve seconds. Half of the scripts also
-/// change the voters, and a third have effects.
+/// change the voters, and a third have effects. In each script up to four disks stall.
 #[must_use]
 pub fn heavy(seed: u64) -> Script {
-    super::voters::add_changes(faults(seed))
+    guards::add_faults(super::voters::add_changes(faults(seed)))
 }
 
 fn faults(seed: u64) -> Script {
@@ -86,7 +87,10 @@ fn faults(seed: u64) -> Script {
         topology: Some(dice.pick([Topology::Mesh, Topology::HubAndSpoke, Topology::HubAndSpoke, Topology::Gossip])),
         latency: (Span(200), dice.millis(1, 40)),
         loss_ppm: dice.pick([0, 5_000, 30_000]),
+        sync: (Span(0), Span(0)),
         drift: true,
+        uploads: false,
+        callers: Vec::new(),
         agents: specs,
         // The first agent has a writer and a reader, which may stay with different hosts.
         clients: vec![
@@ -146,11 +150,12 @@ pub fn regions(seed: u64) -> Script {
     let mut dice = Dice(Rng::new(seed, 6));
     let (count, agents, lost) = (dice.number(3, 4), dice.number(1, 3), dice.number(1, 24));
     let region = |number: u32| {
-        let mut region = heavy(dice.0.bits());
+        let mut region = super::voters::add_changes(faults(dice.0.bits()));
         region.founders.iter_mut().for_each(|(_, capacity)| *capacity = capacity.more(small(8)));
         // A gateway knows only the first voters of its region.
         region.steps.retain(|(_, it)| !matches!(it, Action::Promote(_) | Action::Demote(_) | Action::LoseDisk(_)));
         region.steps.truncate(6);
+        region = guards::add_faults(region);
         if number == lost {
             let time = When::At(Time(0) + dice.millis(2_000, 10_000));
             region.steps = region.cluster_voters.iter().map(|voter| (time, Action::Crash(*voter, FOREVER))).collect();
@@ -173,7 +178,7 @@ pub fn regions(seed: u64) -> Script {
     let steps = (0..8 + seed % 13).filter_map(step).collect();
     let spec =
         |number| Spec { need: small(1), replicas: dice.pick([1, 1, 2]), data: vec![NodeId(count)], ..agent(number) };
-    Script {
+    guards::add_faults(Script {
         seed,
         agents: (1..=agents).map(spec).collect(),
         founders: (1..=count).map(|region| (Zone(region), small(dice.number(1, 3)))).collect(),
@@ -184,7 +189,7 @@ pub fn regions(seed: u64) -> Script {
         steps,
         regions,
         ..named::calm()
-    }
+    })
 }
 
 /// The steps at which a move's source and its target are killed.

@@ -13,7 +13,7 @@ use super::machine::{Machine, Packet};
 use super::named;
 use super::script::{Action, Invitation, Script};
 use super::world::{Due, World};
-use crate::sim::{self, FOREVER, Nodes, OUTSIDE};
+use crate::sim::{self, Drive, FOREVER, Nodes, OUTSIDE};
 
 /// The keys of a simulation are no secret.
 fn signer(node: NodeId) -> Ed25519Signer {
@@ -45,14 +45,16 @@ impl World {
         // Drift does the most harm at its bounds.
         let rate = 1_000_000 - DRIFT_PPM + DRIFT_PPM * if self.script.drift { self.sim.rng.below(3) } else { 1 };
         let config = Config { id, cluster_voters, data_voters, application, timing, rules, runtime };
-        self.machines.push(Machine::new(config, rate as u32));
+        let drive = Drive::new(self.script.sync, self.script.seed ^ u64::from(id.0) << 32);
+        self.machines.push(Machine::new(config, rate as u32, drive));
         let start = self.sim.now + self.sim.rng.span((Span(0), timing.detection.probe));
         self.sim.at(start, Due::Start(id));
     }
 
     /// The operator asks for the script's agents until they exist.
     pub fn spawn(&mut self) {
-        if self.cluster().born.0 % AgentId::GLOBAL.0 < self.script.agents.len() as u64 {
+        let are_missing = self.cluster().born.0 % AgentId::GLOBAL.0 < self.script.agents.len() as u64;
+        if are_missing && (!self.script.uploads || self.upload()) {
             self.operate(&Command::Spawn(self.script.agents.clone()));
         }
     }
@@ -61,9 +63,13 @@ impl World {
         let now = self.sim.now;
         let lasts = match action {
             Action::Crash(_, lasts) | Action::Pause { lasts, .. } => lasts,
-            Action::Upgrade(_) | Action::Skip(_) | Action::Promote(_) | Action::Demote(_) | Action::LoseDisk(_) => {
-                Span::from_secs(1)
-            }
+            Action::Stall(_, fault) => fault.lasts,
+            Action::Lie(..)
+            | Action::Upgrade(_)
+            | Action::Skip(_)
+            | Action::Promote(_)
+            | Action::Demote(_)
+            | Action::LoseDisk(_) => Span::from_secs(1),
             Action::Disturb(_)
             | Action::Restart(_)
             | Action::Cut(_)
@@ -90,7 +96,7 @@ impl World {
             Action::Restart(node) => {
                 self.machine(node)
                     .into_iter()
-                    .for_each(|machine| machine.gone &= machine.node.is_some() || machine.barred);
+                    .for_each(|machine| machine.gone &= machine.process.is_some() || machine.barred);
                 self.sim.at(now, Due::Start(node));
             }
             Action::Cut(zones) => self.cuts.extend(Some(zones).filter(|zones| !self.cuts.contains(zones))),
@@ -100,7 +106,7 @@ impl World {
                 self.script.agents.push(Spec { replicas, zone, data: Vec::new(), ..named::agent(number) });
                 self.spawn();
                 for reads_ppm in [0, 1_000_000] {
-                    self.add_client((AgentId(number.into()), reads_ppm), Span(0));
+                    self.add_client((AgentId(number.into()), reads_ppm), false, Span(0));
                 }
             }
             Action::Pause { node, lasts, timers_first } => {
@@ -128,6 +134,8 @@ impl World {
             Action::Promote(node) => self.operate(&Command::Promote(node)),
             Action::Demote(node) => self.operate(&Command::Demote(node)),
             Action::LoseDisk(node) => self.lose_disk(node),
+            Action::Stall(node, fault) => self.machine(node).into_iter().for_each(|it| it.host.drive.stall(now, fault)),
+            Action::Lie(node, lie) => self.lie(node, lie),
             Action::Upgrade(node) => {
                 self.script.old.0 &= !Nodes::of(&[node.0]).0;
                 if self.machine(node).is_some_and(Machine::crash) {
@@ -147,7 +155,7 @@ impl World {
 
     /// The node that leads a group in the highest term.
     pub fn leader(&self, group: Group) -> Option<NodeId> {
-        sim::leader(self.machines.iter().filter(|machine| !machine.refused).map(|machine| &machine.host), group)
+        sim::leader(self.machines.iter().map(|machine| &machine.host), group)
     }
 
     /// The operator knows the latest leader, and asks once.
@@ -160,7 +168,7 @@ impl World {
     /// Sends a command from outside the cluster to a voter.
     pub fn propose(&mut self, voter: NodeId, group: Group, bytes: Bytes) {
         let ask = Ask { group, start: Incarnation(1), number: RequestNumber(1), read: false, bytes };
-        self.send(OUTSIDE, voter, Packet::Ask(ask));
+        self.send(OUTSIDE, voter, Packet::Command(ask));
     }
 
     /// A majority of the founders with empty disks would found a second federation. The operator must not format the

@@ -1,7 +1,8 @@
 //! A seeded simulation of a whole federation.
 //!
-//! Both groups are the core's Raft. The network loses, repeats, delays and cuts. Nodes crash and pause, clocks drift
-//! and jump, and clients retry. The checker tests each [`Invariant`] as the run goes.
+//! Each machine runs the [`Process`](quorumscope_federation::process::Process) of a native node, and its groups are the
+//! core's Raft. The network loses, repeats, delays and cuts. Nodes crash, pause and lie, disks stall, clocks drift and
+//! jump, and clients retry. The checker tests each [`Invariant`] as the run goes.
 //!
 //! A [`Script`] says what happens. [`draw`] makes scripts from seeds, and [`named`] has the written ones.
 //! [`run`] runs a script to its end, and a [`Player`](crate::scenario::Player) runs it in slices.
@@ -11,9 +12,12 @@ mod clients;
 pub mod draw;
 mod effects;
 mod faults;
+mod guards;
+mod lies;
 mod machine;
 pub mod measure;
 pub mod named;
+mod programs;
 mod regions;
 mod restraint;
 pub mod script;
@@ -35,6 +39,7 @@ use quorumscope_federation::rules::Rules;
 
 pub use check::Invariant;
 pub use clients::Service;
+pub use lies::Lie;
 pub use script::Script;
 pub use tell::Line;
 pub(crate) use world::World;
@@ -141,6 +146,14 @@ counters! {
     mailbox_full,
     /// Effects that the device read again.
     device_repeats,
+    /// Answers that a voter passed on to its client.
+    calls,
+    /// Programs that a host fetched.
+    installs,
+    /// Suspicions of a node whose disk was slow.
+    slow_disk_suspicions,
+    /// Lies of a node.
+    lies,
 }
 
 impl Coverage {
@@ -148,6 +161,7 @@ impl Coverage {
         let counter = match line {
             Line::Node(_, Event::Fenced(..)) => &mut self.fenced,
             Line::Node(_, Event::Refused(Refusal::OtherDisk(_))) => &mut self.disks_refused,
+            Line::Did(script::Action::Lie(..)) => &mut self.lies,
             Line::Did(_) | Line::Node(..) | Line::Refused(_) => return,
             Line::Decided(decision) => match decision {
                 Decision::Joined(_) => &mut self.joins,

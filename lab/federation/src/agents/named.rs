@@ -13,14 +13,14 @@ use quorumscope_federation::types::{AgentId, Resources, Zone};
 use super::check::{Invariant, PROGRAM};
 use super::effects::RELAY;
 use super::script::{Action, Invitation, Promise, Script, When};
-use super::voters;
+use super::{Lie, guards, voters};
 use crate::sim::{Disturbance, FOREVER, Nodes, Traffic};
 
 pub(super) const SOURCE: NodeId = NodeId(4);
 pub(super) const TARGET: NodeId = NodeId(5);
-const AGENT: AgentId = AgentId(1);
-const GLOBAL: AgentId = AgentId::global(1);
-const VOTERS: &[u32] = &[1, 2, 3];
+pub(super) const AGENT: AgentId = AgentId(1);
+pub(super) const GLOBAL: AgentId = AgentId::global(1);
+pub(super) const VOTERS: &[u32] = &[1, 2, 3];
 const OTHERS: &[u32] = &[1, 2, 3, 5, 6];
 
 /// The names of the examples.
@@ -199,6 +199,27 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
             let alone = disturb(3_000, fault(&[5], &[1, 2, 3, 4, 6], Traffic::Control, millis(2_000)));
             (Script { agents: vec![Spec { replicas: 2, ..agent(1) }], ..with([alone]) }, Invariant::OneOwner)
         }
+        Rule::MayAsk => guards::resignation(Lie::Resign),
+        Rule::RaftFromVoters => guards::resignation(Lie::Lead),
+        Rule::AnswersFromVoters => guards::false_answer(),
+        Rule::ProbesFromMembers => guards::false_verdict(),
+        Rule::CallsFromVoters => guards::false_call(),
+        Rule::RepliesFromMembers => guards::false_reply(),
+        Rule::RepeatCalls => guards::lost_call(),
+        Rule::VotersNameVoters => guards::false_announcement(),
+        Rule::LostNodeListens => guards::founders_gone(&[SOURCE]),
+        Rule::LogNamesVoters => guards::founders_gone(&[TARGET, NodeId(6)]),
+        Rule::SlowDiskIsSilent | Rule::SlowDiskNoLease => guards::hung_disk(SOURCE, 8_000),
+        // n3 leads the cluster group.
+        Rule::SlowLeaderYields => guards::hung_disk(NodeId(3), 9_000),
+        Rule::WaitForProgram => guards::first_upload(),
+        Rule::ProgramsForMembers => guards::false_fetch(),
+        Rule::InstallOnDemand => guards::false_program(),
+        Rule::RegionMayAsk => guards::foreign_epoch(),
+        Rule::GatewayMayAsk => guards::foreign_list(),
+        Rule::GlobalCallsOnly => guards::foreign_call(),
+        Rule::RepliesFromHolder => guards::foreign_reply(),
+        Rule::AnswersByLevel => guards::foreign_answer(),
     }
 }
 
@@ -244,7 +265,7 @@ fn relays(routes: &[&str], steps: impl IntoIterator<Item = (When, Action)>) -> S
 }
 
 /// Three regions that begin like any other script. The global counter g1 runs in the first.
-fn three_regions(steps: impl IntoIterator<Item = (When, Action)>) -> Script {
+pub(super) fn three_regions(steps: impl IntoIterator<Item = (When, Action)>) -> Script {
     Script {
         founders: (1..=3).map(|region| (Zone(region), room(1))).collect(),
         latency: (millis(10), millis(20)),
@@ -275,7 +296,10 @@ pub(crate) fn calm() -> Script {
         topology: None,
         latency: (millis(1), millis(5)),
         loss_ppm: 0,
+        sync: (Span(0), Span(0)),
         drift: false,
+        uploads: false,
+        callers: Vec::new(),
         agents: vec![agent(1)],
         clients: vec![(AGENT, 0), (AGENT, 1_000_000)],
         old: Nodes(0),
@@ -320,7 +344,7 @@ pub(super) fn millis(count: u64) -> Span {
     Span::from_millis(count)
 }
 
-fn time(ms: u64) -> Time {
+pub(super) fn time(ms: u64) -> Time {
     Time(0) + millis(ms)
 }
 
@@ -341,11 +365,11 @@ pub(super) fn disturb(ms: u64, fault: Disturbance) -> (When, Action) {
 }
 
 /// Cuts the source from the other nodes, but not from the clients.
-fn cut(ms: u64, traffic: Traffic, lasts_ms: u64) -> (When, Action) {
+pub(super) fn cut(ms: u64, traffic: Traffic, lasts_ms: u64) -> (When, Action) {
     disturb(ms, fault(&[4], OTHERS, traffic, millis(lasts_ms)))
 }
 
-fn lose(ms: u64, from: &[u32], to: &[u32], traffic: Traffic, lasts_ms: u64) -> (When, Action) {
+pub(super) fn lose(ms: u64, from: &[u32], to: &[u32], traffic: Traffic, lasts_ms: u64) -> (When, Action) {
     disturb(ms, Disturbance { both_ways: false, ..fault(from, to, traffic, millis(lasts_ms)) })
 }
 

@@ -6,6 +6,7 @@
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_federation::node::{Global, Message, Node, Reply};
+use quorumscope_federation::process::{Level, Origin, Packet as Peer};
 use quorumscope_federation::types::{AgentId, ProcessId, digest};
 
 use super::machine::Packet;
@@ -22,13 +23,15 @@ pub(super) const ABROAD: u32 = 10_000;
 pub struct Border {
     /// In a region: the global level.
     pub global: Option<Global>,
+    /// In a region: all gateways.
+    pub gateways: Vec<NodeId>,
     /// In the global world: the nodes of all regions, sorted.
     pub hosts: Vec<NodeId>,
     /// The packets for the other level: the sender with its process, and the receiver.
     pub leaving: Vec<((NodeId, ProcessId), NodeId, Packet)>,
 }
 
-fn abroad(level: u32, node: NodeId) -> NodeId {
+pub(super) fn abroad(level: u32, node: NodeId) -> NodeId {
     NodeId(level * ABROAD + node.0)
 }
 
@@ -39,8 +42,11 @@ pub(super) fn gateway(node: NodeId) -> NodeId {
 
 /// Renames the node that a packet names as the leader or the holder.
 fn rename(mut packet: Packet, level: u32) -> Packet {
-    if let Packet::Told(_, Message::Told { outcome: Outcome::NotLeader { leader: Some(node) }, .. })
-    | Packet::Reply(_, _, Reply::Elsewhere(Some(node))) = &mut packet
+    if let Packet::Peer(
+        _,
+        Peer::Node(Message::Told { outcome: Outcome::NotLeader { leader: Some(node) }, .. })
+        | Peer::Reply(_, _, Reply::Elsewhere(Some(node))),
+    ) = &mut packet
     {
         *node = abroad(level, *node);
     }
@@ -48,25 +54,32 @@ fn rename(mut packet: Packet, level: u32) -> Packet {
 }
 
 impl World {
-    /// Gives a new process its part between the levels.
-    pub fn connect(&self, id: NodeId, node: Node) -> Node {
+    /// A node's part between the levels.
+    pub fn level(&self, id: NodeId) -> Level {
         match (&self.border.global, self.script.regions.get((id.0 as usize).wrapping_sub(1))) {
-            (Some(global), _) => node.in_region(global.clone()),
-            (None, Some(region)) => {
-                node.gateway_of(region.cluster_voters.iter().map(|voter| abroad(id.0, *voter)).collect())
-            }
-            (None, None) => node,
+            (Some(global), _) => Level::Region(global.clone(), self.border.gateways.clone()),
+            (None, Some(it)) => Level::Gateway(it.cluster_voters.iter().map(|voter| abroad(id.0, *voter)).collect()),
+            (None, None) => Level::Alone,
+        }
+    }
+
+    /// The federation of a node, as the nodes of this world see it.
+    pub fn origin(&self, node: NodeId) -> Origin {
+        match self.border.global {
+            _ if node.0 < ABROAD => Origin::Home,
+            Some(_) => Origin::Gateway(NodeId(node.0 % ABROAD)),
+            None => Origin::Region(gateway(node)),
         }
     }
 
     /// Whether a region's packet is for the global world.
     pub fn crosses(&self, to: NodeId, packet: &Packet) -> bool {
-        let for_global_client = matches!(packet, Packet::Reply(client, ..) if client.0 > ABROAD.into());
-        self.border.global.is_some() && (to.0 > ABROAD || for_global_client)
+        let is_global = matches!(packet, Packet::Peer(_, Peer::Reply(client, ..)) if client.0 > ABROAD.into());
+        self.border.global.is_some() && (to.0 > ABROAD || to == OUTSIDE && is_global)
     }
 
     pub fn export(&mut self, from: NodeId, to: NodeId, packet: Packet) {
-        let process = self.machine(from).and_then(|machine| machine.node.as_ref()).map(Node::process);
+        let process = self.machine(from).and_then(|machine| machine.node()).map(Node::process);
         self.border.leaving.push(((from, process.unwrap_or_default()), to, packet));
     }
 }
@@ -79,6 +92,8 @@ pub(super) fn run(script: &Script, options: &Options) -> Report {
         let mut world = World::new(region, options);
         world.border.global =
             Some(Global { region: NodeId(number), cluster_voters, data_voters, timing: global.genesis.timing() });
+        world.border.gateways = (1..=script.regions.len() as u32).map(|node| abroad(1, NodeId(node))).collect();
+        world.border.gateways.rotate_left(number as usize - 1);
         world.sim.endless = true;
         world
     };
@@ -129,7 +144,7 @@ fn advance(number: u32, region: &mut World, global: &mut World) {
         }
     }
     for ((from, process), to, packet) in region.border.leaving.drain(..) {
-        if let Packet::Reply(client, asked, reply) = &packet {
+        if let Packet::Peer(_, Peer::Reply(client, asked, reply)) = &packet {
             global.checker.borrow_mut().replied((abroad(number, from), process), (*client, *asked), reply);
         }
         global.send(abroad(number, from), NodeId(to.0 % ABROAD), rename(packet, number));

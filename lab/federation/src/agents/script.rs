@@ -8,7 +8,8 @@ use quorumscope_federation::node::Step;
 use quorumscope_federation::topology::Topology;
 use quorumscope_federation::types::{AgentId, Resources, Zone};
 
-use crate::sim::{self, Disturbance, Nodes};
+use super::Lie;
+use crate::sim::{self, Disturbance, Nodes, Stall};
 
 /// One run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,12 +30,18 @@ pub struct Script {
     pub latency: (Span, Span),
     /// So many of a million messages are lost, and as many arrive twice, until the last fault ends.
     pub loss_ppm: u32,
+    /// Each sync of a disk takes between these times.
+    pub sync: (Span, Span),
     /// Whether clocks drift as far as the leases allow.
     pub drift: bool,
     /// The agents a1, a2, …. They run the program `counter` or `relay`.
     pub agents: Vec<Spec>,
-    /// Each client's agent, and how many of a million requests are reads.
+    /// Whether the operator uploads the counter's program. Only then does the group that stores programs run.
+    pub uploads: bool,
+    /// Each client's agent, and how many of a million requests are reads. These clients choose their hosts themselves.
     pub clients: Vec<(AgentId, u32)>,
+    /// The same for the clients that call a voter.
+    pub callers: Vec<(AgentId, u32)>,
     /// The nodes whose program knows only the first scheduler, until their [`Action::Upgrade`].
     pub old: Nodes,
     /// Whether a client without a hint looks the holder up. Otherwise it tries one host after the other.
@@ -57,13 +64,15 @@ pub struct Script {
 /// When an action happens. It may wait until a node first begins a step of a move.
 pub type When = sim::When<Step>;
 
-/// A promise about a node that is alive.
+/// A promise about a node whose process runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Promise {
     /// The log never calls it suspect.
     Unsuspected(NodeId),
     /// From this time on no node asks for an indirect probe of it.
     Undoubted(NodeId, Time),
+    /// Its disk hangs, and at this time the log says that it is down.
+    Down(NodeId, Time),
 }
 
 /// A set of the zones z0 to z31.
@@ -157,4 +166,8 @@ pub enum Action {
     /// A node that has been up loses its disk, and starts again with a newly formatted one. It stays off if a majority
     /// of the founders would then have empty disks.
     LoseDisk(NodeId),
+    /// A node's disk is slow or hangs. Only a voter writes to its disk.
+    Stall(NodeId, Stall),
+    /// A node forges packets. It may be a stranger, or a node of the other level.
+    Lie(NodeId, Lie),
 }

@@ -6,6 +6,7 @@ use quorumscope_core::types::NodeId;
 use quorumscope_federation::cluster::{Decision, Mode, Refusal};
 use quorumscope_federation::node::Event;
 
+use super::regions::ABROAD;
 use super::script::{Action, Invitation};
 use crate::sim::length;
 
@@ -69,6 +70,9 @@ impl Display for Action {
             Self::Promote(node) => write!(f, "the operator promotes {node}"),
             Self::Demote(node) => write!(f, "the operator demotes {node}"),
             Self::LoseDisk(node) => write!(f, "{node} restarts with an empty disk"),
+            Self::Stall(node, fault) => write!(f, "the disk of {node} {fault}"),
+            Self::Lie(node, lie) if node.0 > ABROAD => write!(f, "a node of the other level forges {lie}"),
+            Self::Lie(node, lie) => write!(f, "{node} forges {lie}"),
             Self::Upgrade(node) => write!(f, "{node} restarts with the latest program"),
             Self::Skip(span) => write!(f, "{} s pass on all wall clocks", span.0 / 1_000_000),
         }

@@ -5,20 +5,23 @@
 
 use std::cell::{Ref, RefCell};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::types::{LogIndex, NodeId, Span, Time};
-use quorumscope_federation::cluster::{Cluster, ClusterGroup, Health, Refusal, Role, Vote};
+use quorumscope_federation::cluster::{Cluster, ClusterGroup, Decision, Health, Refusal, Role, Vote};
 use quorumscope_federation::data::DataGroup;
 use quorumscope_federation::detector::Probe;
 use quorumscope_federation::join::{Departure, Genesis};
-use quorumscope_federation::node::{Effect, Event, Group, Message, Node, Step};
+use quorumscope_federation::node::{Event, Group, Message, Node, Step};
+use quorumscope_federation::process::{Answered, Output, Packet as Peer, Process, Programs, SLOW_DISK};
 use quorumscope_federation::rules::Rule;
-use quorumscope_federation::types::{Resources, Version, Zone, decode, encode};
+use quorumscope_federation::types::{ProcessId, Resources, Version, Zone, decode, encode};
 
 use super::check::{Checker, Invariant};
 use super::clients::Client;
-use super::machine::{GROUPS, Machine, Outbox, Packet};
+use super::machine::{Machine, Outbox, Packet, Site, Turn, traffic_of};
+use super::programs::Installed;
 use super::regions::{ABROAD, Border, gateway};
 use super::script::{Action, Promise, Script, Zones};
 use super::tell::Line;
@@ -35,6 +38,8 @@ pub enum Due {
     Packet(NodeId, NodeId, Packet),
     Start(NodeId),
     Client(usize),
+    /// A process has compiled the uploaded program.
+    Compiled(Arc<Installed>),
     Review,
 }
 
@@ -81,6 +86,7 @@ impl sim::World for World {
             Due::Packet(from, to, packet) => self.on_node(to, Some((from, packet))),
             Due::Start(node) => self.start(node),
             Due::Client(client) => self.on_client_timer(client),
+            Due::Compiled(installed) => installed.add_upload(),
             Due::Review => self.review(),
         }
     }
@@ -99,7 +105,7 @@ impl World {
     pub fn new(script: &Script, options: &Options) -> Self {
         let sim = Sim::new(script.seed, Network::new(script.latency, script.loss_ppm), &script.steps);
         let genesis = super::faults::genesis(script);
-        let cluster = ClusterGroup::new(&genesis, options.rules);
+        let cluster = ClusterGroup::new(&genesis, options.rules).with_groups(2 + u8::from(script.uploads));
         let cluster = if script.regions.is_empty() { cluster } else { cluster.of_regions() };
         let mut checker = Checker::new(cluster.state().clone(), options.runtime.clone(), sim.judge.clone());
         checker.mailboxes.limit = script.mailbox_bytes;
@@ -119,7 +125,9 @@ impl World {
             outbox: Outbox::default(),
         };
         script.founders.iter().for_each(|_| world.add_machine(None));
-        script.clients.iter().for_each(|client| world.add_client(*client, Span::from_millis(1_600)));
+        for (clients, are_callers) in [(&script.clients, false), (&script.callers, true)] {
+            clients.iter().for_each(|client| world.add_client(*client, are_callers, Span::from_millis(1_600)));
+        }
         world.sim.at(Time(1_500_000), Due::Review);
         world
     }
@@ -186,6 +194,11 @@ impl World {
             blank.program = self.program(node);
             return Observed::new(blank, move |entry, group, _| checker.borrow_mut().cluster_applied(entry, group));
         }
+        if group == Group::Programs {
+            return Observed::new(Programs::default(), move |entry, it, _| {
+                checker.borrow_mut().programs_applied(entry, it)
+            });
+        }
         // A chunk holds one change or key, or two changes. With the first size even a counter needs two loads.
         let chunk = if self.script.seed.is_multiple_of(2) { 64 } else { 200 };
         let blank = DataGroup::new(self.options.rules).with_sessions(self.script.sessions).with_chunks(chunk);
@@ -195,16 +208,17 @@ impl World {
 
     fn start(&mut self, id: NodeId) {
         let (now, seed) = (self.sim.now, self.sim.rng.bits());
-        let Some(machine) = self.machine(id).filter(|machine| machine.node.is_none() && !machine.diskless) else {
+        let count = 2 + usize::from(self.script.uploads);
+        let Some(machine) = self.machine(id).filter(|machine| machine.process.is_none() && !machine.diskless) else {
             return;
         };
         let has = |group: &Group| machine.first_voters(*group).contains(&id) || machine.host.stores.contains_key(group);
-        let groups: Vec<_> = GROUPS.into_iter().filter(has).collect();
-        let node = machine.boot(now);
-        let mut node = self.connect(id, node);
-        node.program = self.program(id);
-        self.machines[id.0 as usize - 1].node = Some(node);
+        let groups: Vec<_> = Group::ALL.into_iter().take(count).filter(has).collect();
+        let config = machine.boot(now);
+        let (identity, now) = ((machine.host.starts, machine.disk), machine.host.now(now).mono);
         groups.into_iter().for_each(|group| self.start_replica(id, group, seed));
+        let process = Process::start(config, self.level(id), identity, now, &Site(self, id));
+        self.machines[id.0 as usize - 1].process = Some(Box::new(process.with_scheduler(self.program(id))));
         self.sim.wake_now(id);
     }
 
@@ -219,42 +233,40 @@ impl World {
     fn on_node(&mut self, id: NodeId, input: Option<(NodeId, Packet)>) {
         let now = self.sim.now;
         if let Some((_, Packet::Raft(group, _))) = input
-            && self.machine(id).is_some_and(|machine| machine.node.is_some() && machine.host.raft(group).is_none())
+            && self.machine(id).is_some_and(|machine| machine.process.is_some() && machine.host.raft(group).is_none())
         {
             let seed = self.sim.rng.bits();
             self.start_replica(id, group, seed);
         }
-        let running = self.machines.get_mut((id.0 as usize).wrapping_sub(1)).filter(|machine| machine.node.is_some());
-        let Some(machine) = running else { return };
+        let Some(machine) = self.machine(id) else { return };
         let (awake, timers_first) = machine.paused;
+        let Some(mut process) = machine.process.take() else { return };
+        let mut outbox = core::mem::take(&mut self.outbox);
+        let mut turn = Turn { world: self, id, process: &mut process, out: &mut outbox };
         match input {
             Some((from, packet)) if now < awake => {
-                return self.sim.at(awake + Span(timers_first.into()), Due::Packet(from, id, packet));
+                self.sim.at(awake + Span(timers_first.into()), Due::Packet(from, id, packet));
             }
-            Some((from, packet)) => machine.on_packet(now, from, packet, &mut self.outbox),
+            Some((from, packet)) => turn.on_packet(from, packet),
             None if now < awake => {}
-            None => machine.on_wake(now, &mut self.outbox),
+            None => turn.on_wake(),
         }
-        let (Some(node), Some(deadline)) = (&machine.node, machine.deadline()) else { return };
-        let process = node.process();
-        self.checker.borrow_mut().stepped(id, node);
-        self.sim.wake(id, deadline.max(awake + Span((!timers_first).into())));
+        self.checker.borrow_mut().stepped(id, process.node());
+        let (machine, identity) = (&mut self.machines[id.0 as usize - 1], process.node().process());
+        machine.process = Some(process);
+        if let Some(deadline) = machine.deadline() {
+            self.sim.wake(id, deadline.max(awake + Span((!timers_first).into())));
+        }
 
-        let mut outbox = core::mem::take(&mut self.outbox);
-        self.sim.judge.check(outbox.broken.take().map_or(Ok(()), Err));
         let decisions = core::mem::take(&mut self.checker.borrow_mut().decisions);
-        decisions.into_iter().for_each(|decision| self.note(Line::Decided(decision)));
-        outbox.packets.drain(..).for_each(|(to, packet)| self.send(id, to, packet));
-        if let Some(message) = outbox.announcement.take() {
-            let others = (1..=self.machines.len() as u32).map(NodeId).filter(|other| *other != id);
-            others.for_each(|other| self.send(id, other, Packet::Node(message.clone())));
-        }
-        for effect in outbox.effects.drain(..) {
-            if let Effect::Reply(client, number, reply) = &effect {
-                self.checker.borrow_mut().replied((id, process), (*client, *number), reply);
+        decisions.into_iter().for_each(|decision| self.on_decision(decision));
+        for (to, packet) in outbox.packets.drain(..) {
+            if let Packet::Peer(_, packet) = &packet {
+                self.check_packet((id, identity), to, packet);
             }
-            self.carry_out(id, effect);
+            self.send(id, to, packet);
         }
+        outbox.outputs.drain(..).for_each(|output| self.carry_out((id, identity), output));
         self.outbox = outbox;
         if let Some(Promise::Unsuspected(steady)) = self.script.promise {
             let checker = self.checker.borrow();
@@ -263,36 +275,63 @@ impl World {
         }
     }
 
-    fn carry_out(&mut self, id: NodeId, effect: Effect) {
-        match effect {
-            Effect::Send(to, message) => {
-                if let (Message::Probe(Probe::PingFor(node)), Some(Promise::Undoubted(steady, from))) =
-                    (&message, self.script.promise)
-                {
-                    let is_kept = *node != steady || self.sim.now < from;
-                    self.sim.judge.require(is_kept, Invariant::Steady, || format!("{id} doubts {steady}"));
-                }
-                self.send(id, to, Packet::Node(message));
+    fn on_decision(&mut self, decision: Decision) {
+        if let Decision::Suspected(verdict) = decision {
+            let now = self.sim.now;
+            let is_slow = self.machine(verdict.node).is_some_and(|machine| machine.host.disk_wait(now) >= SLOW_DISK);
+            self.coverage.slow_disk_suspicions += u64::from(is_slow);
+        }
+        self.note(Line::Decided(decision));
+    }
+
+    /// A packet leaves a process.
+    fn check_packet(&mut self, (id, process): (NodeId, ProcessId), to: NodeId, packet: &Peer) {
+        match (packet, self.script.promise) {
+            (Peer::Node(Message::Probe(Probe::PingFor(node))), Some(Promise::Undoubted(steady, from))) => {
+                let is_kept = *node != steady || self.sim.now < from;
+                self.sim.judge.require(is_kept, Invariant::Steady, || format!("{id} doubts {steady}"));
             }
-            Effect::Ask(to, ask) => self.send(id, to, Packet::Ask(ask)),
-            Effect::Reply(client, number, reply) => self.send(id, OUTSIDE, Packet::Reply(client, number, reply)),
-            Effect::Note(event) => {
+            (Peer::Reply(client, number, reply), _) => {
+                self.checker.borrow_mut().replied((id, process), (*client, *number), reply);
+            }
+            (Peer::Program(_), _) => self.check_receiver(id, to),
+            _ => {}
+        }
+    }
+
+    fn carry_out(&mut self, (id, process): (NodeId, ProcessId), output: Output) {
+        match output {
+            Output::Answered(client, number, Answered { host, reply }) => {
+                match host == id {
+                    true => self.checker.borrow_mut().replied((id, process), (client, number), &reply),
+                    false => self.checker.borrow_mut().passed_on(host, (client, number), &reply),
+                }
+                self.coverage.calls += 1;
+                self.on_reply(client, number, &reply);
+            }
+            Output::Install(name, _) => {
+                self.coverage.installs += 1;
+                self.install(id, &name);
+            }
+            Output::Note(event) => {
                 if let Event::Began(_, step) = event {
                     self.coverage.faults_at_steps += self.sim.trigger(step, |_| Span(0));
                 }
-                if let (Event::Refused(_), Some(machine)) = (&event, self.machine(id)) {
-                    machine.refused = true;
+                // A refused process ends. A gateway goes on, to tell its region: only a simulation lets one leave.
+                if matches!(event, Event::Refused(_)) && self.script.regions.is_empty() {
+                    self.machine(id).map(Machine::crash);
                 }
                 self.note(Line::Node(id, event));
             }
+            Output::Send(..) | Output::Submit(..) | Output::VotersChanged => {}
         }
     }
 
     fn on_outside(&mut self, packet: Packet) {
-        if let Packet::Reply(client, number, reply) = packet {
+        if let Packet::Peer(_, Peer::Reply(client, number, reply)) = packet {
             self.on_reply(client, number, &reply);
-        } else if let Packet::Told(Group::Cluster, Message::Told { outcome: Outcome::Applied { result, .. }, .. }) =
-            packet
+        } else if let Packet::Peer(Traffic::Views, Peer::Node(Message::Told { outcome, .. })) = packet
+            && let Outcome::Applied { result, .. } = outcome
             && let Some(Err(refusal)) = decode::<Result<(), Refusal>>(&result)
         {
             self.note(Line::Refused(refusal));
@@ -302,6 +341,12 @@ impl World {
     fn review(&mut self) {
         self.spawn();
         self.review_effects();
+        if let Some(Promise::Down(node, time)) = self.script.promise
+            && (time..time + REVIEW).contains(&self.sim.now)
+        {
+            let is_down = self.cluster().members.get(&node).is_some_and(|member| member.health == Health::Down);
+            self.sim.judge.require(is_down, Invariant::HungDisk, || format!("{node} is not down"));
+        }
         if !self.sim.settled && self.sim.is_calm() && !self.is_excused() {
             self.sim.settled = self.sim.has_settled(self.unsettled(), PATIENCE, Invariant::Progress);
         }
@@ -334,7 +379,7 @@ impl World {
         let cluster = &self.cluster();
         for (id, machine) in (1..).map(NodeId).zip(&self.machines) {
             let admission = cluster.roster.members().get(&id);
-            let process = machine.node.as_ref().map(Node::process);
+            let process = machine.node().map(Node::process);
             let member = cluster.members.get(&id).copied().unwrap_or_default();
             let left = cluster.roster.departure(id) == Some(Departure::Left);
             if machine.gone || left || admission.is_some_and(|admission| admission.quarantined) {
@@ -374,17 +419,10 @@ impl World {
 
 fn traffic(packet: &Packet) -> Traffic {
     match packet {
-        Packet::Node(Message::Probe(_)) => Traffic::Probes,
-        Packet::Ask(ask) if ask.group == Group::Data => Traffic::Data,
-        Packet::Told(Group::Data, _) => Traffic::Data,
-        Packet::Ask(ask) if !ask.read => Traffic::Commands,
-        Packet::Ask(_) | Packet::Told(Group::Cluster, _) | Packet::Node(Message::Hint | Message::Voters(_)) => {
-            Traffic::Views
+        Packet::Peer(traffic, _) => *traffic,
+        Packet::Command(ask) => traffic_of(ask),
+        Packet::Raft(..) | Packet::Request(_) | Packet::Call(_) | Packet::Cancel(..) | Packet::Submit(..) => {
+            Traffic::Any
         }
-        Packet::Node(
-            Message::Rumours(_) | Message::Request(_) | Message::Told { .. } | Message::TryData | Message::DataAnswers,
-        )
-        | Packet::Raft(..)
-        | Packet::Reply(..) => Traffic::Any,
     }
 }

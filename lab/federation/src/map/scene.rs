@@ -209,7 +209,7 @@ impl<'a> Frame<'a> {
 fn watches(live: &World) -> impl Iterator<Item = (NodeId, NodeId, Phi)> {
     (1..).map(NodeId).zip(&live.machines).flat_map(|(id, machine)| {
         let now = machine.host.now(live.sim.now).mono;
-        let levels = machine.node.iter().flat_map(move |node| node.detector().levels(now));
+        let levels = machine.node().into_iter().flat_map(move |node| node.detector().levels(now));
         levels.map(move |(watched, phi)| (id, watched, phi))
     })
 }
@@ -230,16 +230,13 @@ fn nodes(live: &World) -> Vec<Node> {
     }
     let nodes = machines().zip(levels).map(|((id, machine), level)| Node {
         status: Status::of(&cluster, id),
-        power: match machine.node {
+        power: match machine.node() {
             Some(_) if now < machine.paused.0 => "paused",
             Some(_) => "on",
             None => "off",
         },
         phi: level.map(|(_, phi, watcher)| (watcher.0, phi.0 / 100)),
-        lease: machine
-            .node
-            .as_ref()
-            .map_or(0, |node| millis(Time(0) + (node.lease_end() - machine.host.now(now).mono))),
+        lease: machine.node().map_or(0, |node| millis(Time(0) + (node.lease_end() - machine.host.now(now).mono))),
     });
     nodes.collect()
 }

@@ -48,6 +48,8 @@ pub(super) struct Step {
     pub crash: Option<Word>,
     pub restart: Option<Word>,
     pub pause: Option<Word>,
+    pub stall: Option<Word>,
+    pub delay: Option<Word>,
     #[serde(rename = "for")]
     pub lasts: Option<Word>,
     pub cut: Option<Word>,

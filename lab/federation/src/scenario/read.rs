@@ -16,7 +16,7 @@ use super::lesson;
 use super::{Expectation, Fact, MAX_BYTES, MAX_TIME, Place, Scenario, ScenarioError, TICK};
 use crate::agents::script::{Action, Invitation, When, Zones};
 use crate::agents::{Script, named};
-use crate::sim::FOREVER;
+use crate::sim::{FOREVER, Stall};
 
 /// The bounds keep a run drawable, and fast enough to watch.
 const MAX_NODES: u32 = 200;
@@ -192,6 +192,14 @@ pub(super) fn optional<T>(word: &Option<Word>, read: impl FnOnce(&Word) -> Read<
     word.as_ref().map(read).transpose()
 }
 
+/// The delay of a stalled disk's syncs. Without one the disk hangs.
+pub(super) fn delay(stall: &Option<Word>, delay: &Option<Word>) -> Read<Option<Span>> {
+    optional(delay, |delay| match stall {
+        Some(_) => Ok(Span(time(delay)?.0)),
+        None => Err(wrong(delay, "only `stall` has a delay: remove this key")),
+    })
+}
+
 /// The number in a name such as `n4`, if it is from 1 to `count`.
 pub(super) fn numbered(word: &Word, letter: char, count: usize) -> Option<u32> {
     word.get_ref().strip_prefix(letter)?.parse().ok().filter(|number| (1..=count).contains(&(*number as usize)))
@@ -276,6 +284,11 @@ impl Names {
             let lasts = lasts.ok_or_else(|| wrong(word, "a pause needs a length, such as for = \"2s\""))?;
             each(word, &|node| Action::Pause { node, lasts, timers_first: false })
         };
+        let delay = delay(&step.stall, &step.delay)?;
+        let stall = |word: &Word| {
+            let lasts = lasts.ok_or_else(|| wrong(word, "a stall needs a length, such as for = \"5s\""))?;
+            each(word, &|node| Action::Stall(node, Stall { delay, lasts }))
+        };
         let migrate = |it: &file::Move| -> Read<Vec<Action>> {
             let mode = optional(&it.mode, |mode| one_of(mode, &MODES))?.unwrap_or(Mode::Live);
             Ok(vec![Action::Migrate(self.agent(&it.agent)?, optional(&it.to, |node| self.node(node))?, mode)])
@@ -287,6 +300,7 @@ impl Names {
             optional(&step.crash, |word| each(word, &|node| Action::Crash(node, lasts.unwrap_or(FOREVER))))?,
             optional(&step.restart, |word| each(word, &Action::Restart))?,
             optional(&step.pause, pause)?,
+            optional(&step.stall, stall)?,
             optional(&step.cut, |word| Ok(vec![Action::Cut(self.area(word)?)]))?,
             step.heal.then(|| vec![Action::Heal]),
             step.migrate.as_ref().map(migrate).transpose()?,
@@ -299,13 +313,15 @@ impl Names {
             optional(&step.demote, |word| Ok(vec![Action::Demote(self.node(word)?)]))?,
             optional(&step.lose_disk, |word| Ok(vec![Action::LoseDisk(self.node(word)?)]))?,
         ];
-        if let Some(lasts) = step.lasts.as_ref().filter(|_| step.crash.is_none() && step.pause.is_none()) {
-            return Err(wrong(lasts, "only `crash` and `pause` have a length: remove `for`"));
+        if let Some(lasts) =
+            step.lasts.as_ref().filter(|_| [&step.crash, &step.pause, &step.stall].iter().all(|it| it.is_none()))
+        {
+            return Err(wrong(lasts, "only `crash`, `pause` and `stall` have a length: remove `for`"));
         }
         let mut given = given.into_iter().flatten();
         let actions = given.next().filter(|_| given.next().is_none());
         actions.ok_or_else(|| {
-            let faults = "crash, restart, pause, lose-disk, cut, heal";
+            let faults = "crash, restart, pause, stall, lose-disk, cut, heal";
             wrong(
                 table,
                 format!("a step has one of: {faults}, move, start, end, join, leave, quarantine, promote, demote"),

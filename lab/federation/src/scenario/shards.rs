@@ -1,15 +1,15 @@
 //! A scenario of partitioned state: a file with the table `[shards]`.
 
-use quorumscope_core::types::{Span, Time};
+use quorumscope_core::types::{NodeId, Span, Time};
 use quorumscope_federation::shard::{GroupId, Rule, Rules, SLOTS, Slot, Stage};
 use serde::Deserialize;
 use toml::Spanned;
 
 use super::file::Word;
-use super::read::{AFTERMATH, Read, located, number, numbered, one_of, optional, parse, time, wrong};
+use super::read::{AFTERMATH, Read, delay, located, number, numbered, one_of, optional, parse, time, wrong};
 use super::{MAX_TIME, ScenarioError};
 use crate::shards::{self, Action, Script};
-use crate::sim::{Disturbance, Nodes, Traffic, When};
+use crate::sim::{Disturbance, Nodes, Stall, Traffic, When};
 
 /// So many groups fit the picture.
 const MAX_GROUPS: u32 = 6;
@@ -56,6 +56,8 @@ struct Step {
     during: Option<Word>,
     crash: Option<Word>,
     cut: Option<Word>,
+    stall: Option<Word>,
+    delay: Option<Word>,
     #[serde(rename = "for")]
     lasts: Option<Word>,
     split: Option<Spanned<u32>>,
@@ -109,7 +111,14 @@ fn action(table: &Spanned<Step>, script: &Script) -> Read<Action> {
         node.ok_or_else(|| wrong(word, format!("name a node from n1 to n{nodes}")))
     };
     let slot = |slot: &Option<Spanned<u32>>| number(slot, 0, 0..=SLOTS - 1).map(Slot);
+    let one = || wrong(table, "a step has one of: crash, cut or stall, which may have `for`; split; move with `to`");
+    let delay = delay(&step.stall, &step.delay)?;
     match (&step.crash, &step.cut, &step.split, &step.slot, &step.to, &step.lasts) {
+        (None, None, None, None, None, _) => {
+            let node = NodeId(node(step.stall.as_ref().ok_or_else(one)?)?.0.trailing_zeros());
+            Ok(Action::Stall(node, Stall { delay, lasts }))
+        }
+        _ if step.stall.is_some() => Err(one()),
         (Some(word), None, None, None, None, _) => Ok(Action::Crash(node(word)?, lasts)),
         (None, Some(word), None, None, None, _) => {
             let from = node(word)?;
@@ -122,6 +131,6 @@ fn action(table: &Spanned<Step>, script: &Script) -> Read<Action> {
             let unknown = || wrong(to, format!("name a group from g1 to {}", GroupId::Shard(last)));
             Ok(Action::Move(slot(&step.slot)?, numbered(to, 'g', last.into()).ok_or_else(unknown)? as u16))
         }
-        _ => Err(wrong(table, "a step has one of: crash or cut, which may have `for`; split; move with `to`")),
+        _ => Err(one()),
     }
 }

@@ -1,7 +1,8 @@
 //! A seeded simulation of partitioned state.
 //!
-//! Each group is the core's Raft. The network and its faults are those of [`sim`]. Nodes crash, clients retry
-//! with old maps, and an operator splits and moves ranges. The checker tests each [`Invariant`] as the run goes.
+//! Each group is the core's Raft. The network and its faults are those of [`sim`]. Nodes crash, disks stall,
+//! clients retry with old maps, and an operator splits and moves ranges. The checker tests each [`Invariant`] as the run
+//! goes.
 
 mod callers;
 mod check;
@@ -20,7 +21,7 @@ pub use scripts::{EXAMPLE, heavy, named, witness};
 pub use tell::{Decision, Line};
 pub(crate) use world::{Progress, World};
 
-use crate::sim::{self, Disturbance, Nodes, When, World as _, counters};
+use crate::sim::{self, Disturbance, Nodes, Stall, When, World as _, counters};
 
 /// One run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,6 +36,8 @@ pub struct Script {
     pub latency: (Span, Span),
     /// So many of a million messages are lost, and as many arrive twice, until the last fault ends.
     pub loss_ppm: u32,
+    /// Each sync of a disk takes between these times.
+    pub sync: (Span, Span),
     /// The clients use the keys k0, k1, … below this number.
     pub keys: u64,
     /// Each client's group, or `None` for sharded keys; and how many of a million requests are reads.
@@ -58,6 +61,8 @@ pub enum Action {
     Crash(Nodes, Span),
     /// The network loses or delays messages.
     Disturb(Disturbance),
+    /// A node's disk is slow or hangs.
+    Stall(NodeId, Stall),
     /// The operator splits a range at this slot.
     Split(Slot),
     /// The operator moves the range with this slot to the group of this number.

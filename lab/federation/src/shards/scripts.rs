@@ -57,6 +57,7 @@ pub(super) fn calm(seed: u64, shards: u16) -> Script {
         groups: shared.map(|id| (id, (1..=3).map(NodeId).collect())).chain([(local, vec![NodeId(3)])]).collect(),
         latency: (Span::from_millis(1), Span::from_millis(5)),
         loss_ppm: 0,
+        sync: (Span(0), Span(0)),
         keys: 12,
         clients: vec![(None, 0), (None, 500_000), (Some(GroupId::Global), 500_000), (Some(local), 500_000)],
         steps: Vec::new(),
@@ -81,6 +82,7 @@ pub(crate) fn small_chunks(seed: u64, shards: u16) -> Script {
 }
 
 /// Two to four shards on three to five nodes, with tight limits, and 12 to 24 faults and commands in ten seconds.
+/// Up to three disks stall.
 #[must_use]
 pub fn heavy(seed: u64) -> Script {
     let mut dice = Dice(Rng::new(seed, 4));
@@ -108,6 +110,12 @@ pub fn heavy(seed: u64) -> Script {
         let is_fault = matches!(action, Action::Crash(..) | Action::Disturb(_));
         let stage = (is_fault && dice.one_in(3)).then(|| dice.pick(Stage::ALL));
         script.steps.push((When::new(Time(0) + dice.millis(1_000, 11_000), stage), action));
+    }
+    let mut dice = Dice(Rng::new(seed, 12));
+    script.sync = dice.sync();
+    for _ in 0..dice.number(0, 3) {
+        let when = When::At(Time(0) + dice.millis(1_000, 11_000));
+        script.steps.push((when, Action::Stall(NodeId(dice.number(1, nodes)), dice.stall())));
     }
     script
 }

@@ -59,6 +59,7 @@ impl Display for Action {
         match self {
             Self::Crash(nodes, lasts) => write!(f, "a crash stops {} for {}", nodes.names(f), length(*lasts)),
             Self::Disturb(fault) => fault.fmt(f),
+            Self::Stall(node, fault) => write!(f, "the disk of {node} {fault}"),
             Self::Split(at) => write!(f, "the operator splits at slot {}", at.0),
             Self::Move(slot, to) => write!(f, "the operator moves the range with slot {} to g{to}", slot.0),
         }

@@ -17,7 +17,7 @@ use quorumscope_federation::shard::{Command, Group, GroupId, Move, MoveId, Mover
 use super::callers::{Caller, Job};
 use super::check::{Checker, Invariant};
 use super::{Action, Line, Report, Script};
-use crate::sim::{self, Host, LOOPBACK, Network, OUTSIDE, Observed, RaftMessage, Sim, Traffic};
+use crate::sim::{self, Drive, Host, LOOPBACK, Network, OUTSIDE, Observed, RaftMessage, Sim, Traffic};
 
 /// The groups have this long after the last fault.
 const PATIENCE: Span = Span::from_secs(30);
@@ -106,6 +106,10 @@ impl sim::World for World {
                 self.sim.fault_lasts(lasts);
             }
             Action::Disturb(fault) => self.sim.disturb(fault),
+            Action::Stall(node, fault) => {
+                self.hosts.get_mut(&node).into_iter().for_each(|host| host.drive.stall(self.sim.now, fault));
+                self.sim.fault_lasts(fault.lasts);
+            }
             Action::Split(at) => self.operate(Command::Split(at)),
             Action::Move(slot, to) => self.operate(Command::Move(slot, to)),
         }
@@ -138,7 +142,8 @@ impl World {
     }
 
     fn start(&mut self, node: NodeId) {
-        let host = self.hosts.entry(node).or_insert_with(|| Host::new(node, Clock::default(), 0));
+        let drive = Drive::new(self.script.sync, self.script.seed ^ u64::from(node.0) << 32);
+        let host = self.hosts.entry(node).or_insert_with(|| Host::new(node, Clock::default(), 0, drive));
         if host.is_up() {
             return;
         }
@@ -158,11 +163,11 @@ impl World {
 
     fn step(&mut self, node: NodeId, group: GroupId, input: Input<RaftMessage>) {
         let Some(host) = self.hosts.get_mut(&node) else { return };
-        let (outputs, broken) = host.step(self.sim.now, group, input);
-        self.sim.judge.check(broken.map_or(Ok(()), |broken| Err((Invariant::RaftRuns, broken.to_string()))));
+        let (outputs, broken) = host.step(self.sim.now, group, Some(input));
+        self.sim.judge.check(broken.map_or(Ok(()), |fact| Err((Invariant::RaftRuns, fact))));
         self.checker.borrow_mut().lines.drain(..).for_each(|line| self.sim.note(line));
-        if let Some(deadline) = host.deadline(group) {
-            self.sim.wake((node, group), host.clock.when(deadline));
+        if let Some(wake) = host.next_wake(group) {
+            self.sim.wake((node, group), wake);
         }
         for output in outputs {
             match output {

@@ -3,7 +3,7 @@
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, Span};
 
-use super::{Disturbance, Nodes, Traffic};
+use super::{Disturbance, Nodes, Stall, Traffic};
 
 pub struct Dice(pub Rng);
 
@@ -27,6 +27,16 @@ impl Dice {
     /// Shorter than a verdict takes, or long enough for a confirmation.
     pub fn length(&mut self) -> Span {
         if self.one_in(3) { self.millis(20, 1_200) } else { self.millis(1_200, 6_000) }
+    }
+
+    /// The time of a sync: none, that of a fast disk, or that of a slow one.
+    pub fn sync(&mut self) -> (Span, Span) {
+        self.pick([(Span(0), Span(0)), (Span(100), Span(2_000)), (Span(1_000), Span(20_000))])
+    }
+
+    /// A disk that hangs, or whose syncs take up to more than a node tolerates.
+    pub fn stall(&mut self) -> Stall {
+        Stall { delay: self.one_in(2).then(|| self.millis(50, 1_500)), lasts: self.millis(300, 8_000) }
     }
 
     pub fn disturbance(&mut self, nodes: u32, node: NodeId) -> Disturbance {

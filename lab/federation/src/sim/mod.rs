@@ -1,12 +1,14 @@
 //! One simulation of many Raft groups. [`agents`](crate::agents) and [`shards`](crate::shards) build on it.
 //!
-//! `world` orders the events, the wake-ups and the steps of a script. `host` runs the replicas of one machine, and
-//! `network` loses, repeats and delays messages. Each simulation adds its clients, its checker and its actions.
+//! `world` orders the events, the wake-ups and the steps of a script. `host` runs the replicas of one machine,
+//! `store` makes their writes durable, and `network` loses, repeats and delays messages. Each simulation adds its
+//! clients, its checker and its actions.
 
 mod dice;
 mod host;
 mod live;
 mod network;
+mod store;
 mod world;
 
 use std::cell::OnceCell;
@@ -19,6 +21,8 @@ pub(crate) use host::{Host, Observed, RaftMessage, leader, settings};
 pub(crate) use live::Live;
 pub use network::{Disturbance, FOREVER, Nodes, Traffic};
 pub(crate) use network::{LOOPBACK, Network, OUTSIDE, length};
+pub(crate) use store::Drive;
+pub use store::Stall;
 pub use world::When;
 pub(crate) use world::{Sim, World};
 

@@ -79,10 +79,10 @@ impl EventLoop {
         let groups = GROUPS.iter().filter(|_| self.votes());
         Figures {
             readings: groups.filter_map(|(id, name)| self.groups.read(*id, (*name).into())).collect(),
-            voters: Membership::of(self.voters.clone()),
-            lease: self.node.lease_end().max(now) - now,
-            phi: self.node.detector().levels(now).map(|(_, phi)| phi).max().unwrap_or_default(),
-            copies: self.node.copies().count(),
+            voters: Membership::of(self.process.voters().to_vec()),
+            lease: self.node().lease_end().max(now) - now,
+            phi: self.node().detector().levels(now).map(|(_, phi)| phi).max().unwrap_or_default(),
+            copies: self.node().copies().count(),
             calls: self.calls.len(),
             decided,
         }

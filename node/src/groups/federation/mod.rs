@@ -1,19 +1,18 @@
 //! A node of a federation.
 //!
-//! Every node runs the crate `federation`'s host and failure detector. A voter also is a member of three Raft groups:
-//! the cluster group, the data group, and the group that stores programs. `docs/agents.md` explains it to operators.
+//! Every node runs the crate `federation`'s [`Process`], which makes all decisions. A voter also is a member of three
+//! Raft groups: the cluster group, the data group, and the group that stores programs. `docs/agents.md` explains it to
+//! operators.
 //!
-//! - `event_loop` is the event loop, and decides whose packets count.
-//! - `voters` follows the changes of the voters.
-//! - `calls` carries a client's request to the agent's host and back.
-//! - `replica` has the state machines, and `programs` brings programs to the hosts.
+//! - `event_loop` is the event loop, and `platform` shows the machine to the process.
+//! - `replica` has the state machines, and `programs` compiles programs.
 //! - `invitation` is what a joining node needs, and `figures` what metrics and health checks read.
-//! - `regions` decides what passes between a region and the global level.
+//! - `regions` reads a node's region from its number, and `voters` serves the API's changes of the voters.
 
-mod calls;
 mod event_loop;
 mod figures;
 mod invitation;
+mod platform;
 mod programs;
 mod regions;
 mod replica;
@@ -30,7 +29,8 @@ use quorumscope_core::storage::DiskImage;
 use quorumscope_federation::cluster::ClusterGroup;
 use quorumscope_federation::data::DataGroup;
 use quorumscope_federation::join::Genesis;
-use quorumscope_federation::node::{Config, Node};
+use quorumscope_federation::node::Config;
+use quorumscope_federation::process::{Process, Programs};
 use quorumscope_federation::rules::Rules;
 use tokio::task::JoinSet;
 
@@ -42,14 +42,15 @@ use crate::os::entropy::random_seed;
 use crate::setup::config::{NodeConfig, Role};
 use crate::storage::disk::{DiskSettings, DiskStore};
 use crate::storage::store::{Store as _, StoreError};
-pub(crate) use calls::Answered;
 pub(crate) use event_loop::{EventLoop, Handle};
 pub(crate) use figures::{Decided, Figures};
 pub(crate) use invitation::read_application;
 pub use invitation::{Invitation, NotAnInvitation};
-pub use programs::program_name;
-use programs::{Installed, Programs};
-pub(crate) use programs::{MAX_PROGRAM_BYTES, MAX_STORED_BYTES};
+use platform::{Native, Site};
+use programs::Installed;
+pub(crate) use quorumscope_federation::agent::MAX_PROGRAM_BYTES;
+pub use quorumscope_federation::process::program_name;
+pub(crate) use quorumscope_federation::process::{Answered, MAX_STORED_BYTES};
 use replica::{Reasons, Replica};
 
 pub(crate) const CLUSTER: GroupId = GroupId(0);
@@ -90,19 +91,20 @@ pub(crate) async fn start(config: &NodeConfig) -> Result<Launched<Handle>, Daemo
     let host = Config {
         id,
         cluster_voters: voters.clone(),
-        data_voters: voters.clone(),
+        data_voters: voters,
         application: None,
         timing: genesis.timing(),
         rules,
         runtime: installed.clone(),
     };
-    let node = regions::connect(Node::start(host, image.incarnation, clock.now().mono).on_disk(disk), config);
+    let site = Site { id, regions: config.cluster.regions.clone(), installed };
+    let (level, now) = (regions::level(config), clock.now().mono);
+    let process = Process::start(host, level, (image.incarnation, disk), now, &Native(&groups, &site));
     let (cluster, incarnation) = (format!("{:016x}", config.cluster.id), image.incarnation.0);
     tracing::info!(node = %id, cluster, protocol = "federation", incarnation, %api, "started");
 
     let (peers, mut tasks) = (groups.peers().clone(), JoinSet::new());
-    let (handle, event_loop) =
-        EventLoop::start(id, voters, clock, node, groups, installed, regions::Border::new(config));
+    let (handle, event_loop) = EventLoop::start(clock, process, groups, site);
     tasks.spawn(event_loop);
     Ok(Launched { handle, tasks, listener, peers })
 }

@@ -11,10 +11,10 @@ use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{Digest, LogIndex, Wall};
 use quorumscope_federation::cluster::{Choice, Chore, ClusterGroup, Decision};
 use quorumscope_federation::data::DataGroup;
+use quorumscope_federation::process::Programs;
 use quorumscope_federation::types::AgentId;
 
 use super::Decided;
-use super::programs::Programs;
 
 /// A replica remembers this many decisions about each agent.
 const MAX_REASONS: usize = 12;

@@ -1,4 +1,4 @@
-//! Whose packets count? One real voter gets each kind of packet from each kind of sender.
+//! Does one real node obey its process? The crate `federation` tests each kind of packet from each kind of sender.
 
 use std::net::TcpListener;
 use std::time::Duration;
@@ -6,13 +6,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::protocols::raft::{self, AppendEntries};
-use quorumscope_core::types::{ClientId, Incarnation, LogIndex, NodeId, RequestNumber, Term};
-use quorumscope_federation::cluster::{Command, View, Vote, Voters};
+use quorumscope_core::types::{Incarnation, LogIndex, NodeId, RequestNumber, Term};
+use quorumscope_federation::cluster::Command;
 use quorumscope_federation::detector::Probe;
-use quorumscope_federation::node::{Ask, Effect, Group, Message, Reply, Request};
-use quorumscope_federation::types::{AgentId, Seq, decode, encode};
+use quorumscope_federation::node::{Ask, Group, Message};
+use quorumscope_federation::process::{Input, Packet};
+use quorumscope_federation::types::{decode, encode};
 
-use super::event_loop::Packet;
 use super::*;
 use crate::DiskFaults;
 use crate::setup::config::Capacity;
@@ -20,14 +20,7 @@ use crate::setup::keys::{self, Plan};
 
 const VOTER: NodeId = NodeId(1);
 const MEMBER: NodeId = NodeId(2);
-const BANNED: NodeId = NodeId(3);
 const LEFT: NodeId = NodeId(4);
-const STRANGER: NodeId = NodeId(9);
-
-/// The voter comes last, because its packets change the node.
-const SENDERS: [NodeId; 5] = [STRANGER, LEFT, BANNED, MEMBER, VOTER];
-const MEMBERS: [bool; 5] = [false, false, false, true, true];
-const VOTERS: [bool; 5] = [false, false, false, false, true];
 
 const PING: Packet = Packet::Node(Message::Probe(Probe::Ping { origin: None }));
 
@@ -43,8 +36,6 @@ impl Site {
     async fn start() -> Self {
         let site = Self::of(VOTER).await;
         site.until(|event_loop| is_leased(event_loop).then_some(())).await;
-        site.commit(CLUSTER, encode(&Command::Quarantine(BANNED))).await;
-        site.commit(CLUSTER, encode(&Command::Leave(LEFT))).await;
         site
     }
 
@@ -131,110 +122,15 @@ fn heartbeat() -> Bytes {
 }
 
 fn is_leased(event_loop: &EventLoop) -> bool {
-    event_loop.clock.now().mono < event_loop.node.lease_end()
+    event_loop.clock.now().mono < event_loop.node().lease_end()
 }
 
-/// Whether the host does anything about a packet. The loop carries that out afterwards.
-pub(super) fn reacts(event_loop: &mut EventLoop, from: NodeId, packet: Packet) -> bool {
-    let before = event_loop.effects.len();
-    event_loop.on_packet(from, packet);
-    event_loop.effects.len() > before
-}
-
-pub(super) fn request() -> Request {
-    let (client, number) = (ClientId(7), RequestNumber(1));
-    Request { agent: AgentId(1), client, number, seen: Seq(0), read: true, bytes: Bytes::new() }
-}
-
-/// Whether the node believes that the member takes the place of the voter.
-fn announces(event_loop: &mut EventLoop, from: NodeId) -> bool {
-    let voters = Voters { index: LogIndex(1_000), votes: [(MEMBER, Vote::Held), (VOTER, Vote::Losing)].into() };
-    event_loop.on_packet(from, Packet::Node(Message::Voters(voters)));
-    event_loop.node.voters().index == LogIndex(1_000)
-}
-
-#[tokio::test]
-async fn a_leader_reads_the_log_before_it_follows_an_announcement() {
-    let site = Site::start().await;
-    site.until(|event_loop| announces(event_loop, VOTER).then_some(())).await;
-    site.until(|event_loop| (event_loop.node.voters().index < LogIndex(1_000)).then_some(())).await;
-    let members = site.with(|event_loop| event_loop.groups.get(DATA).unwrap().raft().membership().clone()).await;
-    assert_eq!(members, Membership::of(vec![VOTER]));
-}
-
-#[tokio::test]
-async fn only_members_probe_and_reply_and_only_voters_pass_calls_on() {
-    let check = |event_loop: &mut EventLoop| {
-        assert_eq!(
-            SENDERS.map(|from| reacts(event_loop, from, Packet::Node(Message::Probe(Probe::PingFor(MEMBER))))),
-            MEMBERS
-        );
-        assert_eq!(SENDERS.map(|from| reacts(event_loop, from, Packet::Call(request()))), VOTERS);
-        assert_eq!(SENDERS.map(|from| reacts(event_loop, from, Packet::Relayed(MEMBER, request()))), VOTERS);
-        assert_eq!(SENDERS.map(|from| reacts(event_loop, from, Packet::Node(Message::Request(request())))), [false; 5]);
-        let ends_call = |from| {
-            let mut answer = event_loop.call(request(), false);
-            event_loop.on_packet(from, Packet::Reply(request().client, request().number, Reply::TooLarge));
-            answer.try_recv().is_ok()
-        };
-        assert_eq!(SENDERS.map(ends_call), MEMBERS);
-        // A voter in quarantine keeps its vote for a moment.
-        event_loop.voters.push(BANNED);
-        assert!(!reacts(event_loop, BANNED, Packet::Call(request())));
-    };
-    Site::start().await.with(check).await;
-}
-
-#[tokio::test]
-async fn only_voters_send_hints_and_answers_and_name_the_voters() {
-    let check = |event_loop: &mut EventLoop| {
-        // A hint makes the host read its view, unless such a read is open.
-        let hint = |event_loop: &mut EventLoop, from| reacts(event_loop, from, Packet::Node(Message::Hint));
-        let hinted = SENDERS.map(|from| hint(event_loop, from));
-        let Some(&Effect::Ask(_, Ask { start, number, .. })) = event_loop.effects.last() else { return None };
-        assert_eq!(hinted, VOTERS);
-        let ends_read = |from| {
-            let outcome = Outcome::Applied { index: LogIndex(1), result: encode(&None::<View>) };
-            reacts(event_loop, from, Packet::Node(Message::Told { start: start.0, number, outcome }))
-                || hint(event_loop, VOTER)
-        };
-        assert_eq!(SENDERS.map(ends_read), VOTERS);
-        // The voter leads, so it does not believe a node that it takes for another voter either.
-        (event_loop.leader(CLUSTER) == Some(VOTER)).then(|| {
-            event_loop.voters.push(MEMBER);
-            assert_eq!(SENDERS.map(|from| announces(event_loop, from)), VOTERS);
-        })
-    };
-    Site::start().await.until(check).await;
-}
-
-#[tokio::test]
-async fn only_members_fetch_a_program_and_a_host_takes_only_what_it_asked_a_voter_for() {
-    let site = Site::start().await;
-    site.commit(PROGRAMS, Bytes::from_static(b"stored")).await;
-    let check = |event_loop: &mut EventLoop| {
-        // No peer has a link, so each answer counts as a failure.
-        let failures = |event_loop: &EventLoop| {
-            event_loop.groups.peers().list().iter().map(|peer| peer.send_failures).sum::<u64>()
-        };
-        let is_served = |from| {
-            let before = failures(event_loop);
-            event_loop.on_packet(from, Packet::Fetch(program_name(b"stored")));
-            failures(event_loop) > before
-        };
-        assert_eq!([LEFT, BANNED, MEMBER].map(is_served), [false, false, true]);
-
-        let (program, name) = (Bytes::from_static(b"(module)"), program_name(b"(module)"));
-        event_loop.on_packet(VOTER, Packet::Program(program.clone()));
-        event_loop.fetch(&name);
-        assert!(event_loop.fetching.contains_key(&name), "it took a program before it asked for it");
-        let is_taken = |from| {
-            event_loop.on_packet(from, Packet::Program(program.clone()));
-            !event_loop.fetching.contains_key(&name)
-        };
-        assert_eq!(SENDERS.map(is_taken), VOTERS);
-    };
-    site.with(check).await;
+/// The member has no link, so an answer counts as a failure.
+fn answers_a_probe(event_loop: &mut EventLoop) -> bool {
+    let failures = |it: &EventLoop| it.groups.peers().list().iter().map(|peer| peer.send_failures).sum::<u64>();
+    let before = failures(event_loop);
+    event_loop.step(Input::Packet(MEMBER, PING));
+    failures(event_loop) > before
 }
 
 #[tokio::test]
@@ -270,9 +166,9 @@ async fn a_node_with_one_hanging_disk_answers_no_probe_and_lets_its_lease_end() 
         (event_loop.groups.disk_wait() > Duration::from_secs(1) && !is_leased(event_loop)).then_some(())
     })
     .await;
-    assert!(!site.with(|event_loop| reacts(event_loop, MEMBER, PING)).await);
+    assert!(!site.with(answers_a_probe).await);
     disk.set_faults(DiskFaults::default());
-    site.until(|event_loop| (is_leased(event_loop) && reacts(event_loop, MEMBER, PING)).then_some(())).await;
+    site.until(|event_loop| (is_leased(event_loop) && answers_a_probe(event_loop)).then_some(())).await;
 }
 
 #[tokio::test]

@@ -159,6 +159,12 @@ impl Peers {
         self.shared.table().send(to, payload)
     }
 
+    /// Whether [`Self::send`] finds a link to this peer.
+    #[must_use]
+    pub fn is_linked(&self, node: NodeId) -> bool {
+        self.shared.table().is_linked(node)
+    }
+
     /// A fault: drops all that this node sends to these peers from now on. It replaces the previous cut.
     pub fn set_cut(&self, to: &[NodeId]) {
         self.shared.table().cut = to.to_vec();

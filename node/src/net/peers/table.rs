@@ -63,6 +63,10 @@ impl Table {
         queued
     }
 
+    pub(super) fn is_linked(&self, node: NodeId) -> bool {
+        !self.cut.contains(&node) && self.peers.get(&node).is_some_and(|peer| peer.link().is_some())
+    }
+
     pub(super) fn list(&self) -> Vec<PeerInfo> {
         let info = |(node, peer): (&NodeId, &Peer)| PeerInfo {
             node: *node,

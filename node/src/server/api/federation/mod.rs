@@ -163,7 +163,7 @@ impl Api {
             Route::Health => Ok(self.health().await),
             Route::Metrics => self.metrics().await,
             Route::Ready => {
-                match self.with(|event_loop| event_loop.clock.now().mono < event_loop.node.lease_end()).await? {
+                match self.with(|event_loop| event_loop.clock.now().mono < event_loop.node().lease_end()).await? {
                     true => Ok(body::json(&json!({ "ready": true }))),
                     false => Err(Problem::unavailable("not-ready", "the node has no lease from the cluster group")),
                 }

@@ -1,0 +1,163 @@
+//! What passes between a region and the global level?
+//!
+//! Each region is a federation, and the gateways form one more. A region's node has links to all gateways, and none to
+//! other regions. Packets between the two levels come here, and the rest of the process never sees them.
+//!
+//! The global level trusts a region as a whole: each node with a certificate of the region speaks for the agents that
+//! the region holds, and for no others. A region takes its list of global agents from its own gateway only.
+
+use std::collections::BTreeMap;
+
+use quorumscope_core::types::NodeId;
+
+use super::{Context, Origin, Packet, Platform, Process};
+use crate::cluster::Command;
+use crate::data::{self, Load, Operation};
+use crate::node::{Ask, Global, Group, Message, Node, Reply, Request};
+use crate::rules::Rule;
+use crate::types::{AgentId, Epoch, decode};
+
+/// The part of a process between the levels.
+#[derive(Clone, Debug)]
+pub enum Level {
+    /// Its federation has no regions.
+    Alone,
+    /// It is the gateway of the region with these first voters.
+    Gateway(Vec<NodeId>),
+    /// It is a node of a region, and reaches these gateways. The nearest comes first.
+    Region(Global, Vec<NodeId>),
+}
+
+impl Level {
+    pub(super) fn connect(&self, node: Node) -> Node {
+        match self {
+            Self::Alone => node,
+            Self::Gateway(voters) => node.gateway_of(voters.clone()),
+            Self::Region(global, _) => node.in_region(global.clone()),
+        }
+    }
+}
+
+/// A process's knowledge of the other level.
+#[derive(Debug)]
+pub(super) struct Border {
+    level: Level,
+    /// On a gateway: the node that last said that it leads a region, by the region.
+    leaders: BTreeMap<NodeId, NodeId>,
+}
+
+impl Border {
+    pub(super) fn new(level: Level) -> Self {
+        Self { level, leaders: BTreeMap::new() }
+    }
+
+    /// A gateway reaches a region and each of its nodes at the region's leader. Other processes reach the node itself.
+    pub(super) fn entrance(&self, node: NodeId, platform: &dyn Platform) -> NodeId {
+        let (Origin::Region(region) | Origin::Gateway(region)) = platform.origin(node) else {
+            return self.leaders.get(&node).copied().unwrap_or(node);
+        };
+        self.leaders.get(&region).copied().unwrap_or(node)
+    }
+
+    /// The gateways of a region's node.
+    pub(super) fn gateways(&self) -> &[NodeId] {
+        match &self.level {
+            Level::Region(_, gateways) => gateways,
+            Level::Alone | Level::Gateway(_) => &[],
+        }
+    }
+}
+
+impl Process {
+    /// A region's leader makes itself known to the gateways, so they need no list of the region's voters.
+    pub(super) fn tell_gateways(&mut self, cx: &mut Context) {
+        if cx.leads(Group::Cluster) {
+            self.border.gateways().to_vec().into_iter().for_each(|gateway| self.send(gateway, Packet::Leads, cx));
+        }
+    }
+
+    pub(super) fn on_packet_from_gateway(&mut self, (from, of): (NodeId, NodeId), packet: Packet, cx: &mut Context) {
+        let Level::Region(Global { region, .. }, _) = self.border.level else { return };
+        match packet {
+            Packet::Node(message) => self.on_answer_from_abroad(from, message, cx),
+            Packet::Ask(ask) if self.guard(Rule::GatewayMayAsk, of == region && gateway_may_ask(&ask)) => {
+                cx.submit(from, ask);
+            }
+            Packet::Call(request) if self.guard(Rule::GlobalCallsOnly, request.agent.is_global()) => {
+                self.relay(from, request, cx);
+            }
+            Packet::Program(program) => self.install(program, cx),
+            Packet::Ask(_)
+            | Packet::Call(_)
+            | Packet::Reply(..)
+            | Packet::Fetch(_)
+            | Packet::Leads
+            | Packet::Relayed(..) => {}
+        }
+    }
+
+    pub(super) fn on_packet_from_region(&mut self, (from, region): (NodeId, NodeId), packet: Packet, cx: &mut Context) {
+        let Level::Gateway(_) = self.border.level else { return };
+        let held = |agent| self.holder(agent, cx).filter(|(holder, _)| *holder == region).map(|(_, epoch)| epoch);
+        match packet {
+            Packet::Node(message) if region == self.id => self.on_answer_from_abroad(from, message, cx),
+            Packet::Ask(ask) if self.guard(Rule::RegionMayAsk, region_may_ask(region, held, &ask)) => {
+                cx.submit(from, ask);
+            }
+            Packet::Reply(client, number, reply)
+                if self.guard(Rule::RepliesFromHolder, self.calls.agent((client, number)).and_then(held).is_some()) =>
+            {
+                self.on_reply(from, (client, number), reply, cx);
+            }
+            Packet::Leads => drop(self.border.leaders.insert(region, from)),
+            Packet::Fetch(name) => self.on_fetch(from, &name, cx),
+            Packet::Node(_)
+            | Packet::Ask(_)
+            | Packet::Call(_)
+            | Packet::Reply(..)
+            | Packet::Program(_)
+            | Packet::Relayed(..) => {}
+        }
+    }
+
+    /// An answer counts only for a question to the other level, so it cannot give a lease of this one.
+    fn on_answer_from_abroad(&mut self, from: NodeId, message: Message, cx: &Context) {
+        if let Message::Told { number, .. } = message
+            && self.guard(Rule::AnswersByLevel, self.node.asks_other_level(number))
+        {
+            self.node.receive(cx.now.mono, from, message, &mut self.effects);
+        }
+    }
+
+    /// A voter passes a gateway's call on to the host, which replies to the gateway.
+    fn relay(&mut self, gateway: NodeId, request: Request, cx: &mut Context) {
+        match self.holder(request.agent, cx) {
+            None => self.on_call(gateway, request, cx),
+            Some((host, _)) if self.reaches(host, cx) => self.send(host, Packet::Relayed(gateway, request), cx),
+            Some(_) => self.send(gateway, Packet::Reply(request.client, request.number, Reply::Elsewhere(None)), cx),
+        }
+    }
+}
+
+/// Whether a node of this region may ask the global groups. `held` gives the global epoch of each agent that it holds.
+pub(super) fn region_may_ask(region: NodeId, held: impl Fn(AgentId) -> Option<Epoch>, ask: &Ask) -> bool {
+    match (ask.group, ask.read) {
+        (Group::Cluster, true) => decode(&ask.bytes) == Some(region),
+        (Group::Cluster, false) | (Group::Programs, _) => false,
+        (Group::Data, true) => decode(&ask.bytes).is_some_and(|load: Load| held(load.agent).is_some()),
+        (Group::Data, false) => decode(&ask.bytes).is_some_and(|data::Command { agent, epoch, operation }| {
+            let is_own = match operation {
+                Operation::Acquire(_) | Operation::Append(_) | Operation::Checkpoint { .. } => true,
+                Operation::Resume(_, load) => load.agent == agent,
+                Operation::Drop | Operation::Ban(_) | Operation::Acknowledge(..) => false,
+            };
+            is_own && held(agent) == Some(epoch.parts().0)
+        }),
+    }
+}
+
+/// Whether a region's own gateway may ask this of the region's groups.
+fn gateway_may_ask(ask: &Ask) -> bool {
+    let fits = if ask.read { ask.bytes.is_empty() } else { matches!(decode(&ask.bytes), Some(Command::Mirror(_))) };
+    ask.group == Group::Cluster && fits
+}

@@ -1,0 +1,138 @@
+//! How does a program reach its hosts?
+//!
+//! A Raft group stores each uploaded program under its SHA-256. A host that lacks one takes it from its own replica or
+//! from any voter. The name proves the bytes, so no read needs the leader. Left out: deleting a program.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use quorumscope_core::crypto::Hash256;
+use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::executor::Machine;
+use quorumscope_core::machine::NotAState;
+use quorumscope_core::protocol::Applied;
+use quorumscope_core::snapshot::Snapshot;
+use quorumscope_core::types::{Digest, Mono, NodeId, Span};
+
+use super::{Context, Output, Packet, Process};
+use crate::rules::Rule;
+use crate::types::{decode, digest, encode};
+
+/// All programs together. Each voter keeps them in memory.
+pub const MAX_STORED_BYTES: usize = 256 << 20;
+
+/// A program counts as at least this long, which bounds their number.
+const LEAST_BYTES: usize = 64 << 10;
+
+/// A host asks for a missing program this often.
+const FETCH_EVERY: Span = Span::from_millis(500);
+
+/// The name of an uploaded program: its SHA-256, in 64 hexadecimal digits.
+#[must_use]
+pub fn program_name(program: &[u8]) -> String {
+    Hash256::of(program).0.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// The state of the programs' group: each program under its name. A command is a program, and its answer says whether
+/// it is stored.
+#[derive(Clone, Debug, Default)]
+pub struct Programs(pub BTreeMap<String, Bytes>);
+
+impl Machine for Programs {
+    fn apply(&mut self, entry: &Entry) -> Option<Applied> {
+        (entry.kind == EntryKind::Command).then(|| {
+            let all = self.0.values().chain([&entry.payload]).map(|program| program.len().max(LEAST_BYTES));
+            let name = program_name(&entry.payload);
+            if all.sum::<usize>() <= MAX_STORED_BYTES {
+                self.0.insert(name.clone(), entry.payload.clone());
+            }
+            let result = encode(&self.0.contains_key(&name));
+            Applied { index: entry.index, client: entry.client, number: entry.number, result }
+        })
+    }
+
+    fn read(&self, _: &[u8]) -> Bytes {
+        Bytes::new()
+    }
+
+    fn snapshot(&self, _: Option<&[u64]>) -> (Digest, Bytes) {
+        (digest(&self.0.keys().collect::<Vec<_>>()), encode(&self.0))
+    }
+
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
+        self.0 = decode(&snapshot.data).ok_or(NotAState)?;
+        Ok(())
+    }
+}
+
+/// The uploaded programs that a host has needed.
+#[derive(Debug, Default)]
+pub(super) struct Fetches {
+    /// Each missing program, with the time and the number of the last try.
+    missing: BTreeMap<String, (Mono, usize)>,
+    /// The programs that have gone to the compiler.
+    found: BTreeSet<String>,
+}
+
+impl Process {
+    pub(super) fn on_fetch(&mut self, from: NodeId, name: &str, cx: &mut Context) {
+        if let Some(program) = stored(name, cx) {
+            self.send(from, Packet::Program(program), cx);
+        }
+    }
+
+    /// A standby needs its program before its first request.
+    pub(super) fn fetch_missing(&mut self, cx: &mut Context) {
+        let programs: BTreeSet<_> = self.node.copies().filter_map(|agent| self.node.program_of(agent)).collect();
+        let missing: Vec<_> = programs.into_iter().filter(|it| !cx.platform.can_run(it)).map(str::to_owned).collect();
+        missing.iter().for_each(|program| self.fetch(program, cx));
+    }
+
+    /// Asks for a program that the runtime lacks, unless it is on its way.
+    pub(super) fn fetch(&mut self, name: &str, cx: &mut Context) {
+        let (now, last) = (cx.now.mono, self.fetches.missing.get(name).copied());
+        if self.fetches.found.contains(name) || last.is_some_and(|(since, _)| now - since < FETCH_EVERY) {
+            return;
+        }
+        let tries = last.map_or(0, |(_, tries)| tries + 1);
+        self.fetches.missing.insert(name.into(), (now, tries));
+        if let Some(program) = stored(name, cx) {
+            return self.install(program, cx);
+        }
+        // The global level stores the programs of global agents.
+        for source in [in_turn(&self.voters, tries), in_turn(self.border.gateways(), tries)].into_iter().flatten() {
+            self.send(source, Packet::Fetch(name.into()), cx);
+        }
+    }
+
+    /// Compiling takes time and memory, so a host takes only a program that it has asked for.
+    pub(super) fn install(&mut self, program: Bytes, cx: &mut Context) {
+        let name = program_name(&program);
+        let is_wanted = self.fetches.missing.remove(&name).is_some();
+        if self.guard(Rule::InstallOnDemand, is_wanted) {
+            self.fetches.found.insert(name.clone());
+            cx.out.push(Output::Install(name, program));
+        }
+    }
+}
+
+fn stored(name: &str, cx: &Context) -> Option<Bytes> {
+    cx.platform.programs()?.0.get(name).cloned()
+}
+
+fn in_turn(nodes: &[NodeId], tries: usize) -> Option<NodeId> {
+    nodes.get(tries.checked_rem(nodes.len())?).copied()
+}
+
+#[cfg(test)]
+#[test]
+fn a_full_store_takes_no_new_program_and_still_confirms_a_stored_one() {
+    let names = (1..MAX_STORED_BYTES / LEAST_BYTES).map(|number| (number.to_string(), Bytes::new()));
+    let mut programs = Programs(names.collect());
+    let stores = |program: &'static str| {
+        let (index, term, log_time, client, number, class, tags) = Default::default();
+        let (kind, payload) = (EntryKind::Command, program.into());
+        decode(&programs.apply(&Entry { index, term, kind, log_time, client, number, class, tags, payload })?.result)
+    };
+    assert_eq!(["last", "further", "last"].map(stores), [Some(true), Some(false), Some(true)]);
+}

@@ -1,0 +1,361 @@
+//! Whose packets count? One process on real replicas gets each kind of packet from each kind of sender.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorumscope_core::crypto::PublicKey;
+use quorumscope_core::entry::Proposal;
+use quorumscope_core::executor::{self, Executor, Machine};
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocol::{self, Outcome};
+use quorumscope_core::protocols::raft::{self, AllOn, Raft};
+use quorumscope_core::storage::DiskImage;
+use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Wall};
+
+use super::border::region_may_ask;
+use super::trust::may_ask;
+use super::*;
+use crate::agent::Wasm;
+use crate::cluster::{ClusterGroup, Command, Refusal, Spec, View, Vote, Voters};
+use crate::data::{self, DataGroup, Memory, Operation};
+use crate::detector::Probe;
+use crate::join::{Applicant, Genesis, Permissions};
+use crate::node::{Global, Request};
+use crate::topology::Timing;
+use crate::types::{AgentId, Epoch, Kind, Profile, Resources, Seq, Zone, encode};
+
+const VOTER: NodeId = NodeId(1);
+const MEMBER: NodeId = NodeId(2);
+const BANNED: NodeId = NodeId(3);
+const LEFT: NodeId = NodeId(4);
+const STRANGER: NodeId = NodeId(9);
+/// Abroad, n11 and n12 are the gateways of the regions 1 and 2, and n21 and n22 are nodes of these regions.
+const GATEWAYS: [NodeId; 2] = [NodeId(11), NodeId(12)];
+const REGIONAL: [NodeId; 2] = [NodeId(21), NodeId(22)];
+
+/// The voter comes last, because its packets change the node.
+const SENDERS: [NodeId; 5] = [STRANGER, LEFT, BANNED, MEMBER, VOTER];
+const MEMBERS: [bool; 5] = [false, false, false, true, true];
+const VOTERS: [bool; 5] = [false, false, false, false, true];
+
+struct Replicas(Executor<Raft, ClusterGroup>, Executor<Raft, DataGroup>, Executor<Raft, Programs>);
+
+impl Platform for Replicas {
+    fn raft(&self, group: Group) -> Option<&Raft> {
+        Some([self.0.protocol(), self.1.protocol(), self.2.protocol()][group as usize])
+    }
+
+    fn cluster(&self) -> Option<&Cluster> {
+        Some(self.0.machine().state())
+    }
+
+    fn data(&self) -> Option<&DataGroup> {
+        Some(self.1.machine())
+    }
+
+    fn programs(&self) -> Option<&Programs> {
+        Some(self.2.machine())
+    }
+
+    fn disk_wait(&self) -> Span {
+        Span(0)
+    }
+
+    fn is_linked(&self, _: NodeId) -> bool {
+        true
+    }
+
+    fn links(&self) -> Vec<NodeId> {
+        Vec::new()
+    }
+
+    fn origin(&self, node: NodeId) -> Origin {
+        match node.0 {
+            ..10 => Origin::Home,
+            10..20 => Origin::Gateway(NodeId(node.0 - 10)),
+            20.. => Origin::Region(NodeId(node.0 - 20)),
+        }
+    }
+
+    fn can_run(&self, program: &str) -> bool {
+        program == "counter"
+    }
+}
+
+/// The only voter of four nodes. The others do not run.
+struct Site {
+    process: Process,
+    replicas: Replicas,
+    now: Now,
+    /// The packets that it has sent by itself.
+    sent: Vec<(NodeId, Packet)>,
+}
+
+impl Site {
+    fn start(level: Level) -> Self {
+        fn replica<M: Machine>(machine: M, now: Now) -> Executor<Raft, M> {
+            let image = DiskImage::formatted(1, VOTER, Membership::of(vec![VOTER]));
+            Executor::recover(&raft::Config::new(vec![VOTER], AllOn), VOTER, image, machine, 1, now)
+        }
+        let founder = |node| {
+            let kind = if node == VOTER { Kind::Voter } else { Kind::Observer };
+            let profile = Profile { zone: Zone(0), kind, capacity: Resources::default() };
+            Applicant { node, key: PublicKey([0; 32]), profile, permissions: Permissions::ALL }
+        };
+        let genesis = Genesis { nonce: 0, founders: [VOTER, MEMBER, BANNED, LEFT].map(founder).into(), topology: None };
+        let (rules, now) = (Rules::default(), Now { mono: Mono(0), wall: Wall(0) });
+        let (cluster, data) = (ClusterGroup::new(&genesis, rules), DataGroup::new(rules));
+        let replicas = Replicas(replica(cluster, now), replica(data, now), replica(Programs::default(), now));
+        let (cluster_voters, data_voters, runtime) = (vec![VOTER], vec![VOTER], Arc::new(Wasm::empty()));
+        let timing = genesis.timing();
+        let config = Config { id: VOTER, cluster_voters, data_voters, application: None, timing, rules, runtime };
+        let process = Process::start(config, level, (Incarnation(1), 0), now.mono, &replicas);
+        let mut site = Self { process, replicas, now, sent: Vec::new() };
+        site.run_for_a_second();
+        assert!(site.now.mono < site.process.node.lease_end());
+        site.commit(Group::Cluster, encode(&Command::Quarantine(BANNED)));
+        site.commit(Group::Cluster, encode(&Command::Leave(LEFT)));
+        site
+    }
+
+    fn run_for_a_second(&mut self) {
+        for _ in 0..20 {
+            self.now.mono = self.now.mono + Timing::SMALL.tick();
+            Group::ALL.into_iter().for_each(|group| self.submit(group, protocol::Input::DeadlineReached));
+            self.run(Input::Time);
+        }
+    }
+
+    fn commit(&mut self, group: Group, command: Bytes) {
+        self.submit(group, protocol::Input::Propose(vec![Proposal::new(ClientId(1), RequestNumber(1), command)]));
+    }
+
+    fn submit(&mut self, group: Group, input: protocol::Input<raft::Message>) {
+        let mut inputs = vec![Input::Applied(group)];
+        let emit = |output| {
+            if let executor::Output::Answer(client, number, outcome) = output {
+                inputs.push(Input::Answer(client, number, outcome));
+            }
+        };
+        let stepped = match group {
+            Group::Cluster => self.replicas.0.step(self.now, input, emit),
+            Group::Data => self.replicas.1.step(self.now, input, emit),
+            Group::Programs => self.replicas.2.step(self.now, input, emit),
+        };
+        stepped.unwrap();
+        inputs.into_iter().for_each(|input| self.run(input));
+    }
+
+    fn run(&mut self, input: Input) {
+        for output in self.step(input) {
+            match output {
+                Output::Submit(group, input) => self.submit(group, input),
+                Output::Send(to, packet) => self.sent.push((to, packet)),
+                _ => {}
+            }
+        }
+    }
+
+    /// One step, whose outputs have no effect.
+    fn step(&mut self, input: Input) -> Vec<Output> {
+        let mut out = Vec::new();
+        self.process.step(self.now, input, &self.replicas, &mut out);
+        out
+    }
+
+    /// Whether the process does anything about a packet.
+    fn reacts(&mut self, from: NodeId, packet: Packet) -> bool {
+        let mut cx = Context { now: self.now, platform: &self.replicas, out: &mut Vec::new() };
+        self.process.on_packet(from, packet, &mut cx);
+        let reacts = !(cx.out.is_empty() && self.process.effects.is_empty() && self.process.local.is_empty());
+        self.process.effects.clear();
+        self.process.local.clear();
+        reacts
+    }
+
+    /// Whether this reply ends a new call.
+    fn ends_call(&mut self, from: NodeId, request: Request, reply: Reply) -> bool {
+        let Request { client, number, .. } = request;
+        self.step(Input::Cancel(client, number));
+        self.step(Input::Call { request, takes_stale: false });
+        matches!(self.step(Input::Packet(from, Packet::Reply(client, number, reply)))[..], [Output::Answered(..)])
+    }
+
+    /// Whether the node believes that the member takes the place of the voter.
+    fn believes(&mut self, from: NodeId) -> bool {
+        let voters = Voters { index: LogIndex(1_000), votes: [(MEMBER, Vote::Held), (VOTER, Vote::Losing)].into() };
+        self.step(Input::Packet(from, Packet::Node(Message::Voters(voters))));
+        self.process.node.voters().index == LogIndex(1_000)
+    }
+
+    /// Begins a read of its view, and returns the number of that question.
+    fn open_read(&mut self) -> RequestNumber {
+        match &self.step(Input::Packet(VOTER, Packet::Node(Message::Hint)))[..] {
+            [Output::Submit(_, protocol::Input::Read(reads))] => reads[0].number,
+            other => panic!("a hint leads to {other:?}"),
+        }
+    }
+
+    /// Whether this answer ends the open read, so that the next one begins.
+    fn ends_read(&mut self, from: NodeId, number: RequestNumber) -> bool {
+        !self.step(Input::Packet(from, told(number, encode(&None::<View>)))).is_empty() || self.reacts(VOTER, Packet::Node(Message::Hint))
+    }
+}
+
+fn request() -> Request {
+    let (client, number) = (ClientId(7), RequestNumber(1));
+    Request { agent: AgentId(1), client, number, seen: Seq(0), read: true, bytes: Bytes::new() }
+}
+
+fn ask(group: Group, read: bool, bytes: Bytes) -> Ask {
+    Ask { group, start: Incarnation(1), number: RequestNumber(1), read, bytes }
+}
+
+fn told(number: RequestNumber, result: Bytes) -> Packet {
+    Packet::Node(Message::Told { start: 1, number, outcome: Outcome::Applied { index: LogIndex(1), result } })
+}
+
+fn in_region() -> Site {
+    let (cluster_voters, data_voters) = (GATEWAYS.into(), GATEWAYS.into());
+    let global = Global { region: NodeId(1), cluster_voters, data_voters, timing: Timing::SMALL };
+    Site::start(Level::Region(global, GATEWAYS.into()))
+}
+
+#[test]
+fn a_peer_speaks_only_for_itself_and_within_its_role() {
+    let (own, other) = (NodeId(4), NodeId(5));
+    // Whether a voter, a member without a vote, and a stranger may ask it.
+    let allowed = |group, read, bytes| {
+        let ask = ask(group, read, bytes);
+        [(true, true), (false, true), (false, false)].map(|(votes, trusted)| may_ask(own, votes, trusted, &ask))
+    };
+    let command = |command: Command| allowed(Group::Cluster, false, encode(&command));
+    assert_eq!(command(Command::Up(own, Default::default())), [true; 3]);
+    assert_eq!(command(Command::Up(other, Default::default())), [false; 3]);
+    assert_eq!(command(Command::Confirm(other, LogIndex(1))), [true, false, false]);
+    assert_eq!(command(Command::Quarantine(other)), [false; 3]);
+    assert_eq!(command(Command::Promote(own)), [false; 3]);
+    assert_eq!(command(Command::Aligned(own, LogIndex(1), 0)), [true, false, false]);
+    assert_eq!(allowed(Group::Cluster, true, encode(&other)), [false; 3]);
+    assert_eq!(allowed(Group::Data, true, Bytes::new()), [true, true, false]);
+    assert_eq!(allowed(Group::Programs, false, Bytes::new()), [false; 3]);
+    let data = |operation| {
+        allowed(Group::Data, false, encode(&data::Command { agent: AgentId(1), epoch: Epoch(1), operation }))
+    };
+    assert_eq!(data(Operation::Acquire(String::new())), [true, true, false]);
+    assert_eq!(data(Operation::Acknowledge(String::new(), RequestNumber(1))), [false; 3]);
+    assert_eq!(data(Operation::Drop), [true, false, false]);
+}
+
+#[test]
+fn a_leader_reads_the_log_before_it_follows_an_announcement() {
+    let mut site = Site::start(Level::Alone);
+    assert!(site.believes(VOTER));
+    site.run_for_a_second();
+    assert!(site.process.node.voters().index < LogIndex(1_000));
+    assert_eq!(*site.replicas.1.protocol().membership(), Membership::of(vec![VOTER]));
+}
+
+#[test]
+fn only_members_probe_and_reply_and_only_voters_pass_calls_on() {
+    let mut site = Site::start(Level::Alone);
+    let mut reactions = |packet: Packet| SENDERS.map(|from| site.reacts(from, packet.clone()));
+    assert_eq!(reactions(Packet::Node(Message::Probe(Probe::PingFor(MEMBER)))), MEMBERS);
+    assert_eq!(reactions(Packet::Call(request())), VOTERS);
+    assert_eq!(reactions(Packet::Relayed(MEMBER, request())), VOTERS);
+    assert_eq!(reactions(Packet::Node(Message::Request(request()))), [false; 5]);
+    assert_eq!(SENDERS.map(|from| site.ends_call(from, request(), Reply::TooLarge)), MEMBERS);
+    // A voter in quarantine keeps its vote for a moment.
+    site.process.voters.push(BANNED);
+    assert!(!site.reacts(BANNED, Packet::Call(request())));
+}
+
+#[test]
+fn a_call_ends_with_no_stale_read_and_with_no_refusal_of_a_repetition() {
+    let mut site = Site::start(Level::Alone);
+    let read = |stale| Reply::Answered { answer: Ok(Bytes::new()), seq: Seq(0), epoch: Epoch(1), stale };
+    assert_eq!([true, false].map(|stale| site.ends_call(MEMBER, request(), read(stale))), [false, true]);
+    assert!(site.ends_call(MEMBER, request(), Reply::Overloaded));
+    (0..2).for_each(|_| site.run(Input::Call { request: request(), takes_stale: true }));
+    let mut ends = |reply| site.reacts(MEMBER, Packet::Reply(request().client, request().number, reply));
+    assert_eq!([Reply::Overloaded, read(true)].map(&mut ends), [false, true]);
+}
+
+#[test]
+fn only_voters_send_hints_and_answers_and_name_the_voters() {
+    let mut site = Site::start(Level::Alone);
+    assert_eq!(SENDERS.map(|from| site.reacts(from, Packet::Node(Message::Hint))), VOTERS);
+    let mut site = Site::start(Level::Alone);
+    let number = site.open_read();
+    assert_eq!(SENDERS.map(|from| site.ends_read(from, number)), VOTERS);
+    // The voter leads, so it does not believe a node that it takes for another voter either.
+    site.process.voters.push(MEMBER);
+    assert_eq!(SENDERS.map(|from| site.believes(from)), VOTERS);
+}
+
+#[test]
+fn only_members_fetch_a_program_and_a_host_takes_only_what_it_asked_a_voter_for() {
+    let mut site = Site::start(Level::Alone);
+    site.commit(Group::Programs, Bytes::from_static(b"stored"));
+    assert_eq!(SENDERS.map(|from| site.reacts(from, Packet::Fetch(program_name(b"stored")))), MEMBERS);
+
+    let program = Packet::Program(Bytes::from_static(b"(module)"));
+    assert!(!site.reacts(VOTER, program.clone()), "it took a program before it asked for it");
+    let spec = Spec { name: "new".into(), program: program_name(b"(module)"), replicas: 1, ..Spec::default() };
+    site.commit(Group::Cluster, encode(&Command::Spawn(vec![spec])));
+    site.run_for_a_second();
+    assert_eq!(SENDERS.map(|from| site.reacts(from, program.clone())), VOTERS);
+}
+
+#[test]
+fn a_region_speaks_only_for_itself_and_for_the_agents_that_it_holds() {
+    let ([own, other], held, foreign) = ([1, 2].map(NodeId), AgentId::global(1), AgentId::global(2));
+    let may = |ask: Ask| region_may_ask(own, |agent| (agent == held).then_some(Epoch(2)), &ask);
+    assert_eq!([own, other].map(|region| may(ask(Group::Cluster, true, encode(&region)))), [true, false]);
+    assert!(!may(ask(Group::Cluster, false, encode(&Command::Up(own, Default::default())))));
+    let load = |agent| may(ask(Group::Data, true, encode(&Memory::default().next_load(agent))));
+    assert_eq!([held, foreign].map(load), [true, false]);
+    let write = |agent, epoch, operation| {
+        let command = data::Command { agent, epoch: Epoch(epoch).in_region().next(), operation };
+        may(ask(Group::Data, false, encode(&command)))
+    };
+    assert_eq!([1, 2, 3].map(|epoch| write(held, epoch, Operation::Acquire(String::new()))), [false, true, false]);
+    assert!(!write(foreign, 2, Operation::Acquire(String::new())) && !write(held, 2, Operation::Drop));
+}
+
+#[test]
+fn a_region_takes_only_the_list_of_its_own_gateway() {
+    let mut site = in_region();
+    let mut may = |from, read, bytes| site.reacts(from, Packet::Ask(ask(Group::Cluster, read, bytes)));
+    assert_eq!(GATEWAYS.map(|from| may(from, false, encode(&Command::Mirror(Default::default())))), [true, false]);
+    assert!(!may(GATEWAYS[0], false, encode(&Command::End(AgentId(1)))));
+    assert!(!may(GATEWAYS[0], true, encode(&MEMBER)));
+}
+
+#[test]
+fn a_region_takes_calls_only_from_gateways_and_only_to_global_agents() {
+    let mut site = in_region();
+    let mut call = |from, agent| site.reacts(from, Packet::Call(Request { agent, ..request() }));
+    let senders = [GATEWAYS[0], GATEWAYS[1], REGIONAL[1]];
+    assert_eq!(senders.map(|from| call(from, AgentId::global(1))), [true, true, false]);
+    assert!(!call(GATEWAYS[0], AgentId(1)));
+    assert!(!site.reacts(GATEWAYS[0], Packet::Node(Message::Probe(Probe::Ping { origin: None }))));
+}
+
+#[test]
+fn a_gateway_takes_an_answer_only_from_the_level_and_the_region_that_it_has_asked() {
+    let mut site = Site::start(Level::Gateway(vec![REGIONAL[0]]));
+    let asked = site.sent.iter().rev().find_map(|sent| match sent {
+        (_, Packet::Ask(ask)) if site.process.node.asks_other_level(ask.number) => Some(ask.number),
+        _ => None,
+    });
+    let closes = |from| {
+        site.step(Input::Packet(from, told(asked.unwrap(), encode(&Err::<(), _>(Refusal::Outdated)))));
+        !site.process.node.asks_other_level(asked.unwrap())
+    };
+    assert_eq!([REGIONAL[1], REGIONAL[0]].map(closes), [false, true]);
+    let number = site.open_read();
+    assert_eq!([REGIONAL[0], VOTER].map(|from| site.ends_read(from, number)), [false, true]);
+    let request = Request { agent: AgentId::global(1), ..request() };
+    assert!(!site.ends_call(REGIONAL[0], request, Reply::TooLarge), "the region does not hold the agent");
+}

@@ -1,0 +1,133 @@
+//! Whose packets count?
+//!
+//! A certificate proves the sender's number, and nothing more. The node may be a voter, a member without a vote, a
+//! member in quarantine, or a stranger. The state machines believe the node number in a command, so [`may_ask`]
+//! compares it with the sender's.
+
+use quorumscope_core::protocols::raft::{self, Raft};
+use quorumscope_core::types::NodeId;
+
+use super::{Context, Origin, Packet, Process};
+use crate::cluster::Command;
+use crate::data::{self, Operation};
+use crate::detector::Probe;
+use crate::join::{Departure, Roster};
+use crate::node::{Ask, Group, Message, counts_before_up};
+use crate::rules::Rule;
+use crate::types::decode;
+
+impl Process {
+    /// Whether a replica may take this message. Raft believes every sender.
+    #[must_use]
+    pub fn admits(&self, from: NodeId, raft: &Raft, message: &raft::Message) -> bool {
+        self.guard(Rule::RaftFromVoters, self.voters.contains(&from))
+            && (self.node.is_accepted() || counts_before_up(raft, message))
+    }
+
+    pub(super) fn on_packet(&mut self, from: NodeId, packet: Packet, cx: &mut Context) {
+        match cx.platform.origin(from) {
+            Origin::Home => self.on_packet_from_home(from, packet, cx),
+            Origin::Gateway(region) => self.on_packet_from_gateway((from, region), packet, cx),
+            Origin::Region(region) => self.on_packet_from_region((from, region), packet, cx),
+        }
+    }
+
+    /// Whether a packet passes the check of a rule.
+    pub(super) fn guard(&self, rule: Rule, holds: bool) -> bool {
+        holds || !self.rules.on(rule)
+    }
+
+    fn on_packet_from_home(&mut self, from: NodeId, packet: Packet, cx: &mut Context) {
+        let votes = self.voters.contains(&from);
+        // A node without a vote knows no roster. It believes each certified node's probes, which decide nothing.
+        let is_member = self.cluster(cx.platform).map(|cluster| is_trusted(&cluster.roster, from));
+        let trusted = is_member != Some(false);
+        // Only a voter checks the tokens of clients.
+        let may_call = self.guard(Rule::CallsFromVoters, votes && trusted);
+        match packet {
+            Packet::Node(Message::Probe(Probe::Ping { .. })) if self.ignores_probes(cx) => {}
+            Packet::Node(Message::Request(_)) => {}
+            Packet::Node(Message::Voters(voters)) => self.on_announcement(from, voters, cx),
+            Packet::Node(message @ (Message::Told { .. } | Message::Hint)) => {
+                if self.guard(Rule::AnswersFromVoters, votes) {
+                    self.node.receive(cx.now.mono, from, message, &mut self.effects);
+                }
+            }
+            Packet::Node(
+                message @ (Message::Probe(_) | Message::Rumours(_) | Message::TryData | Message::DataAnswers),
+            ) => {
+                if self.guard(Rule::ProbesFromMembers, trusted) {
+                    if matches!(message, Message::Probe(Probe::Ack { origin: None, .. })) {
+                        self.on_probe_answered(from, cx);
+                    }
+                    self.node.receive(cx.now.mono, from, message, &mut self.effects);
+                }
+            }
+            Packet::Ask(ask) if self.guard(Rule::MayAsk, may_ask(from, votes, trusted, &ask)) => cx.submit(from, ask),
+            Packet::Call(request) if may_call => self.on_call(from, request, cx),
+            Packet::Relayed(gateway, request) if may_call => self.on_call(gateway, request, cx),
+            // A node that has just lost its vote may still have open calls.
+            Packet::Reply(client, number, reply) if self.guard(Rule::RepliesFromMembers, is_member == Some(true)) => {
+                self.on_reply(from, (client, number), reply, cx);
+            }
+            Packet::Fetch(name) if self.guard(Rule::ProgramsForMembers, trusted) && self.votes(cx.platform) => {
+                self.on_fetch(from, &name, cx);
+            }
+            Packet::Program(program) if votes => self.install(program, cx),
+            Packet::Ask(_)
+            | Packet::Call(_)
+            | Packet::Relayed(..)
+            | Packet::Reply(..)
+            | Packet::Fetch(_)
+            | Packet::Program(_)
+            | Packet::Leads => {}
+        }
+    }
+}
+
+fn is_trusted(roster: &Roster, node: NodeId) -> bool {
+    roster.members().get(&node).is_some_and(|it| !it.quarantined && it.departure != Some(Departure::Left))
+}
+
+/// Whether a peer may ask this. A node speaks only for itself, and an operator's commands come only through the API.
+///
+/// A node that is not trusted may still ask about itself, so that it learns why the cluster refuses it.
+pub(super) fn may_ask(from: NodeId, votes: bool, trusted: bool, ask: &Ask) -> bool {
+    match (ask.group, ask.read) {
+        (Group::Cluster, true) => decode(&ask.bytes) == Some(from) || votes && ask.bytes.is_empty(),
+        (Group::Cluster, false) => decode(&ask.bytes).is_some_and(|command| match command {
+            Command::Up(node, _)
+            | Command::Refute(node, _)
+            | Command::Report(node, ..)
+            | Command::Resign(node, _)
+            | Command::Knows(node, _)
+            | Command::Done(node, _) => node == from,
+            // A gateway whose region is silent suspects itself.
+            Command::Suspect(verdict) => votes || (verdict.node, verdict.by) == (from, from),
+            Command::Confirm(..) => votes,
+            Command::Aligned(node, ..) => votes && node == from,
+            Command::Join(_)
+            | Command::Promote(_)
+            | Command::Demote(_)
+            | Command::Spawn(_)
+            | Command::Migrate { .. }
+            | Command::Abort(..)
+            | Command::Quarantine(_)
+            | Command::Mirror(_)
+            | Command::End(_)
+            | Command::Leave(_) => false,
+        }),
+        (Group::Data, true) => trusted,
+        (Group::Data, false) => {
+            let allowed = |command: data::Command| match command.operation {
+                Operation::Acquire(_) | Operation::Resume(..) | Operation::Append(_) | Operation::Checkpoint { .. } => {
+                    true
+                }
+                Operation::Drop | Operation::Ban(_) => votes,
+                Operation::Acknowledge(..) => false,
+            };
+            trusted && decode(&ask.bytes).is_some_and(allowed)
+        }
+        (Group::Programs, _) => false,
+    }
+}

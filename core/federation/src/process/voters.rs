@@ -1,0 +1,100 @@
+//! Whom does a process take for a voter, while the voters change?
+//!
+//! A node's replicas stay empty until a leader adds the node. The host decides each step of a change. This file passes
+//! the steps to the groups, and decides whose word counts.
+
+use quorumscope_core::protocol::Input;
+use quorumscope_core::types::{LogIndex, NodeId, Span};
+
+use super::{Context, Origin, Output, Packet, Platform, Process};
+use crate::cluster::{Vote, Voters};
+use crate::node::{Group, Message};
+use crate::rules::Rule;
+
+/// A node that has just started needs this long to reach the voters that it knows.
+const LOST_AFTER: Span = Span::from_secs(2);
+
+impl Process {
+    /// The nodes whose word counts as a voter's, sorted.
+    #[must_use]
+    pub fn voters(&self) -> &[NodeId] {
+        &self.voters
+    }
+
+    /// Whether this node votes in the cluster group. Otherwise its replicas are empty or out of date.
+    #[must_use]
+    pub fn votes(&self, platform: &dyn Platform) -> bool {
+        platform.raft(Group::Cluster).is_some_and(|raft| raft.membership().is_voter(self.id)) && !self.is_demoted()
+    }
+
+    /// Follows each tick of the host.
+    pub(super) fn tend_voters(&mut self, cx: &mut Context) {
+        let (now, platform) = (cx.now.mono, cx.platform);
+        for group in Group::ALL {
+            let raft = platform.raft(group);
+            if let Some(change) = raft.and_then(|raft| self.node.align(now, group as u8, raft, &mut self.effects)) {
+                cx.out.push(Output::Submit(group, Input::Reconfigure(Box::new(change))));
+            }
+        }
+        if let Some(message) = self.node.announcement(now) {
+            for node in platform.links().into_iter().filter(|node| platform.origin(*node) == Origin::Home) {
+                self.send(node, Packet::Node(message.clone()), cx);
+            }
+        }
+        self.review_voters(cx);
+    }
+
+    /// A voter that knows its leader believes only that one, so a false announcement does not spread. Other nodes believe
+    /// each voter. No node believes one that it knows to be in quarantine.
+    pub(super) fn on_announcement(&mut self, from: NodeId, voters: Voters, cx: &mut Context) {
+        let is_believed = match cx.leader(Group::Cluster).filter(|_| self.votes(cx.platform)) {
+            Some(leader) => from == leader,
+            None => self.voters.contains(&from) || self.is_lost(cx),
+        };
+        let admission = self.cluster(cx.platform).and_then(|cluster| cluster.roster.members().get(&from));
+        if self.guard(Rule::VotersNameVoters, is_believed && admission.is_none_or(|it| !it.quarantined)) {
+            self.node.receive(cx.now.mono, from, Message::Voters(voters), &mut self.effects);
+            self.review_voters(cx);
+        }
+    }
+
+    /// A replica's own log may name voters that no announcement has brought, and needs them for an election.
+    pub(super) fn count_voters(&self, platform: &dyn Platform) -> Vec<NodeId> {
+        let known = self.node.voters();
+        let (mut voters, has_heard) = (known.counted(), known.index > LogIndex::ZERO);
+        for group in Group::ALL {
+            match platform.raft(group).filter(|_| self.rules.on(Rule::LogNamesVoters)).map(|raft| raft.membership()) {
+                Some(members) if !has_heard || members.contains(self.id) && !self.is_demoted() => {
+                    voters.extend(members.members());
+                }
+                None if !has_heard => voters.extend(&self.founders[usize::from(group != Group::Cluster)]),
+                Some(_) | None => {}
+            }
+        }
+        voters.sort_unstable();
+        voters.dedup();
+        voters
+    }
+
+    fn review_voters(&mut self, cx: &mut Context) {
+        let voters = self.count_voters(cx.platform);
+        if voters != self.voters {
+            self.voters = voters;
+            cx.out.push(Output::VotersChanged);
+        }
+    }
+
+    /// If a node has long had no lease and reaches no majority, most voters that it knows may have been replaced. Then
+    /// it believes each certified node.
+    fn is_lost(&self, cx: &Context) -> bool {
+        let reached = || self.voters.iter().filter(|voter| self.reaches(**voter, cx)).count();
+        self.rules.on(Rule::LostNodeListens)
+            && cx.now.mono >= self.node.lease_end() + LOST_AFTER
+            && 2 * reached() <= self.voters.len()
+    }
+
+    /// A node that was down during its demotion still finds itself in its own log.
+    fn is_demoted(&self) -> bool {
+        self.node.voters().of(self.id) == Some(Vote::Lost)
+    }
+}

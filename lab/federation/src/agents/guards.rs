@@ -1,0 +1,142 @@
+//! The guards of a process in a simulated run: the drawn faults, and the witnesses.
+
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{NodeId, Span, Time};
+use quorumscope_federation::types::AgentId;
+
+use super::check::Invariant;
+use super::lies::Lie;
+use super::named::{AGENT, GLOBAL, SOURCE, TARGET, VOTERS, at, cut, lose, millis, three_regions, time, with};
+use super::programs::with_upload;
+use super::regions::abroad;
+use super::script::{Action, Promise, Script, When};
+use crate::sim::{Dice, FOREVER, Stall, Traffic};
+
+const LIAR: NodeId = NodeId(6);
+/// It has a certificate, and has never joined.
+const STRANGER: NodeId = NodeId(63);
+
+type Witness = (Script, Invariant);
+
+/// Adds disks that take time, stall and hang, and a client that calls a voter. A quarter of the scripts also upload
+/// their program, and a quarter have a stranger that lies.
+pub(super) fn add_faults(mut script: Script) -> Script {
+    let mut dice = Dice(Rng::new(script.seed, 12));
+    let (nodes, agent) = (script.founders.len() as u32, script.clients[0].0);
+    let when = |dice: &mut Dice| When::At(Time(0) + dice.millis(2_000, 14_000));
+    script.sync = dice.sync();
+    for _ in 0..dice.number(1, 4) {
+        let highest = dice.pick([3, nodes]);
+        script.steps.push((when(&mut dice), Action::Stall(NodeId(dice.number(1, highest)), dice.stall())));
+    }
+    script.callers.push((agent, 300_000));
+    for _ in 0..dice.pick([0, 0, 0, 3]) {
+        let node = NodeId(dice.number(1, nodes));
+        let lie = dice.pick([Lie::Resign(node), Lie::Lead(node), Lie::Accept(node), Lie::Call(agent), Lie::Reply]);
+        script.steps.push((when(&mut dice), Action::Lie(STRANGER, lie)));
+    }
+    if dice.one_in(4) { with_upload(script) } else { script }
+}
+
+/// A member says that the host resigns, which does not hear of it.
+pub(super) fn resignation(lie: fn(NodeId) -> Lie) -> Witness {
+    (with([cut(3_000, Traffic::Views, 1_000), at(3_100, Action::Lie(LIAR, lie(SOURCE)))]), Invariant::OneReader)
+}
+
+/// The host waits for the data group, and a member answers.
+pub(super) fn false_answer() -> Witness {
+    (with(while_writes_wait(LIAR, Lie::Accept(SOURCE))), Invariant::AnswerIsRecorded)
+}
+
+pub(super) fn false_verdict() -> Witness {
+    // A leader takes this verdict only after two leases.
+    let steps = [at(2_000, Action::Quarantine(LIAR)), at(6_000, Action::Lie(LIAR, Lie::Rumour(SOURCE)))];
+    (Script { promise: Some(Promise::Unsuspected(SOURCE)), ..with(steps) }, Invariant::Steady)
+}
+
+pub(super) fn false_call() -> Witness {
+    (with([at(3_000, Action::Lie(LIAR, Lie::Call(AGENT)))]), Invariant::Requested)
+}
+
+pub(super) fn false_reply() -> Witness {
+    let steps = while_writes_wait(LIAR, Lie::Reply).into_iter().chain([at(2_000, Action::Quarantine(LIAR))]);
+    (Script { callers: vec![(AGENT, 0)], ..with(steps) }, Invariant::AnswerIsRecorded)
+}
+
+pub(super) fn lost_call() -> Witness {
+    (Script { callers: vec![(AGENT, 0)], ..with([lose(3_000, VOTERS, &[4], Traffic::Any, 400)]) }, Invariant::Progress)
+}
+
+pub(super) fn false_announcement() -> Witness {
+    let steps = [at(3_000, Action::Lie(LIAR, Lie::Announce(SOURCE))), at(12_000, Action::Heal)];
+    (Script { promise: Some(Promise::Unsuspected(SOURCE)), ..with(steps) }, Invariant::Steady)
+}
+
+/// n5 and n6 replace all founders, which then die. These nodes restart, and have heard no announcement.
+pub(super) fn founders_gone(restarting: &[NodeId]) -> Witness {
+    let promoted = [TARGET, NodeId(6)].map(|node| at(2_000, Action::Promote(node)));
+    let demoted = (1..=3).map(|node| at(3_000 + 1_500 * u64::from(node), Action::Demote(NodeId(node))));
+    let dead = (1..=3).map(|node| at(10_000, Action::Crash(NodeId(node), FOREVER)));
+    let restarted = restarting.iter().map(|node| at(10_100, Action::Crash(*node, millis(100))));
+    (with(promoted.into_iter().chain(demoted).chain(dead).chain(restarted)), Invariant::Progress)
+}
+
+/// The disk of this voter of the data group hangs.
+pub(super) fn hung_disk(node: NodeId, down_at_ms: u64) -> Witness {
+    let steps = [at(3_000, Action::Stall(node, Stall { delay: None, lasts: Span::from_secs(8) }))];
+    let (data_voters, promise) = ([2, 3, 4].map(NodeId).into(), Some(Promise::Down(node, time(down_at_ms))));
+    (Script { data_voters, promise, ..with(steps) }, Invariant::HungDisk)
+}
+
+/// Requests arrive while the host compiles.
+pub(super) fn first_upload() -> Witness {
+    (with_upload(with([at(3_000, Action::Heal)])), Invariant::OneChain)
+}
+
+pub(super) fn false_fetch() -> Witness {
+    let steps = [at(2_000, Action::Quarantine(LIAR)), at(3_000, Action::Lie(LIAR, Lie::Fetch))];
+    (with_upload(with(steps)), Invariant::Programs)
+}
+
+pub(super) fn false_program() -> Witness {
+    (with([at(3_000, Action::Lie(NodeId(1), Lie::Program(SOURCE)))]), Invariant::Programs)
+}
+
+/// A node of the second region acquires the first one's agent.
+pub(super) fn foreign_epoch() -> Witness {
+    (three_regions([at(3_000, Action::Lie(abroad(2, SOURCE), Lie::Acquire(GLOBAL)))]), Invariant::OneOwner)
+}
+
+/// A node of the second region replies for the first one's agent.
+pub(super) fn foreign_reply() -> Witness {
+    let held = lose(3_000, &[1], VOTERS, Traffic::Data, 1_000);
+    let script = three_regions([held, at(3_600, Action::Lie(abroad(2, SOURCE), Lie::Reply))]);
+    (Script { callers: vec![(GLOBAL, 0)], ..script }, Invariant::AnswerIsRecorded)
+}
+
+pub(super) fn foreign_list() -> Witness {
+    (in_first_region([at(3_000, Action::Lie(second_gateway(), Lie::Mirror))]), Invariant::Progress)
+}
+
+pub(super) fn foreign_call() -> Witness {
+    (in_first_region([at(3_000, Action::Lie(second_gateway(), Lie::Call(AgentId(1))))]), Invariant::Requested)
+}
+
+pub(super) fn foreign_answer() -> Witness {
+    (in_first_region(while_writes_wait(second_gateway(), Lie::Accept(SOURCE))), Invariant::AnswerIsRecorded)
+}
+
+/// The host's records are lost for a second, and the lie comes meanwhile.
+fn while_writes_wait(liar: NodeId, lie: Lie) -> [(When, Action); 2] {
+    [lose(3_000, &[4], VOTERS, Traffic::Data, 1_000), at(3_600, Action::Lie(liar, lie))]
+}
+
+fn in_first_region(steps: impl IntoIterator<Item = (When, Action)>) -> Script {
+    let mut script = three_regions([]);
+    script.regions[0].steps.extend(steps);
+    script
+}
+
+fn second_gateway() -> NodeId {
+    abroad(1, NodeId(2))
+}

@@ -1,0 +1,152 @@
+//! What can a node with a certificate forge?
+//!
+//! It cannot forge the sender, but it can send any packet. The simulation gives it full knowledge of the cluster. No
+//! fault of the network meets a lie.
+
+use core::fmt::{self, Display, Formatter};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::protocol::Outcome;
+use quorumscope_core::protocols::raft::{self, AppendEntries};
+use quorumscope_core::types::{ClientId, Incarnation, LogIndex, NodeId, RequestNumber, Term};
+use quorumscope_federation::cluster::{Command, Mirror, Vote, Voters};
+use quorumscope_federation::data::{self, Operation, Receipt};
+use quorumscope_federation::detector::{Cause, Verdict};
+use quorumscope_federation::node::{Ask, Group, Message, Reply, Request};
+use quorumscope_federation::process::Packet as Peer;
+use quorumscope_federation::types::{AgentId, Epoch, Seq, encode};
+
+use super::machine::Packet;
+use super::programs::upload_name;
+use super::world::{Due, World};
+use crate::sim::{LOOPBACK, Traffic};
+
+/// No run reaches this record, index or term.
+const FAR: u64 = 1 << 30;
+/// A liar tries the numbers of so many questions.
+const GUESSES: u64 = 200;
+
+/// A forged packet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lie {
+    /// It tells the cluster group that this node resigns.
+    Resign(NodeId),
+    /// It acts as the cluster group's leader, and commits that entry itself.
+    Lead(NodeId),
+    /// It tells this host that the data group has accepted its record.
+    Accept(NodeId),
+    /// It tells the cluster group's leader a verdict on this node.
+    Rumour(NodeId),
+    /// It sends the holder of this agent a write that no client has made.
+    Call(AgentId),
+    /// It answers the writes for which the voters wait.
+    Reply,
+    /// It tells this node that the liar is the only voter.
+    Announce(NodeId),
+    /// It asks for the uploaded program.
+    Fetch,
+    /// It sends this host a program that no agent has.
+    Program(NodeId),
+    /// It acquires the next epoch of this global agent.
+    Acquire(AgentId),
+    /// It tells a region that it holds no global agent.
+    Mirror,
+}
+
+impl Display for Lie {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Resign(node) => write!(f, "the resignation of {node}"),
+            Self::Lead(node) => write!(f, "an entry of the log, in which {node} resigns"),
+            Self::Accept(node) => write!(f, "the data group's answers to {node}"),
+            Self::Rumour(node) => write!(f, "a verdict on {node}"),
+            Self::Call(agent) => write!(f, "a write to {agent}"),
+            Self::Reply => f.write_str("the replies to the open calls"),
+            Self::Announce(node) => write!(f, "an announcement of the voters to {node}"),
+            Self::Fetch => f.write_str("a fetch of the program"),
+            Self::Program(node) => write!(f, "a program for {node}"),
+            Self::Acquire(agent) => write!(f, "the next epoch of {agent}"),
+            Self::Mirror => f.write_str("an empty list of global agents"),
+        }
+    }
+}
+
+impl World {
+    pub fn lie(&mut self, liar: NodeId, lie: Lie) {
+        for (to, packet) in self.forge(liar, lie).unwrap_or_default() {
+            self.sim.after(LOOPBACK, Due::Packet(liar, to, packet));
+        }
+    }
+
+    /// The packets with their receivers. `None` if the lie has no target at present.
+    fn forge(&self, liar: NodeId, lie: Lie) -> Option<Vec<(NodeId, Packet)>> {
+        let (cluster, leader) = (self.cluster(), self.leader(Group::Cluster));
+        let resign = |node| Some(encode(&Command::Resign(node, cluster.members.get(&node)?.process)));
+        let (start, number, answer) = (Incarnation(1), RequestNumber(1), || Ok(Bytes::new()));
+        let ask = |group, bytes| Peer::Ask(Ask { group, start, number, read: false, bytes });
+        let packets = match lie {
+            Lie::Resign(node) => vec![(leader?, ask(Group::Cluster, resign(node)?))],
+            Lie::Lead(node) => {
+                let raft = self.machines.get(leader?.0 as usize - 1)?.host.raft(Group::Cluster)?;
+                return Some(vec![(leader?, Packet::Raft(Group::Cluster, append(raft, resign(node)?)?))]);
+            }
+            Lie::Accept(node) => {
+                let receipt = Receipt { number, epoch: Epoch(1), seq: Seq(FAR), answer: answer() };
+                let outcome =
+                    Outcome::Applied { index: LogIndex(FAR), result: encode(&data::Outcome::Recorded(receipt)) };
+                let start = cluster.members.get(&node)?.process.start.0;
+                let told = |number| Message::Told { start, number: RequestNumber(number), outcome: outcome.clone() };
+                (1..=GUESSES).map(|number| (node, Peer::Node(told(number)))).collect()
+            }
+            Lie::Rumour(node) => {
+                let verdict =
+                    Verdict { node, since: cluster.members.get(&node)?.since, by: liar, cause: Cause::NoLease };
+                vec![(leader?, Peer::Node(Message::Rumours(vec![verdict])))]
+            }
+            Lie::Call(agent) => {
+                let (client, bytes) = (ClientId(FAR), Bytes::copy_from_slice(&FAR.to_le_bytes()));
+                let request = Request { agent, client, number, seen: Seq(0), read: false, bytes };
+                vec![(cluster.agents.get(&agent)?.holder()?, Peer::Call(request))]
+            }
+            Lie::Reply => {
+                let reply = Reply::Answered { answer: answer(), seq: Seq(FAR), epoch: Epoch(1), stale: false };
+                let calls = self.clients.iter().filter_map(|client| client.open_call());
+                let writes = calls.filter(|(_, request)| !request.read);
+                writes.map(|(voter, it)| (voter, Peer::Reply(it.client, it.number, reply.clone()))).collect()
+            }
+            Lie::Announce(node) => {
+                let voters = Voters { index: LogIndex(FAR), votes: [(liar, Vote::Held)].into() };
+                vec![(node, Peer::Node(Message::Voters(voters)))]
+            }
+            Lie::Fetch => vec![(leader?, Peer::Fetch(upload_name()))],
+            Lie::Program(node) => vec![(node, Peer::Program(Bytes::new()))],
+            Lie::Acquire(agent) => {
+                let epoch = cluster.agents.get(&agent)?.epoch.next().in_region().next();
+                let command = data::Command { agent, epoch, operation: Operation::Acquire(String::new()) };
+                vec![(self.leader(Group::Data)?, ask(Group::Data, encode(&command)))]
+            }
+            Lie::Mirror => {
+                let mirror = Mirror { index: LogIndex(FAR), ..Mirror::default() };
+                vec![(leader?, ask(Group::Cluster, encode(&Command::Mirror(mirror))))]
+            }
+        };
+        Some(packets.into_iter().map(|(to, packet)| (to, Packet::Peer(Traffic::Any, packet))).collect())
+    }
+}
+
+/// A message that continues this replica's log with a committed command.
+fn append(raft: &raft::Raft, payload: Bytes) -> Option<raft::Message> {
+    let last = raft.log().get(raft.log().last_index())?;
+    let (index, term) = (last.index.next(), Term(FAR));
+    let entry = Entry { index, term, kind: EntryKind::Command, payload, ..Entry::clone(last) };
+    Some(raft::Message::AppendEntries(AppendEntries {
+        term,
+        prev_log_index: last.index,
+        prev_log_term: last.term,
+        entries: [Arc::new(entry)].into(),
+        leader_commit: index,
+        round: 0,
+    }))
+}

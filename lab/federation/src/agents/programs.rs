@@ -1,0 +1,94 @@
+//! How does a run upload a program?
+//!
+//! The operator uploads the text `counter`, and the agents name its hash. A host runs it as the shipped counter, but only
+//! after it has fetched and installed it.
+
+use core::sync::atomic::{AtomicBool, Ordering};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorumscope_core::types::{NodeId, Span};
+use quorumscope_federation::agent::{Fault, Ran, Runtime, State};
+use quorumscope_federation::node::Group;
+use quorumscope_federation::process::{Platform as _, program_name};
+
+use super::check::{Invariant, PROGRAM};
+use super::machine::Site;
+use super::script::Script;
+use super::world::{Due, World};
+
+/// A host needs this long to compile a program.
+const COMPILING: Span = Span::from_millis(300);
+
+/// The runtime of one process.
+#[derive(Debug)]
+pub struct Installed {
+    shipped: Arc<dyn Runtime>,
+    has_upload: AtomicBool,
+}
+
+impl Installed {
+    pub fn new(shipped: Arc<dyn Runtime>) -> Arc<Self> {
+        Arc::new(Self { shipped, has_upload: AtomicBool::new(false) })
+    }
+
+    pub fn has(&self, program: &str) -> bool {
+        shipped(program) == program || self.has_upload.load(Ordering::Relaxed)
+    }
+
+    pub fn add_upload(&self) {
+        self.has_upload.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Runtime for Installed {
+    fn call(&self, program: &str, state: &State, request: &Bytes) -> Ran {
+        match self.has(program) {
+            true => self.shipped.call(shipped(program), state, request),
+            false => Ran::answering(Err(Fault::NoProgram)),
+        }
+    }
+}
+
+/// The shipped program behind a name. Only a hash has 64 letters.
+pub(super) fn shipped(program: &str) -> &str {
+    if program.len() == 64 { PROGRAM } else { program }
+}
+
+pub(super) fn upload_name() -> String {
+    program_name(PROGRAM.as_bytes())
+}
+
+/// The same script with uploaded counters. As on native nodes, all groups have the same voters.
+pub(super) fn with_upload(mut script: Script) -> Script {
+    script.agents.iter_mut().filter(|spec| spec.program == PROGRAM).for_each(|spec| spec.program = upload_name());
+    Script { uploads: true, data_voters: script.cluster_voters.clone(), ..script }
+}
+
+impl World {
+    /// The operator uploads the program until it is stored. Returns whether it is.
+    pub fn upload(&mut self) -> bool {
+        let Some(leader) = self.leader(Group::Programs) else { return false };
+        let is_stored = Site(self, leader).programs().is_some_and(|programs| !programs.0.is_empty());
+        if !is_stored {
+            self.propose(leader, Group::Programs, Bytes::from_static(PROGRAM.as_bytes()));
+        }
+        is_stored
+    }
+
+    pub fn install(&mut self, id: NodeId, name: &str) {
+        self.sim.judge.require(name == upload_name(), Invariant::Programs, || {
+            format!("{id} installs a program that no agent has")
+        });
+        if let Some(installed) = self.machine(id).map(|machine| machine.installed.clone()) {
+            self.sim.after(COMPILING, Due::Compiled(installed));
+        }
+    }
+
+    /// A program leaves a voter.
+    pub fn check_receiver(&self, from: NodeId, to: NodeId) {
+        let site = Site(self, from);
+        let is_banned = site.cluster().and_then(|it| it.roster.members().get(&to)).is_some_and(|it| it.quarantined);
+        self.sim.judge.require(!is_banned, Invariant::Programs, || format!("{from} gives a program to {to}"));
+    }
+}

@@ -1,0 +1,70 @@
+//! How does the process see this machine?
+
+use std::sync::Arc;
+
+use quorumscope_core::protocols::raft::Raft;
+use quorumscope_core::types::{NodeId, Span};
+use quorumscope_federation::cluster::Cluster;
+use quorumscope_federation::data::DataGroup;
+use quorumscope_federation::node::Group;
+use quorumscope_federation::process::{Origin, Platform, Programs};
+
+use super::programs::Installed;
+use super::{CLUSTER, DATA, PROGRAMS, Replica, regions};
+use crate::groups::{GroupId, Groups};
+use crate::setup::config::Regions;
+
+/// The parts of a node beside its groups.
+pub(super) struct Site {
+    pub(super) id: NodeId,
+    pub(super) regions: Regions,
+    pub(super) installed: Arc<Installed>,
+}
+
+/// The platform of a native process.
+pub(super) struct Native<'a>(pub(super) &'a Groups<Replica>, pub(super) &'a Site);
+
+pub(super) fn id_of(group: Group) -> GroupId {
+    GroupId(group as u32)
+}
+
+impl Platform for Native<'_> {
+    fn raft(&self, group: Group) -> Option<&Raft> {
+        Some(self.0.get(id_of(group))?.raft())
+    }
+
+    fn cluster(&self) -> Option<&Cluster> {
+        let Replica::Cluster(group, _) = self.0.get(CLUSTER)?.machine() else { return None };
+        Some(group.state())
+    }
+
+    fn data(&self) -> Option<&DataGroup> {
+        let Replica::Data(group) = self.0.get(DATA)?.machine() else { return None };
+        Some(group)
+    }
+
+    fn programs(&self) -> Option<&Programs> {
+        let Replica::Programs(group) = self.0.get(PROGRAMS)?.machine() else { return None };
+        Some(group)
+    }
+
+    fn disk_wait(&self) -> Span {
+        Span(self.0.disk_wait().as_micros().try_into().unwrap_or(u64::MAX))
+    }
+
+    fn is_linked(&self, node: NodeId) -> bool {
+        self.0.peers().is_linked(node)
+    }
+
+    fn links(&self) -> Vec<NodeId> {
+        self.0.peers().list().into_iter().filter(|peer| peer.connected).map(|peer| peer.node).collect()
+    }
+
+    fn origin(&self, node: NodeId) -> Origin {
+        regions::origin(&self.1.regions, self.1.id, node)
+    }
+
+    fn can_run(&self, program: &str) -> bool {
+        self.1.installed.has(program)
+    }
+}
