@@ -205,7 +205,7 @@ rules! {
     /// A region asks the global groups only about itself and the agents that it holds.
     RegionMayAsk = "region-may-ask", Safety;
     /// A region takes its list of global agents only from its own gateway.
-    GatewayMayAsk = "gateway-may-ask", Liveness;
+    GatewayMayAsk = "gateway-may-ask", Safety;
     /// A gateway calls only global agents.
     GlobalCallsOnly = "global-calls-only", Safety;
     /// A gateway takes a reply only from the region that holds the agent.

@@ -198,7 +198,8 @@ impl Site {
 
     /// Whether this answer ends the open read, so that the next one begins.
     fn ends_read(&mut self, from: NodeId, number: RequestNumber) -> bool {
-        !self.step(Input::Packet(from, told(number, encode(&None::<View>)))).is_empty() || self.reacts(VOTER, Packet::Node(Message::Hint))
+        !self.step(Input::Packet(from, told(number, encode(&None::<View>)))).is_empty()
+            || self.reacts(VOTER, Packet::Node(Message::Hint))
     }
 }
 

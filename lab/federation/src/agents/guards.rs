@@ -90,7 +90,7 @@ pub(super) fn hung_disk(node: NodeId, down_at_ms: u64) -> Witness {
 
 /// Requests arrive while the host compiles.
 pub(super) fn first_upload() -> Witness {
-    (with_upload(with([at(3_000, Action::Heal)])), Invariant::OneChain)
+    (with_upload(Script { clients: vec![(AGENT, 0)], ..with([]) }), Invariant::OneChain)
 }
 
 pub(super) fn false_fetch() -> Witness {
@@ -114,8 +114,11 @@ pub(super) fn foreign_reply() -> Witness {
     (Script { callers: vec![(GLOBAL, 0)], ..script }, Invariant::AnswerIsRecorded)
 }
 
+/// The second gateway gives the first region's agent to the third as well.
 pub(super) fn foreign_list() -> Witness {
-    (in_first_region([at(3_000, Action::Lie(second_gateway(), Lie::Mirror))]), Invariant::Progress)
+    let mut script = three_regions([]);
+    script.regions[2].steps.push(at(3_000, Action::Lie(second_gateway(), Lie::Mirror(GLOBAL))));
+    (script, Invariant::OneOwner)
 }
 
 pub(super) fn foreign_call() -> Witness {

@@ -16,8 +16,9 @@ use quorumscope_federation::data::{self, Operation, Receipt};
 use quorumscope_federation::detector::{Cause, Verdict};
 use quorumscope_federation::node::{Ask, Group, Message, Reply, Request};
 use quorumscope_federation::process::Packet as Peer;
-use quorumscope_federation::types::{AgentId, Epoch, Seq, encode};
+use quorumscope_federation::types::{AgentId, Epoch, Resources, Seq, encode};
 
+use super::check::PROGRAM;
 use super::machine::Packet;
 use super::programs::upload_name;
 use super::world::{Due, World};
@@ -51,8 +52,8 @@ pub enum Lie {
     Program(NodeId),
     /// It acquires the next epoch of this global agent.
     Acquire(AgentId),
-    /// It tells a region that it holds no global agent.
-    Mirror,
+    /// It tells a region that it holds this global agent, in its first epoch.
+    Mirror(AgentId),
 }
 
 impl Display for Lie {
@@ -68,7 +69,7 @@ impl Display for Lie {
             Self::Fetch => f.write_str("a fetch of the program"),
             Self::Program(node) => write!(f, "a program for {node}"),
             Self::Acquire(agent) => write!(f, "the next epoch of {agent}"),
-            Self::Mirror => f.write_str("an empty list of global agents"),
+            Self::Mirror(agent) => write!(f, "a list of global agents with {agent}"),
         }
     }
 }
@@ -127,8 +128,9 @@ impl World {
                 let command = data::Command { agent, epoch, operation: Operation::Acquire(String::new()) };
                 vec![(self.leader(Group::Data)?, ask(Group::Data, encode(&command)))]
             }
-            Lie::Mirror => {
-                let mirror = Mirror { index: LogIndex(FAR), ..Mirror::default() };
+            Lie::Mirror(agent) => {
+                let agents = [(agent, (Epoch(1), PROGRAM.into(), Resources::default()))].into();
+                let mirror = Mirror { index: LogIndex(FAR), agents };
                 vec![(leader?, ask(Group::Cluster, encode(&Command::Mirror(mirror))))]
             }
         };

@@ -137,7 +137,11 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
             let deaf = lose(3_000, &[4], &[0], Traffic::Any, 2_000);
             (Script { sessions: 1, clients: vec![(AGENT, 0); 2], ..with([deaf]) }, Invariant::AtMostOnce)
         }
-        Rule::BanInData => (with([at(3_000, Action::Quarantine(SOURCE))]), Invariant::Banned),
+        Rule::BanInData => {
+            // The data group's voter has not heard of the quarantine, so its process lets the records pass.
+            let script = with([at(3_000, Action::Quarantine(SOURCE))]);
+            (Script { data_voters: vec![NodeId(6)], ..script }, Invariant::Banned)
+        }
         Rule::NoRushBack => (host_returns(), Invariant::Restraint),
         Rule::SchedulerVersion => {
             let upgrades = VOTERS.iter().map(|voter| at(2_000 * u64::from(*voter), Action::Upgrade(NodeId(*voter))));

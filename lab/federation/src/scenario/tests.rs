@@ -74,6 +74,28 @@ fn only_a_valid_invitation_admits_a_node_and_that_node_replaces_a_voter() {
 }
 
 #[test]
+fn a_slow_disk_delays_writes_and_a_hung_one_costs_a_voter_its_lease() {
+    let player = played(
+        r#"
+        nodes = 4
+        until = "1s"
+        agent = [{}]
+        step = [
+            { at = "2s", stall = "n1", delay = "800ms", for = "3s" },
+            { at = "2s", stall = "n2", delay = "800ms", for = "3s" },
+            { at = "7s", stall = "n1", for = "7s" },
+        ]
+        expect = [
+            { by = "5s", agent = "a1", epoch = 1, on = "n4", writes = "waiting" },
+            { at = "13s", node = "n1", is = "down", agent = "a1", epoch = 1, writes = "answered" },
+            { at = "15s", node = "n1", is = "up" },
+        ]"#,
+    );
+    let unmet: Vec<_> = player.expectations().filter(|(_, met)| met.is_none()).map(|(it, _)| it.to_string()).collect();
+    assert_eq!((unmet, player.live.violation()), (Vec::new(), None));
+}
+
+#[test]
 fn each_error_in_a_file_of_shards_names_its_position_and_what_to_write() {
     let cases = [
         ("groups = 7", "line 2, column 10: write a number from 2 to 6"),
@@ -82,6 +104,8 @@ fn each_error_in_a_file_of_shards_names_its_position_and_what_to_write() {
         ("[[step]]\nat = '1s'\nsplit = 65536", "line 4, column 9: write a number from 0 to 65535"),
         ("[[step]]\nat = '1s'\nmove = 0\nto = 'g4'", "line 5, column 6: name a group from g1 to g3"),
         ("[[step]]\nat = '1s'\nmove = 0", "line 2, column 1: a step has one of"),
+        ("[[step]]\nat = '1s'\nstall = 'n1'\ncrash = 'n1'", "line 2, column 1: a step has one of"),
+        ("[[step]]\nat = '1s'\nstall = 'n4'", "line 4, column 9: name a node from n1 to n3"),
         ("[[step]]\nat = '1s'\ncut = 'n4'", "line 4, column 7: name a node from n1 to n3"),
     ];
     for (text, expected) in cases {
@@ -150,6 +174,8 @@ fn each_error_names_its_position_and_what_to_write() {
         ("[[step]]\nat = '1.5ms'\nheal = true", "line 2, column 6: write a time"),
         ("[[step]]\nat = '1s'\ncrash = 'n10'", "line 3, column 9: name a node from n1 to n9"),
         ("[[step]]\nat = '1s'\ncut = 'r1'", "line 3, column 7: there is no such region"),
+        ("[[step]]\nat = '1s'\nstall = 'n1'", "line 3, column 9: a stall needs a length"),
+        ("[[step]]\nat = '1s'\ncrash = 'n1'\ndelay = '1s'", "line 4, column 9: only `stall` has a delay"),
         ("[[step]]\nat = '1s'\npause = 'n1'", "line 3, column 9: a pause needs a length"),
         ("[[step]]\nat = '1s'\nmove = { agent = 'a1' }", "line 3, column 18: there is no such agent"),
         ("\n[[step]]\nat = '1s'\nheal = true\ncrash = 'n1'", "line 2, column 1: a step has one of"),

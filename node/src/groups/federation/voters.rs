@@ -25,6 +25,10 @@ impl EventLoop {
     /// This node, and while it leads the cluster group the followers that have stored the entry at this index.
     pub(crate) fn have_stored(&self, index: LogIndex) -> Vec<NodeId> {
         let progress = self.groups.read(CLUSTER, String::new()).into_iter().flat_map(|it| it.now.status.progress);
-        progress.filter(|follower| follower.matched >= index).map(|follower| follower.node).chain([self.id]).collect()
+        progress
+            .filter(|follower| follower.matched >= index)
+            .map(|follower| follower.node)
+            .chain([self.site.id])
+            .collect()
     }
 }
