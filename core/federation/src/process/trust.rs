@@ -115,6 +115,7 @@ pub(super) fn may_ask(from: NodeId, votes: bool, trusted: bool, ask: &Ask) -> bo
             | Command::Quarantine(_)
             | Command::Mirror(_)
             | Command::End(_)
+            | Command::Upgrade(..)
             | Command::Leave(_) => false,
         }),
         (Group::Data, true) => trusted,

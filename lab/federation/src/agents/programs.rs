@@ -48,6 +48,10 @@ impl Runtime for Installed {
             false => Ran::answering(Err(Fault::NoProgram)),
         }
     }
+
+    fn awaits(&self, program: &str) -> bool {
+        !self.has(program)
+    }
 }
 
 /// The shipped program behind a name. Only a hash has 64 letters.
