@@ -32,8 +32,10 @@ pub(crate) mod packet;
 pub(crate) mod propose;
 pub(crate) mod protocols;
 mod relay;
+pub(crate) mod relief;
 pub(crate) mod replica;
 mod requests;
+pub(crate) mod room;
 pub(crate) mod settings;
 pub(crate) mod signatures;
 
@@ -177,6 +179,7 @@ impl Node {
             peers,
             writer,
             disk,
+            rooms: room::Rooms::new(node),
             made,
             patience,
             log_limit,
