@@ -9,7 +9,9 @@
 //!
 //! Left out: records for the page, edges, spans, and the repair of a damaged log from a peer.
 
+mod backup;
 pub mod federation;
+mod format;
 mod group;
 mod room;
 pub(crate) mod shards;
@@ -234,6 +236,14 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
         tokio::task::yield_now().await;
     }
 
+    /// All groups share one time. The admitted nodes vote on it, or else the voters of the first group.
+    fn agree_on_time(&mut self) {
+        let first = self.groups.values().next().map(|group| &group.raft().membership().voters);
+        let voters = self.admitted.as_ref().or(first).map_or(&[][..], Vec::as_slice);
+        let log_time = || self.groups.values().map(|group| group.executor.last_log_time()).max().unwrap_or_default();
+        self.peers.agree_on_time(&mut self.clock, voters, log_time);
+    }
+
     /// Handles all that is ready, starts writes and sends messages. It never blocks.
     pub fn turn(&mut self, events: &mut Vec<Event>) {
         self.turn_admitting(events, |_, _, _| true);
@@ -245,6 +255,7 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
         events: &mut Vec<Event>,
         admits: impl Fn(NodeId, &raft::Raft, &raft::Message) -> bool,
     ) {
+        self.agree_on_time();
         for _ in 0..PACKETS_PER_TURN {
             let Some((from, packet)) = self.first.take().or_else(|| self.packets.try_recv().ok()) else { break };
             match packet.split_first() {

@@ -9,6 +9,7 @@ mod auth;
 mod body;
 mod capacity;
 pub mod client;
+mod clock;
 mod commits;
 mod connections;
 mod elsewhere;

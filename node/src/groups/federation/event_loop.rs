@@ -67,9 +67,11 @@ impl EventLoop {
     pub(super) fn start(
         clock: Clock,
         process: Process,
-        groups: Groups<Replica>,
+        mut groups: Groups<Replica>,
         site: Site,
     ) -> (Handle, impl Future<Output = String>) {
+        // The groups take their time from the clocks of these nodes.
+        groups.admit_only(process.voters().to_vec());
         let (control, controls) = mpsc::channel(CONTROL_QUEUE);
         let (calls, asked, outputs, next_sweep, failure) = Default::default();
         let event_loop = Self { clock, process, groups, site, calls, asked, outputs, next_sweep, failure };
@@ -212,6 +214,7 @@ impl EventLoop {
             Output::Note(event @ Event::Serving(..)) => tracing::debug!("{event}"),
             Output::Note(event) => tracing::info!("{event}"),
             Output::VotersChanged => {
+                self.groups.admit_only(self.process.voters().to_vec());
                 let voters: Vec<_> = self.process.voters().iter().map(NodeId::to_string).collect();
                 tracing::info!(?voters, "the voters have changed");
             }

@@ -74,6 +74,10 @@ impl Table {
         !self.cut.contains(&node) && self.peers.get(&node).is_some_and(|peer| peer.link().is_some())
     }
 
+    pub(super) fn ping_all(&self) {
+        self.peers.values().filter_map(Peer::link).for_each(|link| link.ping());
+    }
+
     pub(super) fn list(&self) -> Vec<PeerInfo> {
         let info = |(node, peer): (&NodeId, &Peer)| PeerInfo {
             node: *node,
