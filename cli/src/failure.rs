@@ -23,6 +23,11 @@ impl Failure {
         Self { code: 3, message: message.into() }
     }
 
+    /// A result for which the command's help names an exit code of its own.
+    pub fn with_code(code: u8, message: impl Into<String>) -> Self {
+        Self { code, message: message.into() }
+    }
+
     /// A file that cannot be read: a wrong name is bad input, everything else the environment.
     pub fn reading(path: &Path, error: &io::Error) -> Self {
         let path = path.display();

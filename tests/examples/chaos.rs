@@ -22,8 +22,8 @@ struct Options {
     /// Fixes the schedule of faults; without it, the clock gives one
     #[arg(long)]
     seed: Option<u64>,
-    /// The cluster's protocol
-    #[arg(long, default_value = "raft", value_parser = PROTOCOLS)]
+    /// The cluster's protocol, or `shards` for a sharded cluster whose ranges move
+    #[arg(long, default_value = "raft", value_parser = [&PROTOCOLS[..], &[chaos::SHARDS]].concat())]
     protocol: String,
     /// Record stale reads as linearizable, to show that the checker fails the run
     #[arg(long)]

@@ -264,15 +264,22 @@ impl Cluster {
     }
 
     /// Waits until a majority of the awake nodes names one of them as leader. HotStuff changes its leader with every
-    /// view and its nodes are often a view apart, so there one node's word is enough.
+    /// view and its nodes are often a view apart, so there one node's word is enough. On shards it is the global group's.
     pub fn leader(&self) -> u16 {
         eventually("a majority names a leader", || {
             let awake = self.awake();
-            let named: Vec<_> = awake.iter().filter_map(|node| number(&self.status(*node)?["leader"])).collect();
+            let named: Vec<_> = awake.iter().filter_map(|node| self.leader_at(*node)).collect();
             let votes = |node: u16| named.iter().filter(|leader| **leader == node).count();
             let needed = if self.plan.protocol == "hotstuff" { 1 } else { awake.len() / 2 + 1 };
             awake.iter().copied().filter(|node| votes(*node) >= needed).max_by_key(|node| votes(*node))
         })
+    }
+
+    fn leader_at(&self, node: u16) -> Option<u16> {
+        match self.plan.shards {
+            None => number(&self.status(node)?["leader"]),
+            Some(_) => number(&self.connect(node, ATTEMPT).ask("GET /shards", "").ok()?.json()["groups"][0]["leader"]),
+        }
     }
 
     /// Replaces a node's injected faults.
@@ -296,7 +303,7 @@ impl Cluster {
     pub fn set(&self, key: &str, value: &str) -> u64 {
         let reply = self.insist(&format!("PUT /kv/{key}"), "", value);
         assert_eq!(reply.status, 200, "{reply:?}");
-        reply.json()["index"].as_u64().expect("a write has an index")
+        reply.json()["index"].as_u64().or(reply.revision()).expect("a write has an index, or on shards a revision")
     }
 
     /// Reads a key linearizably.
@@ -311,8 +318,10 @@ impl Cluster {
     pub fn assert_holds(&mut self, node: u16, index: u64, pairs: &[(String, String)]) {
         self.await_applied(node, index);
         let mut connection = self.connect(node, PATIENCE);
+        // A sharded node answers a linearizable read from its own state.
+        let query = if self.plan.shards.is_some() { "" } else { "?consistency=stale" };
         for (key, value) in pairs {
-            let request = format!("GET /kv/{key}?consistency=stale");
+            let request = format!("GET /kv/{key}{query}");
             let reply = eventually(&format!("n{node} answers `{request}`"), || {
                 connection.ask(&request, "").ok().filter(|reply| !reply.is_refusal())
             });

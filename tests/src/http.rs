@@ -15,6 +15,8 @@ pub struct Reply {
     pub status: u16,
     /// The body.
     pub body: String,
+    /// The header `ETag`, with its quotes.
+    pub etag: Option<String>,
 }
 
 impl Reply {
@@ -26,6 +28,11 @@ impl Reply {
     /// A string field of the body.
     pub fn text(&self, field: &str) -> Option<String> {
         self.json()[field].as_str().map(str::to_owned)
+    }
+
+    /// The revision in the entity tag.
+    pub fn revision(&self) -> Option<u64> {
+        self.etag.as_ref()?.trim_matches('"').parse().ok()
     }
 
     /// Whether the API promises that the request did not happen and that a retry may succeed.
@@ -93,7 +100,7 @@ impl Connection {
             }
             if let Some(status) = parse(&received, &mut body) {
                 self.stream = Some(stream);
-                return Ok(Reply { status, body: String::from_utf8_lossy(&body).into_owned() });
+                return Ok(Reply { status, body: String::from_utf8_lossy(&body).into_owned(), etag: etag(&received) });
             }
         }
     }
@@ -112,6 +119,13 @@ fn is_idle(stream: &TcpStream) -> bool {
     stream.set_nonblocking(true).is_ok()
         && stream.peek(&mut [0]).is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
         && stream.set_nonblocking(false).is_ok()
+}
+
+fn etag(response: &[u8]) -> Option<String> {
+    let mut headers = [httparse::EMPTY_HEADER; 24];
+    httparse::Response::new(&mut headers).parse(response).ok()?;
+    let header = headers.iter().find(|header| header.name.eq_ignore_ascii_case("etag"))?;
+    Some(String::from_utf8_lossy(header.value).into_owned())
 }
 
 /// The text of a request.

@@ -1,22 +1,30 @@
-//! `quorumscope kv`: sets, reads and deletes keys of a running cluster.
+//! `quorumscope kv`: sets, reads, lists and watches the keys of a running cluster.
+
+mod lines;
 
 use std::io::Read as _;
+use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
 use quorumscope_core::protocol::ReadHow;
-use quorumscope_node::api::MAX_VALUE_BYTES;
-use quorumscope_node::api::client::{Client, ClientError};
+use quorumscope_node::api::client::{Client, ClientError, Condition};
+use quorumscope_node::api::{MAX_PAGE_KEYS, MAX_VALUE_BYTES};
 use quorumscope_node::config::{ClientConfig, parse_duration};
 
 use crate::failure::Failure;
-use crate::report;
+use lines::print;
 
-/// Set, read and delete keys of a running cluster
+const NO_VALUE: u8 = 1;
+const CONDITION_FAILED: u8 = 4;
+const COMPACTED: u8 = 5;
+
+/// Set, read, list and watch the keys of a running cluster
 #[derive(Debug, Args)]
-#[command(after_help = "Exit codes: 0 done, 1 the key has no value, 2 refused, 3 the cluster is unavailable.
+#[command(after_help = "Exit codes: 0 done, 1 the key has no value, 2 refused, 3 the cluster is unavailable,
+4 the condition is false, 5 the cluster no longer keeps the changes after the cursor.
 After 3, the message says whether a write may still happen.")]
 pub struct Arguments {
     #[command(subcommand)]
@@ -31,26 +39,101 @@ enum Command {
     Set {
         /// The key
         key: String,
-        /// The value; without it, standard input is the value
+        /// The value; without it, standard input is the value and may hold any bytes
         #[arg(allow_negative_numbers = true)]
         value: Option<String>,
         /// Remove the key after this long, such as 30s
         #[arg(long, value_parser = parse_duration)]
         ttl: Option<Duration>,
+        #[command(flatten)]
+        only: Only,
+        /// Only if the key has no value
+        #[arg(long, conflicts_with_all = ["if_revision", "if_present"])]
+        if_absent: bool,
+        /// Print only the key's new revision
+        #[arg(long)]
+        show_revision: bool,
     },
-    /// Print a value
+    /// Print a value. A line feed follows it if it is text
     Get {
         /// The key
         key: String,
         /// How current the value must be
         #[arg(long, default_value = "linearizable")]
         consistency: Consistency,
+        /// Print the key's revision and a space before the value
+        #[arg(long)]
+        show_revision: bool,
+        /// Never add a line feed
+        #[arg(long)]
+        raw: bool,
     },
     /// Remove a key
     Delete {
         /// The key
         key: String,
+        #[command(flatten)]
+        only: Only,
     },
+    /// Give a key a new time to live. Its value and its revision stay
+    Renew {
+        /// The key
+        key: String,
+        /// Remove the key this long from now, such as 30s
+        #[arg(long, value_parser = parse_duration)]
+        ttl: Duration,
+        /// Only if the key has this revision
+        #[arg(long, value_name = "REVISION")]
+        if_revision: Option<u64>,
+    },
+    /// Print keys in order, each on a line with its revision and its value
+    ///
+    /// Tabs separate the fields. A backslash escapes control characters, other backslashes, and bytes that are no text.
+    List {
+        /// Only keys that start with this
+        #[arg(default_value = "", hide_default_value = true)]
+        prefix: String,
+        /// Only keys after this one
+        #[arg(long, value_name = "KEY")]
+        after: Option<String>,
+        /// Print at most this many keys
+        #[arg(long)]
+        limit: Option<NonZeroU64>,
+        /// How current the list must be
+        #[arg(long, default_value = "linearizable")]
+        consistency: Consistency,
+        /// End with a line that holds the cursor for `kv watch --after`
+        #[arg(long)]
+        show_cursor: bool,
+    },
+    /// Print changes as they happen, and reconnect if a node fails
+    ///
+    /// A line has the effect (set, delete or expire), the key, the revision, and the value of a set, as in `kv list`.
+    Watch {
+        /// Only keys that start with this
+        #[arg(default_value = "", hide_default_value = true)]
+        prefix: String,
+        /// Start after this cursor, and not now. Without shards, a revision is a cursor
+        #[arg(long, value_name = "CURSOR")]
+        after: Option<String>,
+        /// End after this many changes
+        #[arg(long)]
+        count: Option<NonZeroU64>,
+        /// Begin each line with the cursor after its change
+        #[arg(long)]
+        show_cursor: bool,
+    },
+}
+
+/// The condition of a write.
+#[derive(Debug, Args)]
+struct Only {
+    /// Only if the key has this revision
+    #[arg(long, value_name = "REVISION")]
+    if_revision: Option<u64>,
+    /// Only if the key has a value
+    #[arg(long, conflicts_with = "if_revision")]
+    if_present: bool,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -58,6 +141,23 @@ enum Consistency {
     Linearizable,
     Lease,
     Stale,
+}
+
+impl Only {
+    fn condition(&self) -> Condition {
+        let otherwise = if self.if_present { Condition::Present } else { Condition::Always };
+        self.if_revision.map_or(otherwise, Condition::Revision)
+    }
+}
+
+impl From<Consistency> for ReadHow {
+    fn from(consistency: Consistency) -> Self {
+        match consistency {
+            Consistency::Linearizable => Self::Index,
+            Consistency::Lease => Self::Lease,
+            Consistency::Stale => Self::Stale,
+        }
+    }
 }
 
 /// Which cluster to ask, and as whom.
@@ -115,6 +215,8 @@ impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
         match error {
             ClientError::Config(_) | ClientError::Refused { .. } => Self::input(error.to_string()),
+            ClientError::ConditionFailed(_) => Self::with_code(CONDITION_FAILED, error.to_string()),
+            ClientError::Compacted(_) => Self::with_code(COMPACTED, error.to_string()),
             ClientError::Unavailable(_) | ClientError::Unknown(_) => Self::environment(error.to_string()),
         }
     }
@@ -122,37 +224,88 @@ impl From<ClientError> for Failure {
 
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
-    let line = arguments.target.with_client(async |mut client| match &arguments.command {
-        Command::Set { key, value, ttl } => {
-            let value = value.clone().map_or_else(standard_input, Ok)?;
-            Ok(Some(format!("set at index {}", client.set(key, &value, *ttl).await?.index)))
-        }
-        Command::Get { key, consistency } => {
-            let how = match consistency {
-                Consistency::Linearizable => ReadHow::Index,
-                Consistency::Lease => ReadHow::Lease,
-                Consistency::Stale => ReadHow::Stale,
-            };
-            Ok(client.get(key, how).await?)
-        }
-        Command::Delete { key } => {
-            let written = client.delete(key).await?;
-            let what = if written.previous.is_some() { "deleted" } else { "already absent" };
-            Ok(Some(format!("{what} at index {}", written.index)))
-        }
-    })?;
-    let Some(line) = line else {
-        eprintln!("quorumscope: this key has no value");
-        return Ok(ExitCode::FAILURE);
-    };
-    report::print(&format!("{line}\n")).map(|()| ExitCode::SUCCESS)
+    arguments.target.with_client(async |mut client| perform(&mut client, &arguments.command).await)?;
+    Ok(ExitCode::SUCCESS)
 }
 
-fn standard_input() -> Result<String, Failure> {
+async fn perform(client: &mut Client, command: &Command) -> Result<(), Failure> {
+    let no_value = || Failure::with_code(NO_VALUE, "this key has no value");
+    let line = match command {
+        Command::Set { key, value, ttl, only, if_absent, show_revision } => {
+            let value = value.clone().map_or_else(standard_input, |value| Ok(value.into()))?;
+            let condition = if *if_absent { Condition::Absent } else { only.condition() };
+            let written = client.set_if(key, value, *ttl, condition).await?;
+            match (show_revision, written.revision) {
+                (false, _) => format!("set at index {}", written.index),
+                (true, Some(revision)) => revision.to_string(),
+                (true, None) => return Err(Failure::environment("the key is set, but the node tells no revision")),
+            }
+        }
+        Command::Get { key, consistency, show_revision, raw } => {
+            let entry = client.entry(key, (*consistency).into()).await?.ok_or_else(no_value)?;
+            let revision = if *show_revision { format!("{} ", entry.revision) } else { String::new() };
+            let end = if *raw || str::from_utf8(&entry.value).is_err() { "" } else { "\n" };
+            return print(&[revision.as_bytes(), &entry.value, end.as_bytes()].concat()).map(drop);
+        }
+        Command::Delete { key, only } => {
+            let written = client.delete_if(key, only.condition()).await?;
+            let what = if written.previous.is_some() { "deleted" } else { "already absent" };
+            format!("{what} at index {}", written.index)
+        }
+        Command::Renew { key, ttl, if_revision } => {
+            let condition = if_revision.map_or(Condition::Always, Condition::Revision);
+            client.renew(key, *ttl, condition).await?.ok_or_else(no_value)?;
+            format!("renewed for {} ms", ttl.as_millis())
+        }
+        Command::List { prefix, after, limit, consistency, show_cursor } => {
+            let cursor = list(client, prefix, after.clone(), *limit, (*consistency).into()).await?;
+            if !show_cursor {
+                return Ok(());
+            }
+            cursor
+        }
+        Command::Watch { prefix, after, count, show_cursor } => {
+            let mut watch = client.watch(prefix, after.as_deref()).await?;
+            for _ in 0..count.map_or(u64::MAX, u64::from) {
+                let change = lines::change(&watch.next().await?);
+                let line = if *show_cursor { format!("{}\t{change}", watch.cursor()) } else { change };
+                if !print(line.as_bytes())? {
+                    break;
+                }
+            }
+            return Ok(());
+        }
+    };
+    print(format!("{line}\n").as_bytes()).map(drop)
+}
+
+/// Prints page after page, and returns the cursor of the first.
+async fn list(
+    client: &mut Client,
+    prefix: &str,
+    mut after: Option<String>,
+    limit: Option<NonZeroU64>,
+    how: ReadHow,
+) -> Result<String, Failure> {
+    let (mut left, mut first) = (limit.map_or(u64::MAX, u64::from), None);
+    loop {
+        let limit = u32::try_from(left).unwrap_or(u32::MAX).min(MAX_PAGE_KEYS);
+        let mut page = client.list(prefix, after.as_deref(), limit, how).await?;
+        let cursor = first.get_or_insert(page.cursor);
+        let is_read = print(page.entries.iter().map(lines::entry).collect::<String>().as_bytes())?;
+        left = left.saturating_sub(page.entries.len() as u64);
+        after = page.entries.pop().map(|entry| entry.key);
+        if !is_read || !page.more || left == 0 || after.is_none() {
+            return Ok(std::mem::take(cursor));
+        }
+    }
+}
+
+fn standard_input() -> Result<Vec<u8>, Failure> {
     let mut bytes = Vec::new();
     let read = std::io::stdin().take(MAX_VALUE_BYTES as u64 + 1).read_to_end(&mut bytes);
     if read.map_err(|error| Failure::environment(format!("standard input: {error}")))? > MAX_VALUE_BYTES {
         return Err(Failure::input(format!("a value may have at most {MAX_VALUE_BYTES} bytes")));
     }
-    String::from_utf8(bytes).map_err(|_| Failure::input("a value must be UTF-8 text"))
+    Ok(bytes)
 }

@@ -210,7 +210,7 @@ impl UniqueWrites {
             match connection.ask(&format!("PUT /kv/{key}"), &value_of(&key)) {
                 Ok(reply) if reply.status == 200 => {
                     assert_eq!(reply.text("previous"), None, "the cluster applied the write of {key} twice");
-                    let index = reply.json()["index"].as_u64().expect("a write has an index");
+                    let index = reply.json()["index"].as_u64().or(reply.revision()).expect("a write has an index");
                     let mut acknowledged = lock(&self.acknowledged);
                     acknowledged.push(Acknowledged { key, index, began, ended: Instant::now() });
                 }

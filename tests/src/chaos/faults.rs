@@ -15,6 +15,9 @@ use crate::{PATIENCE, eventually};
 /// The restarts in one storm.
 const STORM: usize = 6;
 
+/// The format after the upgrade.
+const FORMAT: u64 = 3;
+
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[expect(missing_docs, reason = "`KINDS` describes each")]
@@ -53,7 +56,7 @@ const KINDS: [(Fault, &str); 16] = [
     (Fault::KillAll, "SIGKILL of all nodes"),
     (Fault::Storm, "restart storm"),
     (Fault::RollingRestart, "rolling restart"),
-    (Fault::Upgrade, "rolling upgrade to format 2"),
+    (Fault::Upgrade, "rolling upgrade of the format"),
 ];
 
 impl Fault {
@@ -62,8 +65,9 @@ impl Fault {
         KINDS.iter().find(|(fault, _)| *fault == self).map_or("", |(_, name)| name)
     }
 
-    /// Each kind once. A cluster upgrades only in the first pass, and only Raft transfers leadership.
+    /// Each kind once. An ordinary cluster upgrades in the first pass, and only Raft transfers leadership.
     pub fn deck(protocol: &str, first: bool) -> Vec<Self> {
+        let first = first && protocol != super::SHARDS;
         let mut deck: Vec<_> = KINDS.iter().map(|(fault, _)| *fault).collect();
         deck.retain(|fault| *fault != if first { Self::RollingRestart } else { Self::Upgrade });
         deck.retain(|fault| *fault != Self::Transfer || protocol == "raft");
@@ -187,19 +191,22 @@ impl Nemesis<'_> {
 
     /// Restarts each node without its format limit, and then raises the format.
     fn upgrade(&mut self, nodes: &[u16]) {
-        let raise = |cluster: &Cluster| cluster.insist("POST /raft/format", "", r#"{"level":2}"#);
+        let raise = |cluster: &Cluster| cluster.insist("POST /raft/format", "", &json!({ "level": FORMAT }).to_string());
         let format = |cluster: &Cluster, node| cluster.status(node)?["format"].as_u64();
         self.cluster.plan.overrides.remove("NODE_MAX_FORMAT");
         for node in nodes {
             let early = raise(self.cluster);
-            assert!((400..500).contains(&early.status), "n{node} cannot write format 2 yet, but: {early:?}");
+            assert!((400..500).contains(&early.status), "n{node} cannot write the new format yet, but: {early:?}");
             self.restart(Fault::Upgrade, *node);
-            assert_eq!(eventually("the node tells its format", || format(self.cluster, *node)), 1);
+            // After the last restart, the cluster may raise its format by itself.
+            let level = eventually("the node tells its format", || format(self.cluster, *node));
+            assert!(level == 1 || nodes.last() == Some(node), "n{node} writes format {level} too early");
         }
         // The node that is asked may not have reconnected to all peers yet.
         eventually("the cluster raises its format", || (raise(self.cluster).status < 300).then_some(()));
         for node in nodes {
-            eventually(&format!("n{node} writes format 2"), || format(self.cluster, *node).filter(|level| *level == 2));
+            let is_raised = || format(self.cluster, *node).filter(|level| *level == FORMAT);
+            eventually(&format!("n{node} writes the new format"), is_raised);
         }
     }
 }

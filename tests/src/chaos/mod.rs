@@ -5,11 +5,18 @@
 //! must then hold each unique key that the cluster acknowledged. The run ends with SIGKILL for all nodes and a check of
 //! all keys. The seed fixes the schedule, but not the timing of the processes.
 //!
+//! Through all rounds, eight clients raise a counter by compare-and-swap, and a watcher follows their changes
+//! (`background`). A sharded cluster has these and the unique keys, while its ranges move. It has no histories, because
+//! its writes do not return the values that they replace.
+//!
 //! SIGKILL keeps the page cache, so these runs do not test power cuts. The store's own tests do.
 
+mod background;
 pub mod clients;
+mod counter;
 mod faults;
 mod report;
+mod watcher;
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,6 +32,11 @@ pub use faults::Fault;
 use faults::Nemesis;
 pub use report::Report;
 
+/// In place of a protocol, this asks for a sharded cluster.
+pub const SHARDS: &str = "shards";
+
+/// The counter needs the new format, so the upgrade is at the latest this round.
+const UPGRADE_ROUND: usize = 3;
 /// The entries between snapshots. A node that is down for a second falls behind the leader's log.
 const SNAPSHOT_THRESHOLD: u32 = 64;
 /// The clients of the shared keys: whether each has a session, and how it reads.
@@ -40,7 +52,7 @@ const STYLES: [Style; 4] = [
 pub struct Settings<'a> {
     /// The `quorumscope` program.
     pub binary: &'a Path,
-    /// The cluster's protocol.
+    /// The cluster's protocol, or [`SHARDS`].
     pub protocol: &'a str,
     /// Fixes the schedule.
     pub seed: u64,
@@ -86,28 +98,34 @@ impl Drop for Stop<'_> {
 /// Runs the schedule.
 ///
 /// # Panics
-/// A history is not linearizable or undecided, an acknowledged write is lost, a node exits by itself, or the cluster
-/// makes no progress although a quorum is healthy.
+/// A history is not linearizable or undecided, an acknowledged write is lost, the count is not exact, the watcher misses
+/// or repeats a change, a node exits by itself, or the cluster makes no progress although a quorum is healthy.
 pub fn run(settings: &Settings<'_>) -> Report {
-    let plan = Plan::new(settings.binary, settings.protocol)
-        .with("CONSENSUS_SNAPSHOT_THRESHOLD", SNAPSHOT_THRESHOLD)
-        .with("NODE_MAX_FORMAT", 1);
-    let mut cluster = Cluster::launch(plan);
+    let plan = match settings.protocol {
+        SHARDS => Plan { shards: Some(3), ..Plan::new(settings.binary, "raft") },
+        protocol => Plan::new(settings.binary, protocol).with("NODE_MAX_FORMAT", 1),
+    };
+    let mut cluster = Cluster::launch(plan.with("CONSENSUS_SNAPSHOT_THRESHOLD", SNAPSHOT_THRESHOLD));
+    background::around(&mut cluster, settings.seed, settings.hold, |cluster| rounds(cluster, settings))
+}
+
+fn rounds(cluster: &mut Cluster, settings: &Settings<'_>) -> Report {
     let mut draw = Draw::new(settings.seed);
     let client = |(id, style): (u64, Style)| {
         let style = if settings.stale_reads { Style { reads: "stale", ..style } } else { style };
-        Client::new(&cluster, id, style, settings.seed.wrapping_add(id))
+        Client::new(cluster, id, style, settings.seed.wrapping_add(id))
     };
-    let mut clients: Vec<_> = (1..).zip(STYLES).map(client).collect();
+    let mut clients: Vec<_> = (1..).zip(STYLES).filter(|_| settings.protocol != SHARDS).map(client).collect();
     let (start, mut report, mut written) = (Instant::now(), Report::default(), Vec::new());
     let mut deck = Fault::deck(settings.protocol, true);
     while !deck.is_empty() && (report.passes == 0 || start.elapsed() < settings.length) {
-        let fault = deck.swap_remove(draw.below(deck.len()));
         report.rounds += 1;
+        let due = deck.iter().position(|fault| *fault == Fault::Upgrade && report.rounds == UPGRADE_ROUND);
+        let fault = deck.swap_remove(due.unwrap_or_else(|| draw.below(deck.len())));
         eprintln!("{:>6.1} s  round {}: {}", start.elapsed().as_secs_f64(), report.rounds, fault.name());
         let unique = UniqueWrites::new(report.rounds);
         let nemesis = Nemesis {
-            cluster: &mut cluster,
+            cluster,
             draw: &mut draw,
             unique: &unique,
             report: &mut report,

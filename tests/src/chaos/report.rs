@@ -28,6 +28,16 @@ pub struct Report {
     pub snapshots_made: usize,
     /// The snapshots that nodes received from a peer.
     pub snapshots_installed: usize,
+    /// The acknowledged raises of the counter. The counter ended at this number.
+    pub raised: u64,
+    /// The raises that got 412.
+    pub refused: u64,
+    /// The changes of the counter's clients. The watcher saw each once and in order.
+    pub changes: usize,
+    /// The streams over which it saw them.
+    pub streams: usize,
+    /// The moves of ranges that the mover saw end.
+    pub moves: usize,
     pub(super) kinds: BTreeMap<Fault, Times>,
 }
 
@@ -83,6 +93,14 @@ impl fmt::Display for Report {
             all.recoveries.extend(&times.recoveries);
         }
         let Self { rounds, answered, open, unique_keys, snapshots_made, snapshots_installed, .. } = self;
+        let Self { raised, refused, changes, streams, moves, .. } = self;
+        let (seconds, clients) = (self.length.as_secs(), super::counter::CLIENTS);
+        let (rounds, order) = if *moves == 0 {
+            let counts = format!("{answered} answered operations, {open} of unknown outcome");
+            (format!("{rounds} histories in {seconds} s, all linearizable: {counts}"), "in order")
+        } else {
+            (format!("{rounds} rounds in {seconds} s, with {moves} moves of ranges"), "in order for each key")
+        };
         write!(
             formatter,
             "| all | {all}\n\n\
@@ -90,10 +108,11 @@ impl fmt::Display for Report {
              Failover: from the fault to the acknowledgement of the first write that began after it.\n\
              Longest pause: the longest time between two acknowledgements in a round.\n\
              Recovery: from the start of a process until it is ready and has caught up.\n\n\
-             {rounds} histories in {} s, all linearizable: {answered} answered operations, {open} of unknown outcome.\n\
+             {rounds}.\n\
+             {clients} clients raised the counter {raised} times and got 412 {refused} times. The count is exact.\n\
+             The watcher saw all {changes} changes once and {order}, over {streams} streams.\n\
              The nodes made {snapshots_made} snapshots and installed {snapshots_installed} from a peer.\n\
-             Every node holds all {unique_keys} acknowledged unique keys. No node exited by itself.",
-            self.length.as_secs()
+             Every node holds all {unique_keys} acknowledged unique keys. No node exited by itself."
         )
     }
 }

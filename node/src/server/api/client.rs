@@ -4,14 +4,14 @@
 //! under the same number, so the write happens once. It has one request under way at a time.
 
 mod connection;
+mod keys;
+mod watch;
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use hyper::header::{AUTHORIZATION, HeaderValue};
+use hyper::header::{AUTHORIZATION, HeaderName, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use quorumscope_core::protocol::ReadHow;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -20,6 +20,8 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::setup::config::ClientConfig;
 use crate::setup::tls::{self, TlsConnector};
 pub use connection::Connection;
+pub use keys::{Condition, Entry, Page, Written};
+pub use watch::{Change, Effect, Watch};
 
 /// How long a node may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -55,25 +57,18 @@ pub enum ClientError {
         /// What is wrong.
         detail: String,
     },
+    /// The write's condition was false, so the key is unchanged.
+    #[error("{0}")]
+    ConditionFailed(String),
+    /// No node keeps the changes after a watch's cursor. List the keys, and watch from the list's cursor.
+    #[error("{0}")]
+    Compacted(String),
     /// No node took the request in time. It has not happened.
     #[error("the cluster did not take the request: {0}")]
     Unavailable(String),
     /// The request may have happened, or may still happen.
     #[error("the outcome is unknown: {0}")]
     Unknown(String),
-}
-
-/// A committed set or delete.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-pub struct Written {
-    /// Its log index. In a sharded cluster: the key's revision.
-    #[serde(alias = "revision")]
-    pub index: u64,
-    /// Its term or view. In a sharded cluster: 0.
-    #[serde(default)]
-    pub term: u64,
-    /// The value that it replaced.
-    pub previous: Option<String>,
 }
 
 /// A client of one cluster.
@@ -104,6 +99,7 @@ struct Call<'a> {
     target: &'a str,
     body: Bytes,
     session: Option<(String, u64)>,
+    condition: Option<(HeaderName, String)>,
     kind: Kind,
 }
 
@@ -150,44 +146,6 @@ impl Client {
         &self.endpoints
     }
 
-    /// Stores a value, for `ttl` if given.
-    ///
-    /// # Errors
-    /// Only [`ClientError::Unknown`] leaves open whether it happened.
-    pub async fn set(&mut self, key: &str, value: &str, ttl: Option<Duration>) -> Result<Written, ClientError> {
-        let query = ttl.map(|ttl| format!("?ttl_ms={}", ttl.as_millis())).unwrap_or_default();
-        self.write(Method::PUT, &(path_of(key)? + &query), Bytes::copy_from_slice(value.as_bytes())).await
-    }
-
-    /// Removes a key.
-    ///
-    /// # Errors
-    /// As for [`Self::set`].
-    pub async fn delete(&mut self, key: &str) -> Result<Written, ClientError> {
-        self.write(Method::DELETE, &path_of(key)?, Bytes::new()).await
-    }
-
-    /// Reads a key.
-    ///
-    /// # Errors
-    /// The cluster refuses the read or does not answer in time.
-    pub async fn get(&mut self, key: &str, how: ReadHow) -> Result<Option<String>, ClientError> {
-        #[derive(Deserialize)]
-        struct Found {
-            value: String,
-        }
-        let consistency = match how {
-            ReadHow::Index => "linearizable",
-            ReadHow::Lease => "lease",
-            ReadHow::Stale => "stale",
-        };
-        let target = format!("{}?consistency={consistency}", path_of(key)?);
-        match self.call(&Call::new(Kind::Read, Method::GET, &target)).await {
-            Err(ClientError::Refused { code, .. }) if code == "no-key" => Ok(None),
-            answer => Ok(Some(parse::<Found>(&answer?)?.value)),
-        }
-    }
-
     /// Posts an operator's request, such as `/raft/members`, and returns the answer.
     ///
     /// # Errors
@@ -231,7 +189,7 @@ impl Client {
         status.ok_or_else(|| format!("it answered {}", answer.status()))
     }
 
-    async fn write(&mut self, method: Method, target: &str, body: Bytes) -> Result<Written, ClientError> {
+    async fn write(&mut self, mut call: Call<'_>) -> Result<Response<Bytes>, ClientError> {
         #[derive(Deserialize)]
         struct Opened {
             session: String,
@@ -245,21 +203,25 @@ impl Client {
                 }
             };
             self.session = Some((session, last + 1));
-            let (session, body) = (self.session.clone(), body.clone());
-            match self.call(&Call { session, body, ..Call::new(Kind::Write, method.clone(), target) }).await {
+            call.session = self.session.clone();
+            match self.exchange(&call).await {
                 // The session has expired, and no attempt has happened.
                 Err(ClientError::Refused { code, .. }) if code == "no-session" && !is_new => self.session = None,
-                answer => return parse(&answer?),
+                answer => return answer,
             }
         }
     }
 
     async fn call(&mut self, call: &Call<'_>) -> Result<Bytes, ClientError> {
+        self.exchange(call).await.map(Response::into_body)
+    }
+
+    async fn exchange(&mut self, call: &Call<'_>) -> Result<Response<Bytes>, ClientError> {
         let deadline = Instant::now() + self.patience;
         let (mut in_doubt, mut redirected, mut told) = (false, false, None);
         loop {
             let (unknown, reason, leader) = match self.attempt(call).await {
-                Ok(answer) if answer.status().is_success() => return Ok(answer.into_body()),
+                Ok(answer) if answer.status().is_success() => return Ok(answer),
                 Ok(answer) => {
                     let (status, mut problem) = (answer.status(), parse::<Problem>(answer.body()).unwrap_or_default());
                     if problem.detail.is_empty() {
@@ -271,6 +233,9 @@ impl Client {
                             told = leader_api.is_none().then(|| detail.clone());
                             (status.is_server_error() && status != StatusCode::SERVICE_UNAVAILABLE, detail, leader_api)
                         }
+                        // The session stores these two results, so they also hold for the earlier attempts.
+                        412 => return Err(ClientError::ConditionFailed(detail)),
+                        status if code == "no-key" => return Err(ClientError::Refused { status, code, detail }),
                         _ if in_doubt => return Err(ClientError::Unknown(detail)),
                         status => return Err(ClientError::Refused { status, code, detail }),
                     }
@@ -319,6 +284,9 @@ impl Client {
             request = request.header("session", session).header("request-number", *number);
             request = request.header("acknowledged", number - 1);
         }
+        if let Some((name, value)) = &call.condition {
+            request = request.header(name, value);
+        }
         let (time, bytes) = match call.kind {
             Kind::Backup => (BACKUP_TIMEOUT, MAX_BACKUP_BYTES),
             Kind::Admin => (self.patience.max(ATTEMPT_TIMEOUT), MAX_ANSWER_BYTES),
@@ -332,7 +300,7 @@ impl Client {
 
 impl<'a> Call<'a> {
     fn new(kind: Kind, method: Method, target: &'a str) -> Self {
-        Self { method, target, body: Bytes::new(), session: None, kind }
+        Self { method, target, body: Bytes::new(), session: None, condition: None, kind }
     }
 }
 
@@ -345,15 +313,10 @@ async fn within<T>(
     done.map_err(|error| Broken { was_sent, reason: error.to_string() })
 }
 
-/// Refuses a long key here, because its URL might be too long to send.
-fn path_of(key: &str) -> Result<String, ClientError> {
-    if key.len() > super::MAX_KEY_BYTES {
-        let detail = format!("a key may have at most {} bytes", super::MAX_KEY_BYTES);
-        return Err(ClientError::Refused { status: 413, code: "too-large".into(), detail });
-    }
-    Ok(format!("/kv/{}", utf8_percent_encode(key, NON_ALPHANUMERIC)))
+fn parse<T: DeserializeOwned>(answer: &[u8]) -> Result<T, ClientError> {
+    serde_json::from_slice(answer).map_err(|_| stranger())
 }
 
-fn parse<T: DeserializeOwned>(answer: &[u8]) -> Result<T, ClientError> {
-    serde_json::from_slice(answer).map_err(|_| ClientError::Unknown("the endpoint does not answer like a node".into()))
+fn stranger() -> ClientError {
+    ClientError::Unknown("the endpoint does not answer like a node".into())
 }

@@ -23,6 +23,15 @@ fn every_kind_of_fault_leaves_histories_linearizable_and_writes_kept() {
 }
 
 #[test]
+#[ignore = "it takes half a minute; `cargo xtask chaos --protocol shards` runs it for longer"]
+fn on_shards_the_count_is_exact_and_the_watcher_sees_each_change_while_ranges_move() {
+    let (length, hold, protocol) = (Duration::ZERO, Duration::from_millis(400), chaos::SHARDS);
+    let report = chaos::run(&Settings { binary: &binary(), protocol, seed: 1, length, hold, stale_reads: false });
+    println!("{report}");
+    assert_eq!(report.rounds, Fault::deck(protocol, true).len());
+}
+
+#[test]
 fn stale_reads_recorded_as_linearizable_are_rejected() {
     let cluster = Cluster::launch(raft());
     let (recorder, key) = (Recorder::default(), String::from("x"));

@@ -4,6 +4,7 @@ use std::io;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::body::Incoming;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::HOST;
 use hyper::http::request::Builder;
@@ -56,12 +57,17 @@ impl Connection {
 
     /// Sends a request and reads an answer of at most `limit` bytes. After an error the request may have happened.
     pub async fn send(&mut self, request: Builder, body: Bytes, limit: usize) -> io::Result<Response<Bytes>> {
+        let (head, body) = self.begin(request, body).await?.into_parts();
+        let body = Limited::new(body, limit).collect().await.map_err(io::Error::other)?;
+        Ok(Response::from_parts(head, body.to_bytes()))
+    }
+
+    /// Sends a request and reads the head of its answer.
+    pub(super) async fn begin(&mut self, request: Builder, body: Bytes) -> io::Result<Response<Incoming>> {
         let target = format!("{}{}", self.prefix, request.uri_ref().map(Uri::to_string).unwrap_or_default());
         let request = request.uri(target).header(HOST, &self.host).body(Full::new(body)).map_err(io::Error::other)?;
         self.sender.ready().await.map_err(io::Error::other)?;
-        let (head, body) = self.sender.send_request(request).await.map_err(io::Error::other)?.into_parts();
-        let body = Limited::new(body, limit).collect().await.map_err(io::Error::other)?;
-        Ok(Response::from_parts(head, body.to_bytes()))
+        self.sender.send_request(request).await.map_err(io::Error::other)
     }
 }
 

@@ -1,0 +1,54 @@
+//! The lines of `kv list` and `kv watch`.
+//!
+//! Another client chooses the keys and the values. So they are escaped: none can forge a line or steer a terminal.
+
+use std::io::{self, Write as _};
+
+use quorumscope_node::api::client::{Change, Effect, Entry};
+
+use crate::failure::Failure;
+
+pub(super) fn entry(Entry { key, revision, value, .. }: &Entry) -> String {
+    format!("{}\t{revision}\t{}\n", escape(key.as_bytes()), escape(value))
+}
+
+pub(super) fn change(Change { key, revision, effect }: &Change) -> String {
+    let key = escape(key.as_bytes());
+    match effect {
+        Effect::Set { value, .. } => format!("set\t{key}\t{revision}\t{}\n", escape(value)),
+        Effect::Delete => format!("delete\t{key}\t{revision}\n"),
+        Effect::Expire => format!("expire\t{key}\t{revision}\n"),
+    }
+}
+
+/// Writes to standard output at once. Returns whether it still has a reader.
+pub(super) fn print(bytes: &[u8]) -> Result<bool, Failure> {
+    let mut output = io::stdout().lock();
+    match output.write_all(bytes).and_then(|()| output.flush()) {
+        Ok(()) => Ok(true),
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
+        Err(error) => Err(Failure::environment(format!("standard output: {error}"))),
+    }
+}
+
+/// Bash's `printf %b` reverses it.
+fn escape(bytes: &[u8]) -> String {
+    let mut text = String::with_capacity(bytes.len());
+    for chunk in bytes.utf8_chunks() {
+        for character in chunk.valid().chars() {
+            if character.is_control() || character == '\\' {
+                text.extend(character.encode_utf8(&mut [0; 4]).as_bytes().escape_ascii().map(char::from));
+            } else {
+                text.push(character);
+            }
+        }
+        text.extend(chunk.invalid().escape_ascii().map(char::from));
+    }
+    text
+}
+
+#[cfg(test)]
+#[test]
+fn a_value_stays_within_its_field() {
+    assert_eq!(escape(b"\"\xc3\xbc\"\t\n\\\x1b\xff\xc2\x9b"), r#""ü"\t\n\\\x1b\xff\xc2\x9b"#);
+}

@@ -1,0 +1,266 @@
+//! A watch that outlives its connections.
+//!
+//! The watch keeps the id of the last whole event, and resumes from it at the next endpoint. So it returns each change
+//! once and in order. It reads from its connection only when its caller asks, and so holds no queue.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bytes::{Buf as _, Bytes, BytesMut};
+use http_body_util::{BodyExt as _, Limited};
+use hyper::Request;
+use hyper::body::Incoming;
+use hyper::header::AUTHORIZATION;
+use serde::Deserialize;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::keys::{Entry, Item, encode};
+use super::{
+    ATTEMPT_TIMEOUT, Broken, CONNECT_TIMEOUT, Client, ClientError, Connection, PAUSE, Problem, parse, stranger, within,
+};
+use crate::server::api::MAX_VALUE_BYTES;
+use crate::server::api::streams::KEEP_ALIVE;
+
+/// A stream that is silent for this long has lost its node.
+const SILENCE: Duration = KEEP_ALIVE.saturating_mul(3);
+
+/// The longest event: a value whose every byte needs a JSON escape, with its key and its id.
+const MAX_EVENT_BYTES: usize = 8 * MAX_VALUE_BYTES;
+
+/// A change of one key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Change {
+    /// The key.
+    pub key: String,
+    /// The revision of the change.
+    pub revision: u64,
+    /// What happened to the key.
+    pub effect: Effect,
+}
+
+/// What happened to a key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Effect {
+    /// A client stored a value.
+    Set {
+        /// The value.
+        value: Bytes,
+        /// Its time to live, if it has one.
+        ttl: Option<Duration>,
+    },
+    /// A client removed the key.
+    Delete,
+    /// Its time to live ended.
+    Expire,
+}
+
+/// The changes of the keys with one prefix. Dropping it closes its connection.
+pub struct Watch {
+    /// It holds the endpoints and the credentials.
+    client: Client,
+    target: String,
+    cursor: Option<String>,
+    stream: Option<(Connection, Incoming)>,
+    unread: Events,
+}
+
+/// Divides the bytes of a stream into events. A node ends each line with a line feed alone.
+#[derive(Default)]
+struct Events {
+    bytes: BytesMut,
+    /// No event ends within this many bytes.
+    searched: usize,
+}
+
+#[derive(Debug, Default, PartialEq)]
+struct Event {
+    id: Option<String>,
+    data: Option<Bytes>,
+}
+
+impl Client {
+    /// Watches the keys that start with `prefix`, after a cursor or from now on.
+    ///
+    /// A cursor comes from a [`Page`](super::Page) or from [`Watch::cursor`]. In an ordinary cluster, a revision is a
+    /// cursor too. The watch has a connection of its own.
+    ///
+    /// # Errors
+    /// As for [`Watch::next`].
+    pub async fn watch(&self, prefix: &str, after: Option<&str>) -> Result<Watch, ClientError> {
+        let client = Self {
+            endpoints: self.endpoints.clone(),
+            authorization: self.authorization.clone(),
+            tls: self.tls.clone(),
+            target: self.target.clone(),
+            connection: None,
+            session: None,
+            ..*self
+        };
+        let (target, cursor) = (format!("/watch?prefix={}", encode(prefix)?), after.map(str::to_owned));
+        let mut watch = Watch { client, target, cursor, stream: None, unread: Events::default() };
+        watch.connect().await?;
+        Ok(watch)
+    }
+}
+
+impl Watch {
+    /// Waits for the next change. Dropping the future loses none.
+    ///
+    /// # Errors
+    /// [`ClientError::Compacted`], a refusal such as an expired token, or no node took the watch within the client's
+    /// patience. After the last, a further call tries again.
+    pub async fn next(&mut self) -> Result<Change, ClientError> {
+        loop {
+            while let Some(Event { id, data }) = self.unread.next() {
+                let change = data.map(|data| change_of(&data)).transpose()?;
+                self.cursor = id.or(self.cursor.take());
+                if let Some(change) = change {
+                    return Ok(change);
+                }
+            }
+            let Some((_, body)) = &mut self.stream else {
+                self.connect().await?;
+                continue;
+            };
+            if self.unread.read(body, SILENCE).await.is_none() {
+                self.stream = None;
+                self.client.move_on(None);
+                sleep(PAUSE).await;
+            }
+        }
+    }
+
+    /// The position after the last change that [`Self::next`] has returned. A new watch can resume from it.
+    #[must_use]
+    pub fn cursor(&self) -> &str {
+        self.cursor.as_deref().unwrap_or_default()
+    }
+
+    /// Nodes keep histories of different lengths, so one node's 410 is not the last word.
+    async fn connect(&mut self) -> Result<(), ClientError> {
+        let deadline = Instant::now() + self.client.patience;
+        let (mut compacted, mut told) = (BTreeSet::new(), None);
+        loop {
+            let failure = match self.open().await {
+                Ok(None) => return Ok(()),
+                Ok(Some((410, Problem { detail, .. }))) => {
+                    compacted.insert(self.client.target.clone());
+                    told = Some(ClientError::Compacted(detail.clone()));
+                    detail
+                }
+                Ok(Some((307 | 408 | 429 | 500.., Problem { detail, .. }))) => {
+                    if compacted.is_empty() {
+                        told = Some(ClientError::Unavailable(detail.clone()));
+                    }
+                    detail
+                }
+                Ok(Some((status, Problem { code, detail, .. }))) => {
+                    return Err(ClientError::Refused { status, code, detail });
+                }
+                Err(Broken { reason, .. }) => format!("{}: {reason}", self.client.target),
+            };
+            if Instant::now() >= deadline || self.client.endpoints.iter().all(|url| compacted.contains(url)) {
+                return Err(told.unwrap_or(ClientError::Unavailable(failure)));
+            }
+            self.client.move_on(None);
+            sleep(PAUSE).await;
+        }
+    }
+
+    /// Opens a stream and reads its first event, which tells where it starts. Returns the node's refusal, if any.
+    async fn open(&mut self) -> Result<Option<(u16, Problem)>, Broken> {
+        let Client { target, tls, authorization, .. } = &self.client;
+        let mut connection = within(CONNECT_TIMEOUT, false, Connection::open(target, tls.as_ref())).await?;
+        let after = self.cursor.as_deref().map(|cursor| format!("&after={}", encode_cursor(cursor)));
+        let mut request = Request::get(format!("{}{}", self.target, after.unwrap_or_default()));
+        if let Some(authorization) = authorization {
+            request = request.header(AUTHORIZATION, authorization);
+        }
+        let (head, mut body) = within(ATTEMPT_TIMEOUT, true, connection.begin(request, Bytes::new())).await?.into_parts();
+        if !head.status.is_success() {
+            let read = async { Limited::new(body, MAX_EVENT_BYTES).collect().await.map_err(std::io::Error::other) };
+            let problem = parse(&within(ATTEMPT_TIMEOUT, true, read).await?.to_bytes());
+            let other = |_| Problem { detail: format!("{target} answered {}", head.status), ..Problem::default() };
+            return Ok(Some((head.status.as_u16(), problem.unwrap_or_else(other))));
+        }
+        let (mut unread, broken) = (Events::default(), || Broken { was_sent: true, reason: "no event stream".into() });
+        loop {
+            match unread.next() {
+                Some(Event { id: Some(id), data: None }) => {
+                    (self.cursor, self.stream, self.unread) = (Some(id), Some((connection, body)), unread);
+                    return Ok(None);
+                }
+                Some(_) => return Err(broken()),
+                None => unread.read(&mut body, ATTEMPT_TIMEOUT).await.ok_or_else(broken)?,
+            }
+        }
+    }
+}
+
+impl Events {
+    /// Adds the next bytes of a stream. `None`: the stream has ended, is silent, or sends an endless event.
+    async fn read(&mut self, body: &mut Incoming, time: Duration) -> Option<()> {
+        let frame = timeout(time, body.frame()).await.ok()??.ok()?;
+        self.bytes.extend_from_slice(frame.data_ref()?);
+        (self.searched <= MAX_EVENT_BYTES).then_some(())
+    }
+
+    fn next(&mut self) -> Option<Event> {
+        let from = self.searched.saturating_sub(1);
+        let Some(end) = self.bytes[from..].windows(2).position(|pair| pair == b"\n\n") else {
+            self.searched = self.bytes.len();
+            return None;
+        };
+        let (text, mut event) = (self.bytes.split_to(from + end).freeze(), Event::default());
+        self.bytes.advance(2);
+        self.searched = 0;
+        for line in text.split(|byte| *byte == b'\n') {
+            if let Some(id) = line.strip_prefix(b"id: ") {
+                event.id = Some(String::from_utf8_lossy(id).into_owned());
+            } else if let Some(data) = line.strip_prefix(b"data: ") {
+                event.data = Some(text.slice_ref(data));
+            }
+        }
+        Some(event)
+    }
+}
+
+fn encode_cursor(cursor: &str) -> impl std::fmt::Display {
+    percent_encoding::utf8_percent_encode(cursor, percent_encoding::NON_ALPHANUMERIC)
+}
+
+fn change_of(data: &[u8]) -> Result<Change, ClientError> {
+    #[derive(Deserialize)]
+    struct Data {
+        #[serde(rename = "type")]
+        kind: String,
+        #[serde(flatten)]
+        item: Item,
+    }
+    let Data { kind, item } = parse(data)?;
+    let effect = match kind.as_str() {
+        "set" => {
+            let Entry { key, value, revision, ttl } = item.into_entry()?;
+            return Ok(Change { key, revision, effect: Effect::Set { value, ttl } });
+        }
+        "delete" => Effect::Delete,
+        "expire" => Effect::Expire,
+        _ => return Err(stranger()),
+    };
+    Ok(Change { key: item.key, revision: item.revision, effect })
+}
+
+#[cfg(test)]
+#[test]
+fn events_are_the_same_wherever_the_stream_is_cut_and_half_an_event_is_none() {
+    let stream = b"id: 1\n\n:\n\nid: 2\ndata: {}\n\nid: 3\ndata: {}\n";
+    let event = |id: &str, data: Option<&'static str>| Event { id: Some(id.into()), data: data.map(Bytes::from) };
+    for size in 1..=stream.len() {
+        let (mut events, mut found) = (Events::default(), Vec::new());
+        for part in stream.chunks(size) {
+            events.bytes.extend_from_slice(part);
+            found.extend(std::iter::from_fn(|| events.next()));
+        }
+        assert_eq!(found, [event("1", None), Event::default(), event("2", Some("{}"))], "parts of {size} bytes");
+    }
+}

@@ -1,0 +1,96 @@
+//! Server-sent events, and the bounds on them.
+//!
+//! A stream asks for its next event only when its connection can take more. A slow reader therefore holds one batch of
+//! changes and no queue, and `connections` closes a reader that stalls. Each subject has a share of the streams.
+
+use std::collections::HashMap;
+use std::fmt::Display;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt as _, stream};
+use http_body_util::{BodyExt as _, Either, StreamBody};
+use hyper::body::Frame;
+use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
+use serde::Serialize;
+
+use super::auth;
+use super::body::Response;
+use super::problem::Problem;
+use crate::os::lock;
+use crate::setup::token::Capability;
+
+/// A quiet stream sends a comment this often. Proxies then leave it open, and a reader notices a dead node.
+pub(super) const KEEP_ALIVE: Duration = Duration::from_secs(5);
+
+type Counts = Arc<Mutex<HashMap<String, usize>>>;
+
+/// The open streams of each subject.
+pub(super) struct Streams {
+    open: Counts,
+    in_all: usize,
+    of_subject: usize,
+}
+
+/// The right to one stream. Dropping it frees the place.
+pub(super) struct Seat {
+    open: Counts,
+    holder: Arc<Capability>,
+}
+
+impl Streams {
+    pub(super) fn new(in_all: usize, of_subject: usize) -> Self {
+        Self { open: Counts::default(), in_all, of_subject }
+    }
+
+    pub(super) fn seat(&self, holder: &Arc<Capability>) -> Result<Seat, Problem> {
+        let (mut open, limit) = (lock(&self.open), self.of_subject);
+        if open.get(&holder.subject).is_some_and(|count| *count >= limit) {
+            return Err(Problem::busy(format!("this subject has {limit} event streams at this node; close one")));
+        }
+        if open.values().sum::<usize>() >= self.in_all {
+            return Err(Problem::busy("too many event streams are open; ask another node"));
+        }
+        *open.entry(holder.subject.clone()).or_default() += 1;
+        Ok(Seat { open: self.open.clone(), holder: holder.clone() })
+    }
+}
+
+impl Seat {
+    /// Sends the position `start`, and then `events` until they end or the token expires.
+    pub(super) fn respond(self, start: impl Display, events: impl Stream<Item = Bytes> + Send + 'static) -> Response {
+        let events = Box::pin(stream::iter([position(start)]).chain(events));
+        let frames = stream::unfold((self, events), |(seat, mut events)| async {
+            let bytes = tokio::time::timeout(KEEP_ALIVE, events.next()).await.unwrap_or(Some(":\n\n".into()))?;
+            auth::check_expiry(&seat.holder).ok()?;
+            Some((Ok(Frame::data(bytes)), (seat, events)))
+        });
+        let mut response = Response::new(Either::Right(StreamBody::new(frames).boxed_unsync()));
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
+        response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+        response
+    }
+}
+
+impl Drop for Seat {
+    fn drop(&mut self) {
+        let mut open = lock(&self.open);
+        if let Some((subject, count @ 2..)) = open.remove_entry(&self.holder.subject) {
+            open.insert(subject, count - 1);
+        }
+    }
+}
+
+/// An event. JSON escapes each line break, so the data takes one line.
+pub(super) fn event(id: impl Display, data: &impl Serialize) -> Bytes {
+    let mut bytes = format!("id: {id}\ndata: ").into_bytes();
+    serde_json::to_writer(&mut bytes, data).expect("numbers and strings serialize, and a vector takes all bytes");
+    bytes.extend_from_slice(b"\n\n");
+    bytes.into()
+}
+
+/// An id without data moves the reader's position and fires no event.
+pub(super) fn position(id: impl Display) -> Bytes {
+    format!("id: {id}\n\n").into()
+}

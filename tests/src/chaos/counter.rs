@@ -1,0 +1,142 @@
+//! A counter that eight clients raise by compare-and-swap, through all rounds of a run.
+//!
+//! A client repeats each write in its session until it has the answer, so it knows each outcome. After each raise it
+//! also sets or deletes a key of its own. On shards these keys lie in several groups. The acknowledged changes are then
+//! all changes under [`PREFIX`], and `watcher` must have seen exactly those.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::thread::sleep;
+use std::time::Duration;
+
+use super::Draw;
+use super::clients::TIMEOUT;
+use super::watcher::Change;
+use crate::cluster::{self, Cluster};
+use crate::eventually;
+use crate::http::{Connection, Reply};
+
+/// The clients that raise the counter.
+pub(super) const CLIENTS: u64 = 8;
+/// All keys of these clients start with this.
+pub(super) const PREFIX: &str = "count/";
+/// The counter's key.
+pub(super) const KEY: &str = "count/total";
+
+/// What the clients of the counter share.
+#[derive(Debug, Default)]
+pub(super) struct Tally {
+    /// The writes of the counter that got 200.
+    pub(super) raised: AtomicU64,
+    /// Those that got 412.
+    pub(super) refused: AtomicU64,
+    /// The clients finish their request and end.
+    pub(super) stop: AtomicBool,
+    /// The run has failed, so nothing waits for an answer.
+    pub(super) failed: AtomicBool,
+}
+
+/// One client of the counter.
+pub(super) struct Raiser<'a> {
+    id: u64,
+    tally: &'a Tally,
+    connections: Vec<Connection>,
+    node: usize,
+    /// The session and its last request number.
+    session: Option<(String, u64)>,
+    draw: Draw,
+}
+
+impl<'a> Raiser<'a> {
+    pub(super) fn new(cluster: &Cluster, id: u64, tally: &'a Tally, seed: u64) -> Self {
+        let connections = cluster.nodes().into_iter().map(|node| cluster.connect(node, TIMEOUT)).collect();
+        Self { id, tally, connections, node: 0, session: None, draw: Draw::new(seed) }
+    }
+
+    /// Returns the changes that the cluster has acknowledged to this client.
+    pub(super) fn work(mut self, pace: Duration) -> Vec<Change> {
+        let mut changes = Vec::new();
+        while !self.tally.stop.load(Relaxed) && self.raise(&mut changes).is_some() {
+            sleep(self.draw.up_to(pace * 2));
+        }
+        changes
+    }
+
+    /// `None`: the run has failed.
+    fn raise(&mut self, changes: &mut Vec<Change>) -> Option<()> {
+        self.node = self.draw.below(self.connections.len());
+        let found = self.insist(&format!("GET /kv/{KEY}"), "", "")?;
+        let (count, condition) = match (found.status, &found.etag) {
+            (404, _) => (0, "If-None-Match: *\r\n".into()),
+            (200, Some(tag)) => (count_of(&found.text("value")?), format!("If-Match: {tag}\r\n")),
+            _ => panic!("the read of the counter got {found:?}"),
+        };
+        let value = format!("{} by {}", count + 1, self.id);
+        let written = self.write(&format!("PUT /kv/{KEY}"), &condition, &value)?;
+        match (written.status, written.text("code").as_deref()) {
+            (200, _) => self.tally.raised.fetch_add(1, Relaxed),
+            (412, _) => {
+                self.tally.refused.fetch_add(1, Relaxed);
+                return Some(());
+            }
+            // Conditions begin to work with the rolling upgrade.
+            (409, Some("old-format")) => return Some(()),
+            _ => panic!("the write of the counter got {written:?}"),
+        };
+        changes.push(Change { key: KEY.into(), revision: written.revision(), value: Some(value.clone()) });
+
+        let key = format!("{PREFIX}by-{}", self.id);
+        let exists = changes.iter().rfind(|change| change.key == key).is_some_and(|change| change.value.is_some());
+        let value = Some(value).filter(|_| !exists || self.draw.below(4) > 0);
+        let method = if value.is_some() { "PUT" } else { "DELETE" };
+        let written = self.write(&format!("{method} /kv/{key}"), "", value.as_deref().unwrap_or_default())?;
+        assert_eq!(written.status, 200, "the write of {key} got {written:?}");
+        changes.push(Change { key, revision: value.as_ref().and(written.revision()), value });
+        Some(())
+    }
+
+    fn write(&mut self, request: &str, condition: &str, body: &str) -> Option<Reply> {
+        let (session, last) = match self.session.take() {
+            Some(session) => session,
+            None => (self.insist("POST /sessions", "", "")?.text("session").expect("a session opens"), 1),
+        };
+        let headers = format!("Session: {session}\r\nRequest-Number: {}\r\n{condition}", last + 1);
+        self.session = Some((session, last + 1));
+        self.insist(request, &format!("{headers}Acknowledged: {last}\r\n"), body)
+    }
+
+    /// Repeats a request until a node gives a final answer. `None`: the run has failed.
+    fn insist(&mut self, request: &str, headers: &str, body: &str) -> Option<Reply> {
+        eventually(&format!("`{request}` is answered"), || {
+            if self.tally.failed.load(Relaxed) {
+                return Some(None);
+            }
+            let leader = match self.connections[self.node].ask_with(request, headers, body) {
+                Ok(reply) if !reply.is_refusal() && reply.status != 504 => return Some(Some(reply)),
+                other => other.ok().and_then(|reply| cluster::number(&reply.json()["leader"])),
+            };
+            self.node = leader.map_or(self.node + 1, |leader| usize::from(leader) - 1) % self.connections.len();
+            None
+        })
+    }
+}
+
+/// The number in a value of the counter.
+pub(super) fn count_of(value: &str) -> u64 {
+    value.split(' ').next().and_then(|count| count.parse().ok()).expect("the counter's value starts with a number")
+}
+
+/// Each key's acknowledged changes, in the order in which they happened.
+///
+/// # Panics
+/// Two raises wrote the same count, or the revisions do not rise with the count.
+pub(super) fn by_key(changes: impl IntoIterator<Item = Change>) -> BTreeMap<String, Vec<Change>> {
+    let mut keys = BTreeMap::<_, Vec<_>>::new();
+    changes.into_iter().for_each(|change| keys.entry(change.key.clone()).or_default().push(change));
+    let raises = keys.entry(KEY.into()).or_default();
+    raises.sort_by_key(|raise| raise.revision);
+    for (count, raise) in (1..).zip(raises) {
+        assert_eq!(raise.value.as_deref().map(count_of), Some(count), "raise {count} of the counter is {raise:?}");
+    }
+    keys
+}

@@ -1,0 +1,144 @@
+//! A watcher that reconnects, and the check of what it saw.
+//!
+//! It leaves each stream after a drawn number of events, and resumes at a drawn node with `Last-Event-ID`.
+
+use std::collections::BTreeMap;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::{Ipv4Addr, TcpStream};
+use std::thread::sleep;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::Draw;
+use super::clients::TIMEOUT;
+use super::counter::PREFIX;
+use crate::cluster::Cluster;
+use crate::http::message;
+
+/// The watcher leaves a stream after at most this many events.
+const EVENTS: usize = 40;
+/// It waits this long before it connects again.
+const BACK_OFF: Duration = Duration::from_millis(25);
+
+/// A change of a key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Change {
+    pub(super) key: String,
+    /// The answer to a delete tells none.
+    pub(super) revision: Option<u64>,
+    /// `None` for a delete.
+    pub(super) value: Option<String>,
+}
+
+/// Watches the counter's prefix.
+#[derive(Debug)]
+pub(super) struct Watcher {
+    ports: Vec<u16>,
+    token: String,
+    cursor: Option<String>,
+    draw: Draw,
+    pub(super) seen: Vec<Change>,
+    /// The streams that nodes have opened for it.
+    pub(super) streams: usize,
+}
+
+impl Watcher {
+    /// It starts at `cursor`, or without one at the present.
+    pub(super) fn new(cluster: &Cluster, cursor: Option<String>, seed: u64) -> Self {
+        let ports = cluster.nodes().into_iter().map(|node| cluster.site.port + node).collect();
+        Self { ports, token: cluster.token.clone(), cursor, draw: Draw::new(seed), seen: Vec::new(), streams: 0 }
+    }
+
+    /// Whether it knows where to resume.
+    pub(super) fn has_begun(&self) -> bool {
+        self.cursor.is_some()
+    }
+
+    /// Reads one stream until it ends, is quiet, or has sent up to `most` events.
+    pub(super) fn visit(&mut self, most: usize) {
+        let (port, events) = (self.draw.pick(&self.ports), 1 + self.draw.below(EVENTS));
+        self.read(port, events.min(most));
+        sleep(BACK_OFF);
+    }
+
+    fn read(&mut self, port: u16, events: usize) -> Option<()> {
+        let mut stream = TcpStream::connect_timeout(&(Ipv4Addr::LOCALHOST, port).into(), TIMEOUT).ok()?;
+        stream.set_read_timeout(Some(TIMEOUT)).ok()?;
+        let resume = self.cursor.as_ref().map(|cursor| format!("Last-Event-ID: {cursor}\r\n")).unwrap_or_default();
+        let headers = format!("Authorization: Bearer {}\r\n{resume}", self.token);
+        // HTTP/1.0 has no chunks.
+        let request = message(port, &format!("GET /watch?prefix={PREFIX}"), &headers, "").replacen("/1.1", "/1.0", 1);
+        stream.write_all(request.as_bytes()).ok()?;
+        let mut reader = BufReader::new(stream);
+        let mut line = || {
+            let mut line = String::new();
+            reader.read_line(&mut line).ok()?;
+            line.strip_suffix('\n').map(|line| line.trim_end().to_owned())
+        };
+        let status = line()?;
+        match status.split(' ').nth(1)? {
+            "200" => self.streams += 1,
+            // 409: the cluster has the old format.
+            "409" | "429" | "503" | "504" => return None,
+            _ => panic!("the watch after {:?} got {status}", self.cursor),
+        }
+        while !line()?.is_empty() {}
+        let (mut id, mut change, goal) = (None, None, self.seen.len() + events);
+        loop {
+            match line()?.split_once(": ") {
+                Some(("id", text)) => id = Some(text.to_owned()),
+                Some(("data", text)) => change = Some(change_of(text)),
+                _ => {
+                    let moves = id.is_some() && change.is_none() && self.cursor.is_some();
+                    self.cursor = id.take().or(self.cursor.take());
+                    self.seen.extend(change.take());
+                    // Other keys may keep a stream busy for ever, so it also leaves at some of the bare ids.
+                    if self.seen.len() >= goal || moves && self.draw.below(EVENTS) == 0 {
+                        return Some(());
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn change_of(data: &str) -> Change {
+    let event: Value = serde_json::from_str(data).expect("an event is JSON");
+    let text = |name: &str| event[name].as_str().map(str::to_owned);
+    assert_eq!(event["type"], if text("value").is_some() { "set" } else { "delete" }, "{event}");
+    Change { key: text("key").expect("an event has a key"), revision: event["revision"].as_u64(), value: text("value") }
+}
+
+/// Compares the events with each key's acknowledged changes. `is_one_log` asks for one order over all keys.
+pub(super) fn check(seen: &[Change], written: &BTreeMap<String, Vec<Change>>, is_one_log: bool) -> Result<(), String> {
+    let mut expected: BTreeMap<_, _> = written.iter().map(|(key, changes)| (key, changes.iter())).collect();
+    let mut last = BTreeMap::new();
+    for event in seen {
+        let next = expected.get_mut(&event.key).and_then(Iterator::next);
+        if !next.is_some_and(|next| next.value == event.value && next.revision.or(event.revision) == event.revision) {
+            return Err(format!("the watcher saw {event:?}, and the next change of that key was {next:?}"));
+        }
+        let before = last.insert(if is_one_log { "" } else { event.key.as_str() }, event.revision).flatten();
+        if before >= event.revision {
+            return Err(format!("the watcher saw {event:?} after revision {before:?}"));
+        }
+    }
+    expected.values_mut().find_map(Iterator::next).map_or(Ok(()), |lost| Err(format!("the watcher missed {lost:?}")))
+}
+
+#[cfg(test)]
+#[test]
+fn the_check_finds_a_lost_a_repeated_and_a_misplaced_event() {
+    let change = |key: &str, revision| Change { key: key.into(), revision: Some(revision), value: Some("v".into()) };
+    let all = [change("a", 1), change("b", 2), change("a", 3)];
+    let written = BTreeMap::from([("a".into(), vec![all[0].clone(), all[2].clone()]), ("b".into(), all[1..2].into())]);
+    let passes = |order: &[usize]| {
+        let seen: Vec<_> = order.iter().map(|place| all[*place].clone()).collect();
+        [true, false].map(|is_one_log| check(&seen, &written, is_one_log).is_ok())
+    };
+    assert_eq!([passes(&[0, 1, 2]), passes(&[1, 0, 2])], [[true, true], [false, true]]);
+    for order in [&[0, 1][..], &[0, 2], &[0, 1, 1, 2], &[2, 1, 0]] {
+        assert_eq!(passes(order), [false, false], "{order:?}");
+    }
+}
