@@ -15,7 +15,7 @@ pub(super) fn entry(Entry { key, revision, value, .. }: &Entry) -> String {
 pub(super) fn change(Change { key, revision, effect }: &Change) -> String {
     let key = escape(key.as_bytes());
     match effect {
-        Effect::Set { value, .. } => format!("set\t{key}\t{revision}\t{}\n", escape(value)),
+        Effect::Set(value) => format!("set\t{key}\t{revision}\t{}\n", escape(value)),
         Effect::Delete => format!("delete\t{key}\t{revision}\n"),
         Effect::Expire => format!("expire\t{key}\t{revision}\n"),
     }

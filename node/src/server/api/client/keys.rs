@@ -76,7 +76,7 @@ pub(super) struct Item {
     pub(super) revision: u64,
     value: Option<String>,
     value_base64: Option<String>,
-    pub(super) ttl_ms: Option<u64>,
+    ttl_ms: Option<u64>,
 }
 
 impl Client {

@@ -41,13 +41,8 @@ pub struct Change {
 /// What happened to a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// A client stored a value.
-    Set {
-        /// The value.
-        value: Bytes,
-        /// Its time to live, if it has one.
-        ttl: Option<Duration>,
-    },
+    /// A client stored this value.
+    Set(Bytes),
     /// A client removed the key.
     Delete,
     /// Its time to live ended.
@@ -240,8 +235,8 @@ fn change_of(data: &[u8]) -> Result<Change, ClientError> {
     let Data { kind, item } = parse(data)?;
     let effect = match kind.as_str() {
         "set" => {
-            let Entry { key, value, revision, ttl } = item.into_entry()?;
-            return Ok(Change { key, revision, effect: Effect::Set { value, ttl } });
+            let Entry { key, value, revision, .. } = item.into_entry()?;
+            return Ok(Change { key, revision, effect: Effect::Set(value) });
         }
         "delete" => Effect::Delete,
         "expire" => Effect::Expire,

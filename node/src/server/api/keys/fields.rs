@@ -9,11 +9,11 @@ use crate::server::api::body::{self, Charge, Response};
 
 /// Each kind of answer fills some of these.
 #[derive(Default, Serialize)]
-pub(super) struct Fields<'a> {
+pub(in crate::server::api) struct Fields<'a> {
     #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
     pub(super) kind: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) key: Option<&'a str>,
+    pub(in crate::server::api) key: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) index: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -24,7 +24,7 @@ pub(super) struct Fields<'a> {
     pub(super) revision: Option<u64>,
     /// The inner `None` is JSON's null.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) value: Option<Option<&'a str>>,
+    pub(in crate::server::api) value: Option<Option<&'a str>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) value_base64: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -32,12 +32,12 @@ pub(super) struct Fields<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) previous_base64: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) ttl_ms: Option<u64>,
+    pub(in crate::server::api) ttl_ms: Option<u64>,
 }
 
 impl<'a> Fields<'a> {
     /// Bytes that are not UTF-8 have `value_base64` and no `value`. So no reader can take their encoding for the value.
-    pub(super) fn with_value(self, value: &'a [u8], ttl: Option<Span>) -> Self {
+    pub(in crate::server::api) fn with_value(self, value: &'a [u8], ttl: Option<Span>) -> Self {
         let ttl_ms = ttl.map(|ttl| ttl.0.div_ceil(1_000));
         match str::from_utf8(value) {
             Ok(text) => Self { value: Some(Some(text)), ttl_ms, ..self },
@@ -55,12 +55,12 @@ impl<'a> Fields<'a> {
 }
 
 /// Builds an answer in one buffer, if `value_bytes` of it are values that need no escapes.
-pub(super) fn encode(answer: &impl Serialize, value_bytes: usize) -> Vec<u8> {
+pub(in crate::server::api) fn encode(answer: &impl Serialize, value_bytes: usize) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(value_bytes + 112);
     serde_json::to_writer(&mut bytes, answer).expect("numbers and strings serialize, and a vector takes all bytes");
     bytes
 }
 
-pub(super) fn respond(bytes: Vec<u8>, charge: Charge) -> Response {
+pub(in crate::server::api) fn respond(bytes: Vec<u8>, charge: Charge) -> Response {
     body::full(body::JSON, body::guarded(bytes, charge))
 }

@@ -1,0 +1,296 @@
+//! The requests about keys, for ordinary and for sharded nodes.
+//!
+//! The handlers here read the request, check the token and build the answer. A [`Backend`] carries the request to a
+//! state machine. This file has the requests about one key; `list` and `watch` have those about a prefix.
+//!
+//! A set is the hot path. Its answer is built in one buffer.
+
+mod conditions;
+pub(super) mod fields;
+mod list;
+pub(super) mod watch;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http_body_util::{Either, Full};
+use hyper::StatusCode;
+use hyper::body::Incoming;
+use hyper::header::{ACCEPT, ETAG, HeaderValue, VARY};
+use hyper::http::request::Parts;
+use percent_encoding::percent_decode_str;
+use quorumscope_core::machine::kv::{Action, Changes, Condition, Cursor, Item, List, Page, Update, Written};
+use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::types::{LogIndex, Span, Term};
+use quorumscope_federation::shard::GroupId;
+
+use super::auth::permit;
+use super::body::{self, Response};
+use super::endpoint::{Endpoint, op, parameter};
+use super::problem::Problem;
+use super::shell::{Api, Routes};
+use crate::setup::token::{Capability, Operation};
+use fields::Fields;
+
+/// The longest key, in bytes of UTF-8.
+pub const MAX_KEY_BYTES: usize = 1 << 10;
+
+/// The longest value, in bytes. With its key, its condition and its session, it fits into one log entry.
+pub const MAX_VALUE_BYTES: usize = 512 << 10;
+
+/// The most keys in one page of a list.
+pub const MAX_PAGE_KEYS: u32 = quorumscope_core::machine::kv::MAX_PAGE_KEYS;
+
+/// Ten years. The bound keeps log time far from overflow.
+const MAX_TTL_MS: u64 = 10 * 365 * 24 * 3_600_000;
+
+const BYTES: &str = "application/octet-stream";
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Request {
+    Set,
+    Get,
+    Delete,
+    Renew,
+    List,
+    Watch,
+}
+
+impl Request {
+    /// The row of a service's table that leads from `path` to this request.
+    pub(super) const fn at<R: Copy>(self, path: &'static str, route: R) -> Endpoint<R> {
+        const WRITE: &[&str] = &["if-match", "if-none-match", "session", "request-number", "acknowledged"];
+        match self {
+            Self::Set => op("PUT", path, route).query(&["ttl_ms"]).headers(WRITE).body(),
+            Self::Get => op("GET", path, route).query(&["consistency"]).headers(&["if-match", "if-none-match"]),
+            Self::Delete => op("DELETE", path, route).headers(WRITE),
+            Self::Renew => op("PATCH", path, route).query(&["ttl_ms"]).headers(WRITE),
+            Self::List => op("GET", path, route).query(&["prefix", "after", "limit", "consistency"]),
+            Self::Watch => op("GET", path, route).query(&["prefix", "after"]).headers(&["last-event-id"]),
+        }
+    }
+}
+
+/// A service that holds keys.
+pub(super) trait Backend: Routes {
+    /// Names one of its sets of keys.
+    type Scope: Copy + Send + Sync + 'static;
+
+    /// Writes in the session that the request's headers name, if any.
+    async fn update(
+        api: &Api<Self>,
+        scope: Self::Scope,
+        by: &Capability,
+        head: &Parts,
+        update: Update,
+    ) -> Result<Updated, Problem>;
+
+    async fn get(api: &Api<Self>, scope: Self::Scope, key: String, how: ReadHow) -> Result<Found, Problem>;
+
+    /// A watch from the cursor misses no change that the page lacks.
+    async fn list(api: &Api<Self>, scope: Self::Scope, list: List, how: ReadHow) -> Result<(Page, Cursor), Problem>;
+
+    /// Checks the cursor at which a watch begins. Without one, it begins at the present.
+    async fn begin(api: &Api<Self>, scope: Self::Scope, after: Option<Cursor>) -> Result<Cursor, Problem>;
+
+    /// Waits for changes. `None`: the history no longer has them, or the node has stopped.
+    fn changes(
+        api: &Api<Self>,
+        scope: Self::Scope,
+        prefix: &str,
+        after: &Cursor,
+    ) -> impl Future<Output = Option<Changes>> + Send;
+
+    /// Whether the node knows a leader, from which it would hear of changes.
+    fn is_led(api: &Api<Self>, scope: Self::Scope) -> impl Future<Output = bool> + Send;
+
+    /// The time that a key has left, if it expires.
+    fn remaining(api: &Api<Self>, item: &Item) -> Option<Span>;
+}
+
+/// The log that answered a request.
+#[derive(Clone, Copy)]
+pub(super) enum Place {
+    Log(LogIndex, Term),
+    Group(GroupId),
+}
+
+pub(super) struct Updated {
+    pub(super) place: Place,
+    pub(super) written: Written,
+    /// A sharded cluster keeps no replaced values.
+    pub(super) previous: Option<Bytes>,
+}
+
+pub(super) struct Found {
+    pub(super) place: Place,
+    pub(super) item: Option<Item>,
+}
+
+impl<S: Backend> Api<S> {
+    /// `key` is the path's parameter. The rare handlers are boxed, which keeps the future of a set or a get small.
+    pub(super) async fn keys(
+        self: &Arc<Self>,
+        (request, scope, key): (Request, S::Scope, &str),
+        by: &Arc<Capability>,
+        head: &Parts,
+        body: Incoming,
+    ) -> Result<Response, Problem> {
+        let operation = match request {
+            Request::Get => return self.get(scope, by, key, head).await,
+            Request::List => return Box::pin(self.list(scope, by, head)).await,
+            Request::Watch => return Box::pin(self.watch(scope, by, head)).await,
+            Request::Set | Request::Renew => Operation::Set,
+            Request::Delete => Operation::Delete,
+        };
+        let (key, condition) = (permitted(by, operation, decode(key)?)?, conditions::of(&head.headers)?);
+        let ttl = parameter(head, "ttl_ms")?.map(|text| ttl_of(text.parse().unwrap_or(0))).transpose()?;
+        let (action, _charge) = match request {
+            Request::Set => {
+                let (value, charge) = self.read(body, MAX_VALUE_BYTES, &self.bodies).await?;
+                (Action::Set { value: value.into(), ttl }, Some(charge))
+            }
+            Request::Renew => {
+                let missing = || Problem::malformed("PATCH renews a time to live; add ?ttl_ms=N");
+                (Action::Renew { ttl: ttl.ok_or_else(missing)? }, None)
+            }
+            _ => (Action::Delete, None),
+        };
+        self.update(scope, by, head, Update { key, action, condition }).await
+    }
+
+    /// A client that may not get the key learns only whether it had a value.
+    pub(super) async fn update(
+        &self,
+        scope: S::Scope,
+        by: &Capability,
+        head: &Parts,
+        update: Update,
+    ) -> Result<Response, Problem> {
+        let may_get = by.allows(Operation::Get, &update.key);
+        let (deletes, renews) = (update.action == Action::Delete, matches!(update.action, Action::Renew { .. }));
+        let Updated { place, written, previous } = S::update(self, scope, by, head, update).await?;
+        let (revision, existed) = match written {
+            Written::Done { revision, existed } => (revision, existed),
+            Written::Unmet { current } => return Err(unmet(current, may_get)),
+            Written::NoKey => return Err(no_key()),
+            Written::Full => {
+                let group = place.fields().group.unwrap_or_default();
+                return Err(Problem::conflict("group-full", format!("{group} is full; delete keys, or move a range")));
+            }
+        };
+        let previous = previous.as_deref().filter(|_| may_get).unwrap_or_default();
+        // Clients of earlier releases reject an answer with both `index` and `revision`.
+        let answer = Fields { revision: matches!(place, Place::Group(_)).then_some(revision), ..place.fields() };
+        let answer = if renews { answer } else { answer.with_previous(existed.then_some(previous)) };
+        let bytes = fields::encode(&answer, previous.len());
+        let charge = self.bodies.overdraw(bytes.capacity());
+        Ok(tagged(fields::respond(bytes, charge), if deletes { 0 } else { revision }))
+    }
+
+    /// An absent key gets 404 whatever the condition says (RFC 9110 §13.2.1). `If-Match` comes first (§13.2.2).
+    async fn get(&self, scope: S::Scope, by: &Capability, key: &str, head: &Parts) -> Result<Response, Problem> {
+        let (key, condition) = (permitted(by, Operation::Get, decode(key)?)?, conditions::of(&head.headers)?);
+        let Found { place, item } = S::get(self, scope, key, consistency(head)?).await?;
+        let item = item.ok_or_else(no_key)?;
+        let (current, Condition { one_of, none_of }) = (Some(item.revision), condition);
+        if !(Condition { one_of, none_of: None }).holds(current) {
+            return Err(unmet(current, true));
+        }
+        let mut response = if !(Condition { one_of: None, none_of }).holds(current) {
+            let mut unchanged = Response::new(Either::Left(Full::default()));
+            *unchanged.status_mut() = StatusCode::NOT_MODIFIED;
+            unchanged
+        } else if wants_bytes(head) {
+            body::full(BYTES, body::guarded(item.value.clone(), self.bodies.take(item.value.len())?))
+        } else {
+            let answer = Fields { term: None, revision: current.filter(|it| *it != 0), ..place.fields() };
+            let bytes = fields::encode(&answer.with_value(&item.value, S::remaining(self, &item)), item.value.len());
+            let charge = self.bodies.take(bytes.capacity())?;
+            fields::respond(bytes, charge)
+        };
+        response.headers_mut().insert(VARY, HeaderValue::from_static("accept"));
+        Ok(tagged(response, item.revision))
+    }
+}
+
+impl Place {
+    pub(super) fn fields<'a>(self) -> Fields<'a> {
+        match self {
+            Self::Log(index, term) => Fields { index: Some(index.0), term: Some(term.0), ..Fields::default() },
+            Self::Group(group) => Fields { group: Some(group.to_string()), ..Fields::default() },
+        }
+    }
+}
+
+fn tagged(mut response: Response, revision: u64) -> Response {
+    if let Some(tag) = conditions::tag(revision) {
+        response.headers_mut().insert(ETAG, tag);
+    }
+    response
+}
+
+fn no_key() -> Problem {
+    Problem::new(StatusCode::NOT_FOUND, "no-key", "this key has no value")
+}
+
+fn unmet(current: Option<u64>, may_get: bool) -> Problem {
+    let detail = match current {
+        None => "the condition is false: the key has no value".into(),
+        Some(revision) if may_get => format!("the condition is false: the key has revision {revision}"),
+        Some(_) => "the condition is false".into(),
+    };
+    let problem = Problem::new(StatusCode::PRECONDITION_FAILED, "condition-failed", detail);
+    problem.with_tag(current.filter(|_| may_get).and_then(conditions::tag))
+}
+
+/// Whether `Accept` ranks the bare value above JSON (RFC 9110 §12.5.1). Wildcards stand for JSON.
+fn wants_bytes(head: &Parts) -> bool {
+    let weight = |wanted: &str| {
+        let lines = head.headers.get_all(ACCEPT).into_iter().filter_map(|line| line.to_str().ok());
+        let found = lines.flat_map(|line| line.split(',')).find_map(|range| {
+            let mut parts = range.split(';').map(str::trim);
+            parts.next().filter(|name| name.eq_ignore_ascii_case(wanted))?;
+            Some(parts.find_map(|part| part.strip_prefix("q=")?.parse().ok()).unwrap_or(1.0_f32))
+        });
+        found.unwrap_or(0.0)
+    };
+    weight(BYTES) > weight(body::JSON)
+}
+
+fn consistency(head: &Parts) -> Result<ReadHow, Problem> {
+    match parameter(head, "consistency")? {
+        None | Some("linearizable") => Ok(ReadHow::Index),
+        Some("lease") => Ok(ReadHow::Lease),
+        Some("stale") => Ok(ReadHow::Stale),
+        Some(_) => Err(Problem::malformed("consistency must be linearizable, lease or stale")),
+    }
+}
+
+pub(super) fn ttl_of(ttl_ms: u64) -> Result<Span, Problem> {
+    match ttl_ms {
+        1..=MAX_TTL_MS => Ok(Span::from_millis(ttl_ms)),
+        _ => Err(Problem::malformed(format!("ttl_ms must be a whole number from 1 to {MAX_TTL_MS}"))),
+    }
+}
+
+fn decode(encoded: &str) -> Result<String, Problem> {
+    let key = percent_decode_str(encoded).decode_utf8().map_err(|_| Problem::malformed("a key must be UTF-8 text"))?;
+    Ok(key.into_owned())
+}
+
+/// Returns the key if it is valid and the token allows the operation on it.
+pub(super) fn permitted(by: &Capability, operation: Operation, key: String) -> Result<String, Problem> {
+    if key.len() > MAX_KEY_BYTES {
+        return Err(Problem::too_large("a key", MAX_KEY_BYTES));
+    }
+    if key.is_empty() || is_reserved(&key) {
+        return Err(Problem::malformed("a key must not be empty or start with NUL"));
+    }
+    permit(by, operation, &key).map(|()| key)
+}
+
+/// The cluster keeps its own settings under such keys.
+pub(super) fn is_reserved(key: &str) -> bool {
+    key.starts_with('\0')
+}

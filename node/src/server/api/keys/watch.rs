@@ -1,0 +1,93 @@
+//! `GET /watch`: the changes of the keys with a prefix, as server-sent events.
+//!
+//! The changes come from the history in the replicated state. So they are effects, and every node has the same cursors.
+//! If a reader falls behind that history, its stream ends and its next request gets 410.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt as _, stream};
+use hyper::StatusCode;
+use hyper::http::request::Parts;
+use percent_encoding::percent_decode_str;
+use quorumscope_core::machine::kv::{Change, Changes, Cursor, Effect, WatchError};
+use tokio::time::timeout;
+
+use super::fields::Fields;
+use super::list::{key_parameter, visible};
+use super::{Backend, is_reserved};
+use crate::server::api::body::Response;
+use crate::server::api::endpoint::{header, parameter};
+use crate::server::api::problem::Problem;
+use crate::server::api::shell::Api;
+use crate::server::api::streams::{self, KEEP_ALIVE};
+use crate::setup::token::{Capability, Operation};
+
+impl<S: Backend> Api<S> {
+    pub(super) async fn watch(
+        self: &Arc<Self>,
+        scope: S::Scope,
+        by: &Arc<Capability>,
+        head: &Parts,
+    ) -> Result<Response, Problem> {
+        let prefix = key_parameter(head, "prefix")?.unwrap_or_default();
+        visible(by, &prefix)?;
+        let cursor = |text| percent_decode_str(text).decode_utf8_lossy().parse().map_err(|_| WatchError::Foreign);
+        let asked = parameter(head, "after")?.map(cursor).transpose()?;
+        // A browser that reconnects repeats the URL, and adds the header.
+        let asked = header(head, "last-event-id")?.or(asked);
+        let seat = self.streams.seat(by)?;
+        let start = S::begin(self, scope, asked).await?;
+        let by = by.clone();
+        let events = self.batches(scope, prefix, start.clone()).flat_map(move |Changes { mut changes, next }| {
+            changes.retain(|(Change { key, .. }, _)| by.allows(Operation::Get, key) && !is_reserved(key));
+            let end = changes.last().is_none_or(|(_, cursor)| *cursor != next).then(|| streams::position(next));
+            stream::iter(changes.into_iter().map(|(change, cursor)| event(&change, &cursor)).chain(end))
+        });
+        Ok(seat.respond(start, events))
+    }
+
+    /// A node without a leader may be cut off. It ends a quiet stream, so that the reader turns to another node.
+    pub(in crate::server::api) fn batches(
+        self: &Arc<Self>,
+        scope: S::Scope,
+        prefix: String,
+        after: Cursor,
+    ) -> impl Stream<Item = Changes> + Send + use<S> {
+        stream::unfold((self.clone(), prefix, after), move |(api, prefix, after)| async move {
+            let batch = loop {
+                match timeout(KEEP_ALIVE, S::changes(&api, scope, &prefix, &after)).await {
+                    Ok(batch) => break batch?,
+                    Err(_) if timeout(KEEP_ALIVE, S::is_led(&api, scope)).await == Ok(true) => {}
+                    Err(_) => return None,
+                }
+            };
+            let next = batch.next.clone();
+            Some((batch, (api, prefix, next)))
+        })
+    }
+}
+
+fn event(Change { revision, key, effect }: &Change, cursor: &Cursor) -> Bytes {
+    let fields = |kind| Fields { kind: Some(kind), key: Some(key), revision: Some(*revision), ..Fields::default() };
+    let fields = match effect {
+        Effect::Set(value) => fields("set").with_value(value, None),
+        Effect::Deleted => fields("delete"),
+        Effect::Expired => fields("expire"),
+    };
+    streams::event(cursor, &fields)
+}
+
+impl From<WatchError> for Problem {
+    fn from(error: WatchError) -> Self {
+        match error {
+            WatchError::Gone { .. } => {
+                let detail = "the kept history begins later; list the keys, and watch from the list's cursor";
+                Self::new(StatusCode::GONE, "compacted", detail)
+            }
+            WatchError::Foreign => {
+                Self::malformed("this is no cursor of these keys; use the id of an event or the cursor of a list")
+            }
+        }
+    }
+}
