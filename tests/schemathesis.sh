@@ -5,7 +5,7 @@
 # EXAMPLES sets the requests for each operation, PORT the base port, and SCHEMATHESIS an installed program.
 #
 # Left out: /raft/members, /faults, /federation/quarantine and /federation/demote dismantle the cluster, /raft/transfer
-# moves the leader away from the tested node, and /raft/commits never ends its answer.
+# moves the leader away from the tested node, and /raft/commits and /watch never end their answers.
 set -eu
 program=$1 kind=${2:-raft} port=${PORT:-7700} work=$(mktemp -d)
 program=$(cd "$(dirname "$program")" && pwd)/$(basename "$program")
@@ -59,6 +59,6 @@ case $kind in raft | paxos) "$program" admin transfer n1 ;; esac
 
 "${SCHEMATHESIS:-python/bin/schemathesis}" run "http://127.0.0.1:$((port + tested))/openapi.json" \
     --header "Authorization: Bearer $(cat cluster/admin.token)" \
-    --exclude-path-regex '^/(faults|raft/(members|transfer|commits)|federation/(quarantine|demote))$' \
+    --exclude-path-regex '^/(faults|watch(/.*)?|raft/(members|transfer|commits)|federation/(quarantine|demote))$' \
     --max-examples "${EXAMPLES:-200}" --seed 1
 "$program" $status

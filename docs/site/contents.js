@@ -28,6 +28,7 @@ const sections = {
     "shards",
     "node-configuration",
     "rest",
+    "keys",
     "monitoring",
     "storage",
     "node-performance",

@@ -32,6 +32,7 @@ fn kv_and_admin_print_results_and_keep_their_exit_codes() {
     assert_eq!(run(&["kv", "get", "a/b"], 0), "-1\n");
     assert!(run(&["kv", "delete", "a/b"], 0).starts_with("deleted"));
     assert_eq!(run(&["kv", "get", "a/b"], 1), "");
+    conditions_lists_and_watches(run);
     assert!(refused(&["kv", "get", "a", "--endpoint", &endpoint]).contains("token"));
 
     assert_eq!(run(&["admin", "add", "n2"], 0), "voters: n1; learners: n2\n");
@@ -47,4 +48,18 @@ fn kv_and_admin_print_results_and_keep_their_exit_codes() {
 
     runtime.block_on(daemon.stop());
     run(&["admin", "status"], 3);
+}
+
+fn conditions_lists_and_watches(run: impl Fn(&[&str], i32) -> String) {
+    let kv = |words: &str, code| run(&["kv"].into_iter().chain(words.split(' ')).collect::<Vec<_>>(), code);
+    let held = kv("set lock a\tb --if-absent --ttl 1h --show-revision", 0).trim().to_owned();
+    assert_eq!(kv("get lock --show-revision --raw", 0), format!("{held} a\tb"));
+    let listed = kv("list lo --show-cursor", 0);
+    let cursor = listed.strip_prefix(&format!("lock\t{held}\ta\\tb\n")).expect(&listed).trim();
+    for (words, code) in [("set lock b --if-absent", 4), ("delete lock --if-revision 1", 4), ("renew no --ttl 1s", 1)] {
+        assert_eq!(kv(words, code), "");
+    }
+    kv(&format!("renew lock --ttl 1ms --if-revision {held}"), 0);
+    assert!(kv(&format!("watch lo --after {cursor} --count 1"), 0).starts_with("expire\tlock\t"));
+    kv("watch --after x", 2);
 }

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::executor::Report;
-use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::machine::kv::{Change, Operation};
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::{OperatorAnswer, ReadHow};
 use quorumscope_core::snapshot::Snapshot;
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Span, Term};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::node::observed::Observed;
@@ -56,33 +56,32 @@ pub struct Executed {
     pub value: Option<String>,
 }
 
-/// A command in the applied log. A retried command can appear twice, although the cluster executes it once.
+/// An effect of an applied entry. A refused write and a retry have none.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Commit {
-    /// Its index.
+    /// The entry's index.
     pub index: LogIndex,
     /// Its term or view.
     pub term: Term,
-    /// What it asked for.
-    pub operation: Operation,
+    /// The change of a key.
+    pub change: Change,
+    /// The time to live that a set asked for.
+    pub ttl: Option<Span>,
 }
 
 /// A run of the applied log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Commits {
-    /// The run's sets and deletes, in order.
-    pub commands: Vec<Commit>,
+    /// The run's effects, in order. One entry may let many keys expire.
+    pub effects: Vec<Commit>,
     /// The run's last index. Continue after it.
     pub through: LogIndex,
 }
 
-/// A snapshot has replaced the requested entries.
+/// The log or the history of changes no longer reaches back to the requested entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the log starts after index {base}: read the state, and continue from its index")]
-pub struct Compacted {
-    /// The last index that the log no longer holds.
-    pub base: LogIndex,
-}
+#[error("this node no longer keeps these entries; list the keys, and use /watch from the list's cursor")]
+pub struct Compacted;
 
 /// The channel for an operation's result.
 pub(crate) type Caller<T> = oneshot::Sender<Result<T, ProposeError>>;

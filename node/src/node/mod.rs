@@ -21,6 +21,7 @@ use crate::os::clock::Clock;
 use crate::storage::store::{Store, StoreError};
 use crate::storage::writer::{Writer, Written};
 
+mod commits;
 mod error;
 mod event_loop;
 pub(crate) mod gateway;

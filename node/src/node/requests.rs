@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_core::client::request::Bundle;
-use quorumscope_core::entry::{EntryKind, Proposal};
+use quorumscope_core::entry::Proposal;
 use quorumscope_core::machine::kv::Operation;
-use quorumscope_core::machine::session::{Payload, Sessions};
+use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::protocol::{Outcome, ReadHow};
 use quorumscope_core::record::Body;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 
 use super::event_loop::EventLoop;
 use crate::node::gateway::Finished;
-use crate::node::handle::{Caller, Commit, Commits, Compacted, Control, Executed, FORMAT_KEY, InSession};
+use crate::node::handle::{Caller, Control, Executed, FORMAT_KEY, InSession};
 use crate::node::observed::{Counters, Observed};
 use crate::node::propose::ProposeError;
 use crate::node::protocols::Native;
@@ -29,7 +29,7 @@ pub(crate) const STATE_QUOTA_BYTES: u32 = 1 << 30;
 /// A node that is full makes a snapshot this often, if it has applied anything.
 const RELIEF_EVERY: Span = Span::from_secs(2);
 
-/// A bundle or a run of commits takes no more commands beyond this many bytes.
+/// A bundle takes no more commands beyond this many bytes.
 const RUN_BYTES: usize = 1 << 20;
 
 impl<P: Native> EventLoop<P> {
@@ -182,29 +182,6 @@ impl<P: Native> EventLoop<P> {
             }
         }
         self.executor.outbox().answers = answers;
-    }
-
-    fn commits(&self, after: LogIndex) -> Result<Commits, Compacted> {
-        let (log, mut bytes) = (self.executor.log(), 0);
-        if after < log.base().index {
-            return Err(Compacted { base: log.base().index });
-        }
-        let mut run = Commits { commands: Vec::new(), through: after };
-        while run.through < self.executor.applied()
-            && bytes < RUN_BYTES
-            && let Some(entry) = log.get(run.through.next())
-        {
-            (run.through, bytes) = (entry.index, bytes + entry.payload.len() + 64);
-            if entry.kind == EntryKind::Command
-                && let Some(Payload::Command { command, .. }) = Payload::decode(&entry.payload)
-                && let Some(operation) = Operation::decode(&command)
-                && !matches!(operation, Operation::Get { .. })
-                && operation.key() != FORMAT_KEY
-            {
-                run.commands.push(Commit { index: entry.index, term: entry.term, operation });
-            }
-        }
-        Ok(run)
     }
 
     /// Makes one backup at a time, because each takes as much memory as the state.

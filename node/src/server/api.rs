@@ -1,8 +1,8 @@
 //! The REST interface of a node.
 //!
 //! `openapi.json` describes it, and docs/rest.md explains it. Read `shell` first: every sort of node shares it. `route`
-//! has the operations of a key-value node, `federation` and `shards` those of the other sorts. `connections` and `body`
-//! bound what clients can make the node hold.
+//! has the operations of a key-value node, `federation` and `shards` those of the other sorts. `keys` serves the
+//! keys of ordinary and sharded nodes. `connections`, `body` and `streams` bound what clients can make the node hold.
 
 mod admin;
 mod auth;
@@ -14,6 +14,7 @@ mod elsewhere;
 mod endpoint;
 pub(crate) mod federation;
 mod health;
+mod keys;
 mod kv;
 mod metrics;
 mod otlp;
@@ -22,6 +23,7 @@ mod route;
 pub(crate) mod shards;
 mod shell;
 mod status;
+mod streams;
 #[cfg(test)]
 mod tests;
 
@@ -41,7 +43,7 @@ use crate::storage::disk::Disk;
 use problem::Problem;
 
 pub use auth::{proposal_message, session_message};
-pub use kv::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+pub use keys::{MAX_KEY_BYTES, MAX_PAGE_KEYS, MAX_VALUE_BYTES};
 
 /// The parts of a running node that the API uses.
 #[derive(Clone, Debug)]
@@ -79,8 +81,10 @@ struct Limits {
     body_bytes: usize,
     /// Bytes of large bodies whose signature is not checked yet.
     unverified_bytes: usize,
-    /// Open event streams. Each holds one batch of commits.
+    /// Open event streams. Each holds one batch of about 1 MiB of changes, and one event as text.
     streams: usize,
+    /// Open event streams of one subject.
+    subject_streams: usize,
 }
 
 impl Default for Limits {
@@ -91,7 +95,8 @@ impl Default for Limits {
             idle: Duration::from_secs(120),
             body_bytes: 64 << 20,
             unverified_bytes: 8 << 20,
-            streams: 32,
+            streams: 128,
+            subject_streams: 32,
         }
     }
 }

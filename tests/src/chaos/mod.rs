@@ -124,13 +124,7 @@ fn rounds(cluster: &mut Cluster, settings: &Settings<'_>) -> Report {
         let fault = deck.swap_remove(due.unwrap_or_else(|| draw.below(deck.len())));
         eprintln!("{:>6.1} s  round {}: {}", start.elapsed().as_secs_f64(), report.rounds, fault.name());
         let unique = UniqueWrites::new(report.rounds);
-        let nemesis = Nemesis {
-            cluster,
-            draw: &mut draw,
-            unique: &unique,
-            report: &mut report,
-            hold: settings.hold,
-        };
+        let nemesis = Nemesis { cluster, draw: &mut draw, unique: &unique, report: &mut report, hold: settings.hold };
         round(nemesis, fault, &mut clients);
         let pairs = unique.pairs();
         cluster.nodes().into_iter().for_each(|node| cluster.assert_holds(node, unique.index(), &pairs));

@@ -1,107 +1,79 @@
-//! `GET /raft/commits`: the applied log as server-sent events.
+//! `GET /raft/commits`: the effects of the applied log as server-sent events, by log index.
 //!
-//! A stream asks the node for the next batch only when its connection can take more. A slow reader therefore holds one
-//! batch and no queue. If it falls behind the log's start, the stream ends, and its next request gets 410.
+//! If a reader falls behind the log's start, its stream ends and its next request gets 410.
 
-use std::fmt::Write as _;
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt as _, Either, StreamBody};
+use futures_util::{StreamExt as _, stream};
 use hyper::StatusCode;
-use hyper::body::Frame;
-use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
 use hyper::http::request::Parts;
-use quorumscope_core::machine::kv::Operation;
-use quorumscope_core::types::LogIndex;
-use serde_json::json;
-use tokio::sync::OwnedSemaphorePermit;
+use quorumscope_core::machine::kv::Effect;
+use quorumscope_core::types::{LogIndex, Term};
+use serde::Serialize;
 
 use super::body::Response;
+use super::keys::fields::Fields;
+use super::keys::{Backend as _, is_reserved};
 use super::problem::Problem;
 use super::route::{header, parameter};
-use super::{Api, auth, kv};
-use crate::node::handle::{Commit, Commits, Handle};
-use crate::setup::token::{Capability, Operation as Action};
+use super::{Api, Store, streams};
+use crate::node::handle::{Commit, Commits};
+use crate::setup::token::{Capability, Operation};
 
-/// A quiet stream sends a comment this often, so that proxies and the idle timeout leave it open.
-const KEEP_ALIVE: Duration = Duration::from_secs(15);
-
-struct Stream {
-    node: Handle,
-    capability: Arc<Capability>,
-    after: LogIndex,
-    /// The text to send before it asks for more.
-    first: Option<String>,
-    _permit: OwnedSemaphorePermit,
+#[derive(Serialize)]
+struct Event<'a> {
+    index: LogIndex,
+    term: Term,
+    #[serde(flatten)]
+    effect: BTreeMap<&'static str, Fields<'a>>,
 }
 
 impl Api {
-    pub(super) async fn commits(&self, capability: Arc<Capability>, head: &Parts) -> Result<Response, Problem> {
-        if !capability.operations.iter().any(|action| matches!(action, Action::Get | Action::Admin)) {
+    pub(super) async fn commits(&self, by: Arc<Capability>, head: &Parts) -> Result<Response, Problem> {
+        if !by.operations.iter().any(|action| matches!(action, Operation::Get | Operation::Admin)) {
             return Err(Problem::forbidden("this token allows neither get nor admin"));
         }
         let invalid = |_| Problem::malformed("after must be a log index");
         let asked = parameter(head, "after")?.map(|text| text.parse().map_err(invalid)).transpose()?;
         let asked = header(head, "last-event-id")?.or(asked).map(LogIndex);
-        let busy = |_| Problem::busy("too many event streams are open; ask another node");
-        let permit = self.streams.clone().try_acquire_owned().map_err(busy)?;
+        let (seat, node) = (self.streams.seat(&by)?, self.context.node.clone());
+        // It refuses a cluster whose format keeps no history.
+        Store::begin(self, (), None).await?;
         let applied = self.observe().await?.status.applied;
-        let (node, after) = (self.context.node.clone(), asked.unwrap_or(applied));
-        let mut stream = Stream { node, capability, after, first: None, _permit: permit };
-        stream.first = Some(if after < applied {
-            let commits = self.in_time(stream.node.commits_after(after)).await?.ok_or_else(Problem::stopped)?;
-            stream.events(commits.map_err(|gone| Problem::new(StatusCode::GONE, "compacted", gone.to_string()))?)
+        let after = asked.unwrap_or(applied);
+        let first = if after < applied {
+            let commits = self.in_time(node.commits_after(after)).await?.ok_or_else(Problem::stopped)?;
+            commits.map_err(|gone| Problem::new(StatusCode::GONE, "compacted", gone.to_string()))?
         } else {
-            format!("id: {after}\n\n")
+            Commits { effects: Vec::new(), through: after }
+        };
+        let rest = stream::unfold((node, first.through), |(node, after)| async move {
+            let commits = node.commits_after(after).await?.ok()?;
+            let through = commits.through;
+            Some((commits, (node, through)))
         });
-        let frames = futures_util::stream::unfold(stream, |mut stream| async {
-            let text = stream.next().await?;
-            Some((Ok(Frame::data(Bytes::from(text))), stream))
-        });
-        let mut response = Response::new(Either::Right(StreamBody::new(frames).boxed_unsync()));
-        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
-        response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-        Ok(response)
+        Ok(seat.respond(after, stream::iter([first]).chain(rest).flat_map(move |run| stream::iter(events(run, &by)))))
     }
 }
 
-impl Stream {
-    /// `None` ends the stream: the token has expired, the node has stopped, or the log no longer reaches back.
-    async fn next(&mut self) -> Option<String> {
-        if let Some(first) = self.first.take() {
-            return Some(first);
-        }
-        let commits = tokio::time::timeout(KEEP_ALIVE, self.node.commits_after(self.after)).await;
-        auth::check_expiry(&self.capability).ok()?;
-        let Ok(commits) = commits else { return Some(":\n\n".into()) };
-        Some(self.events(commits?.ok()?))
-    }
-
-    fn events(&mut self, commits: Commits) -> String {
-        let mut text = String::new();
-        let mut last = None;
-        for Commit { index, term, operation } in commits.commands {
-            let (name, key, command) = match &operation {
-                Operation::Set { key, value } => ("set", key, json!({ "key": key, "value": value })),
-                Operation::SetFor { key, value, ttl } => {
-                    ("set", key, json!({ "key": key, "value": value, "ttl_ms": ttl.0 / 1_000 }))
-                }
-                Operation::Delete { key } => ("delete", key, json!({ "key": key })),
-                Operation::Get { .. } => continue,
-            };
-            if !kv::is_reserved(key) && self.capability.prefixes.iter().any(|prefix| key.starts_with(prefix)) {
-                let data = json!({ "index": index, "term": term, name: command });
-                write!(text, "id: {index}\ndata: {data}\n\n").expect("a string takes all that is written");
-                last = Some(index);
-            }
-        }
-        self.after = commits.through;
-        if last != Some(self.after) {
-            // An id without data moves the reader's position and fires no event.
-            write!(text, "id: {}\n\n", self.after).expect("a string takes all that is written");
-        }
-        text
-    }
+/// Only the last event of an entry has the entry's index as its id. So a reader that resumes misses none of the others.
+fn events(Commits { mut effects, through }: Commits, by: &Capability) -> impl Iterator<Item = Bytes> + use<> {
+    let is_visible = |key: &str| !is_reserved(key) && by.prefixes.iter().any(|prefix| key.starts_with(prefix));
+    effects.retain(|effect| is_visible(&effect.change.key));
+    let end = effects.last().is_none_or(|last| last.index != through).then(|| streams::position(through));
+    let mut effects = effects.into_iter().peekable();
+    let events = std::iter::from_fn(move || {
+        let Commit { index, term, change, ttl } = effects.next()?;
+        let key = Fields::of(&change.key);
+        let effect = match &change.effect {
+            Effect::Set(value) => ("set", key.with_value(value, ttl)),
+            Effect::Deleted => ("delete", key),
+            Effect::Expired => ("expire", key),
+        };
+        let id = if effects.peek().is_some_and(|next| next.index == index) { index.previous() } else { index };
+        Some(streams::event(id, &Event { index, term, effect: [effect].into() }))
+    });
+    events.chain(end)
 }

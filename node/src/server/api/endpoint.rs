@@ -63,11 +63,6 @@ impl<R: Copy> Endpoint<R> {
         Self { has_body: true, ..self }
     }
 
-    /// The same operation under another path.
-    pub(super) const fn at(self, path: &'static str) -> Self {
-        Self { path, ..self }
-    }
-
     /// The operation without its route, to compare it with those of other services.
     pub(super) fn declared(&self) -> Endpoint<()> {
         let Self { method, path, query, headers, has_body, .. } = *self;
@@ -98,7 +93,9 @@ impl<R: Copy> Endpoint<R> {
             if is_binding && !self.headers.contains(&text) {
                 return Err(self.refuses("header", text, self.headers));
             }
-            if has_repeats && (is_binding || name == AUTHORIZATION) && head.headers.get_all(name).iter().count() > 1 {
+            // The lines of a list header form one list (RFC 9110 §5.3).
+            let is_single = is_binding && !matches!(text, "if-match" | "if-none-match");
+            if has_repeats && (is_single || name == AUTHORIZATION) && head.headers.get_all(name).iter().count() > 1 {
                 return Err(Problem::malformed(format!("the header {text} comes twice; send it once")));
             }
         }

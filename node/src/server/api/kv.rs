@@ -1,43 +1,31 @@
-//! Keys and values: `/kv/{key}` and `/raft/propose`.
+//! The keys of an ordinary node, its sessions, and `/raft/propose`.
 //!
-//! This is the hot path. A put copies its key and its value once, and its answer is built in one buffer.
+//! `keys` has the handlers that it shares with a sharded node.
 
 use std::str::FromStr;
 
-use hyper::StatusCode;
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
-use percent_encoding::percent_decode_str;
-use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::machine::kv::{Action, Changes, Condition, Cursor, Item, List, Page, Update};
 use quorumscope_core::protocol::ReadHow;
 use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Span};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
-use super::Api;
-use super::auth::{Signed, permit};
-use super::body::{self, Charge, Response};
+use super::auth::Signed;
+use super::body::{self, Response};
 use super::connections::Activity;
+use super::keys::{Backend, Found, MAX_VALUE_BYTES, Place, Updated, fields, permitted, ttl_of};
 use super::problem::Problem;
-use super::route::{header, parameter};
+use super::route::header;
+use super::{Api, Store};
 use crate::node::handle::{InSession, Session};
-use crate::setup::token::{Capability, Operation as Action};
-
-/// The longest key, in bytes of UTF-8.
-pub const MAX_KEY_BYTES: usize = 1 << 10;
-
-/// The longest value, in bytes of UTF-8. With its key and its session, it fits into one log entry.
-pub const MAX_VALUE_BYTES: usize = 512 << 10;
+use crate::setup::token::{Capability, Operation};
 
 /// The longest body of `/raft/propose`. JSON escapes make it longer than its value.
 const MAX_PROPOSAL_BYTES: usize = 2 * MAX_VALUE_BYTES;
 
-/// Ten years. The bound keeps log time far from overflow.
-const MAX_TTL_MS: u64 = 10 * 365 * 24 * 3_600_000;
-
 /// JSON numbers above this lose precision in JavaScript.
 pub(super) const MAX_NUMBER: u64 = (1 << 53) - 1;
-
-pub(super) const PREFIX: &str = "/kv/";
 
 #[derive(Deserialize)]
 #[serde(rename_all = "lowercase", deny_unknown_fields)]
@@ -47,49 +35,47 @@ enum Command {
     Get { key: String },
 }
 
-#[derive(Serialize)]
-#[serde(untagged)]
-enum Answer<'a> {
-    Written { index: u64, term: u64, previous: Option<&'a str> },
-    Ordered { index: u64, term: u64, value: Option<&'a str> },
-    Found { index: u64, value: &'a str },
+impl Backend for Store {
+    type Scope = ();
+
+    async fn update(api: &Api, (): (), _: &Capability, head: &Parts, update: Update) -> Result<Updated, Problem> {
+        let done = api.in_time(api.context.node.update(update, session_of(head)?)).await??;
+        Ok(Updated { place: Place::Log(done.index, done.term), written: done.written, previous: done.previous })
+    }
+
+    async fn get(api: &Api, (): (), key: String, how: ReadHow) -> Result<Found, Problem> {
+        let found = api.in_time(api.context.node.get(key, how)).await??;
+        Ok(Found { place: Place::Log(found.index, found.term), item: found.item })
+    }
+
+    async fn list(api: &Api, (): (), list: List, how: ReadHow) -> Result<(Page, Cursor), Problem> {
+        let listed = api.in_time(api.context.node.list(list, how)).await??;
+        Ok((listed.page, listed.cursor))
+    }
+
+    async fn begin(api: &Api, (): (), after: Option<Cursor>) -> Result<Cursor, Problem> {
+        let after = match after {
+            Some(after) => after,
+            None => api.in_time(api.context.node.cursor()).await??,
+        };
+        api.in_time(api.context.node.check_cursor(&after)).await?.ok_or_else(Problem::stopped)??;
+        Ok(after)
+    }
+
+    async fn changes(api: &Api, (): (), prefix: &str, after: &Cursor) -> Option<Changes> {
+        api.context.node.changes(prefix, after).await?.ok()
+    }
+
+    async fn is_led(api: &Api, (): ()) -> bool {
+        api.context.node.observe().await.is_some_and(|now| now.status.leader.is_some())
+    }
+
+    fn remaining(api: &Api, item: &Item) -> Option<Span> {
+        api.context.node.remaining(item)
+    }
 }
 
 impl Api {
-    pub(super) async fn put(&self, capability: &Capability, head: &Parts, body: Incoming) -> Result<Response, Problem> {
-        let key = key_after(PREFIX, head)?;
-        permit(capability, Action::Set, &key)?;
-        let ttl_ms = parameter(head, "ttl_ms")?.map(|text| text.parse().map_err(|_| invalid_ttl())).transpose()?;
-        let session = session_of(head)?;
-        let (value, _charge) = self.read(body, MAX_VALUE_BYTES, &self.bodies).await?;
-        let value = String::from_utf8(value).map_err(|_| Problem::malformed("a value must be UTF-8 text"))?;
-        self.execute(capability, set(key, value, ttl_ms)?, session).await
-    }
-
-    pub(super) async fn delete(&self, capability: &Capability, head: &Parts) -> Result<Response, Problem> {
-        let key = key_after(PREFIX, head)?;
-        permit(capability, Action::Delete, &key)?;
-        self.execute(capability, Operation::Delete { key }, session_of(head)?).await
-    }
-
-    pub(super) async fn get(&self, capability: &Capability, head: &Parts) -> Result<Response, Problem> {
-        let key = key_after(PREFIX, head)?;
-        permit(capability, Action::Get, &key)?;
-        let how = match parameter(head, "consistency")? {
-            None | Some("linearizable") => ReadHow::Index,
-            Some("lease") => ReadHow::Lease,
-            Some("stale") => ReadHow::Stale,
-            Some(_) => return Err(Problem::malformed("consistency must be linearizable, lease or stale")),
-        };
-        let read = self.in_time(self.context.node.read(key, how)).await??;
-        let Some(value) = read.value else {
-            return Err(Problem::new(StatusCode::NOT_FOUND, "no-key", "this key has no value"));
-        };
-        let bytes = encode(&Answer::Found { index: read.index.0, value: &value }, value.len());
-        let charge = self.bodies.take(bytes.capacity())?;
-        Ok(respond(bytes, charge))
-    }
-
     pub(super) async fn open_session(&self, activity: &Activity, head: &Parts) -> Result<Response, Problem> {
         let signed_at = header(head, "signed-at")?;
         match Signed::of(head, &self.context.config)? {
@@ -111,88 +97,37 @@ impl Api {
         };
         activity.trust();
         let shape = r#"{"set":{"key":"k","value":"v"}}, {"delete":{"key":"k"}} or {"get":{"key":"k"}}"#;
-        let allowed = |action, key: String| {
-            check(&key)?;
-            permit(&capability, action, &key).map(|()| key)
-        };
-        let operation = match body::parse(&bytes, shape)? {
-            Command::Set { key, value, ttl_ms } => set(allowed(Action::Set, key)?, value, ttl_ms)?,
-            Command::Delete { key } => Operation::Delete { key: allowed(Action::Delete, key)? },
-            Command::Get { key } => Operation::Get { key: allowed(Action::Get, key)? },
-        };
+        let command = body::parse(&bytes, shape)?;
         drop(bytes);
-        // A session would store the value in every node's state. Only a signed get needs that, against a replay.
-        let session =
-            session.filter(|_| !matches!(operation, Operation::Get { .. }) || head.headers.contains_key("signed-by"));
-        self.execute(&capability, operation, session).await
-    }
-
-    /// A client that may not get the key learns only whether it had a value.
-    async fn execute(
-        &self,
-        by: &Capability,
-        operation: Operation,
-        session: Option<InSession>,
-    ) -> Result<Response, Problem> {
-        let (is_get, may_get) = (matches!(operation, Operation::Get { .. }), by.allows(Action::Get, operation.key()));
-        let executed = self.in_time(self.context.node.execute(operation, session)).await??;
-        let (index, term, value) = (executed.index.0, executed.term.0, executed.value.as_deref());
-        let value = value.map(|value| if may_get { value } else { "" });
-        let answer = if is_get {
-            Answer::Ordered { index, term, value }
-        } else {
-            Answer::Written { index, term, previous: value }
+        let (operation, key, action) = match command {
+            Command::Set { value, .. } if value.len() > MAX_VALUE_BYTES => {
+                return Err(Problem::too_large("a value", MAX_VALUE_BYTES));
+            }
+            Command::Set { key, value, ttl_ms } => {
+                (Operation::Set, key, Action::Set { value: value.into(), ttl: ttl_ms.map(ttl_of).transpose()? })
+            }
+            Command::Delete { key } => (Operation::Delete, key, Action::Delete),
+            Command::Get { key } => {
+                // A session would store the value in every node's state. Only a signed get needs that, against a replay.
+                let session = session.filter(|_| head.headers.contains_key("signed-by"));
+                return self.order_get(permitted(&capability, Operation::Get, key)?, session).await;
+            }
         };
-        let bytes = encode(&answer, value.map_or(0, str::len));
-        // A get changes nothing, so it can still be refused.
-        let charge = if is_get { self.bodies.take(bytes.capacity())? } else { self.bodies.overdraw(bytes.capacity()) };
-        Ok(respond(bytes, charge))
+        let update = Update { key: permitted(&capability, operation, key)?, action, condition: Condition::default() };
+        self.update((), &capability, head, update).await
     }
-}
 
-fn encode(answer: &Answer<'_>, value_bytes: usize) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(value_bytes + 80);
-    serde_json::to_writer(&mut bytes, answer).expect("numbers and strings serialize, and a vector takes all bytes");
-    bytes
-}
-
-fn respond(bytes: Vec<u8>, charge: Charge) -> Response {
-    body::full(body::JSON, body::guarded(bytes, charge))
-}
-
-fn set(key: String, value: String, ttl_ms: Option<u64>) -> Result<Operation, Problem> {
-    match ttl_ms {
-        _ if value.len() > MAX_VALUE_BYTES => Err(Problem::too_large("a value", MAX_VALUE_BYTES)),
-        None => Ok(Operation::Set { key, value }),
-        Some(ttl_ms @ 1..=MAX_TTL_MS) => Ok(Operation::SetFor { key, value, ttl: Span::from_millis(ttl_ms) }),
-        Some(_) => Err(invalid_ttl()),
+    async fn order_get(&self, key: String, session: Option<InSession>) -> Result<Response, Problem> {
+        let found = self.in_time(self.context.node.get_in_log(key, session)).await??;
+        let (answer, value) = (Place::Log(found.index, found.term).fields(), found.item.map(|item| item.value));
+        let answer = match &value {
+            Some(value) => answer.with_value(value, None),
+            None => answer.without_value(),
+        };
+        let bytes = fields::encode(&answer, value.as_ref().map_or(0, |value| value.len()));
+        let charge = self.bodies.take(bytes.capacity())?;
+        Ok(fields::respond(bytes, charge))
     }
-}
-
-fn invalid_ttl() -> Problem {
-    Problem::malformed(format!("ttl_ms must be a whole number from 1 to {MAX_TTL_MS}"))
-}
-
-pub(super) fn key_after(prefix: &str, head: &Parts) -> Result<String, Problem> {
-    let encoded = head.uri.path().strip_prefix(prefix).unwrap_or_default();
-    let key = percent_decode_str(encoded).decode_utf8().map_err(|_| Problem::malformed("a key must be UTF-8 text"))?;
-    check(&key)?;
-    Ok(key.into_owned())
-}
-
-fn check(key: &str) -> Result<(), Problem> {
-    if key.len() > MAX_KEY_BYTES {
-        return Err(Problem::too_large("a key", MAX_KEY_BYTES));
-    }
-    if key.is_empty() || is_reserved(key) {
-        return Err(Problem::malformed("a key must not be empty or start with NUL"));
-    }
-    Ok(())
-}
-
-/// The cluster keeps its own settings under such keys.
-pub(super) fn is_reserved(key: &str) -> bool {
-    key.starts_with('\0')
 }
 
 /// A session as clients see it: 32 hex digits.

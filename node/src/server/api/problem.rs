@@ -24,12 +24,18 @@ pub(super) struct Problem {
     leader: Option<NodeId>,
     /// The methods to use instead.
     allow: Option<HeaderValue>,
+    /// The entity tag of the key whose condition is false.
+    tag: Option<HeaderValue>,
 }
 
 impl Problem {
     /// `code` is for programs and stays stable. `detail` tells a person what to do.
     pub(super) fn new(status: StatusCode, code: &'static str, detail: impl Into<Cow<'static, str>>) -> Self {
-        Self { status, code, detail: detail.into(), leader: None, allow: None }
+        Self { status, code, detail: detail.into(), leader: None, allow: None, tag: None }
+    }
+
+    pub(super) fn with_tag(self, tag: Option<HeaderValue>) -> Self {
+        Self { tag, ..self }
     }
 
     pub(super) fn code(&self) -> &'static str {
@@ -103,6 +109,7 @@ impl Problem {
         let extra = match self.status {
             StatusCode::UNAUTHORIZED => Some((header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"))),
             StatusCode::METHOD_NOT_ALLOWED => self.allow.map(|methods| (header::ALLOW, methods)),
+            StatusCode::PRECONDITION_FAILED => self.tag.map(|tag| (header::ETAG, tag)),
             StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => {
                 Some((header::RETRY_AFTER, HeaderValue::from_static("1")))
             }

@@ -10,6 +10,7 @@ use super::connections::Activity;
 use super::endpoint::{Endpoint, op};
 pub(super) use super::endpoint::{header, parameter};
 use super::health::Checks;
+use super::keys::Request;
 use super::problem::Problem;
 use super::shell::Routes;
 use super::{Api, Store};
@@ -18,9 +19,7 @@ use crate::storage::disk::Disk;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Route {
-    Put,
-    Get,
-    Delete,
+    Keys(Request),
     Propose,
     OpenSession,
     Commits,
@@ -41,13 +40,17 @@ pub(super) enum Admin {
 
 const KV: &str = "/kv/{key}";
 
-/// The headers of a request in a session.
-pub(super) const SESSION: &[&str] = &["session", "request-number", "acknowledged"];
+const fn keys(request: Request, path: &'static str) -> Endpoint<Route> {
+    request.at(path, Route::Keys(request))
+}
 
 const OPERATIONS: &[Endpoint<Route>] = &[
-    op("PUT", KV, Route::Put).query(&["ttl_ms"]).headers(SESSION).body(),
-    op("GET", KV, Route::Get).query(&["consistency"]),
-    op("DELETE", KV, Route::Delete).headers(SESSION),
+    keys(Request::Set, KV),
+    keys(Request::Get, KV),
+    keys(Request::Delete, KV),
+    keys(Request::Renew, KV),
+    keys(Request::List, "/kv"),
+    keys(Request::Watch, "/watch"),
     op("POST", "/raft/propose", Route::Propose)
         .headers(&["session", "request-number", "acknowledged", "signed-by"])
         .body(),
@@ -78,15 +81,13 @@ impl Routes for Store {
     async fn dispatch(
         api: &Arc<Api>,
         activity: &Activity,
-        (route, _): (Route, &str),
+        (route, id): (Route, &str),
         head: &Parts,
         body: Incoming,
     ) -> Result<Response, Problem> {
         let capability = || api.authenticate(&head.headers).inspect(|_| activity.trust());
         match route {
-            Route::Put => api.put(&*capability()?, head, body).await,
-            Route::Get => api.get(&*capability()?, head).await,
-            Route::Delete => api.delete(&*capability()?, head).await,
+            Route::Keys(request) => api.keys((request, (), id), &capability()?, head, body).await,
             Route::Propose => Box::pin(api.propose(activity, head, body)).await,
             Route::OpenSession => Box::pin(api.open_session(activity, head)).await,
             Route::Commits => Box::pin(api.commits(capability()?, head)).await,

@@ -22,6 +22,7 @@ use super::endpoint::{self, Endpoint, op};
 use super::health::{self, Checks};
 use super::metrics::Metrics;
 use super::problem::Problem;
+use super::streams::Streams;
 use super::{Limits, admin, auth, elsewhere, otlp};
 use crate::net::peers::Peers;
 use crate::node::observed::Span;
@@ -89,7 +90,7 @@ pub(super) struct Api<S> {
     pub(super) tokens: auth::Tokens,
     pub(super) bodies: Budget,
     pub(super) unverified: Budget,
-    pub(super) streams: Arc<Semaphore>,
+    pub(super) streams: Streams,
     pub(super) backups: Arc<Semaphore>,
     pub(super) metrics: Metrics,
     service: S,
@@ -112,7 +113,7 @@ impl<S: Routes> Api<S> {
             tokens: auth::Tokens::default(),
             bodies: Budget::new(limits.body_bytes),
             unverified: Budget::new(limits.unverified_bytes),
-            streams: Arc::new(Semaphore::new(limits.streams)),
+            streams: Streams::new(limits.streams, limits.subject_streams),
             backups: Arc::new(Semaphore::new(1)),
             metrics: Metrics::new(),
             service,

@@ -171,7 +171,8 @@ impl Watch {
         if let Some(authorization) = authorization {
             request = request.header(AUTHORIZATION, authorization);
         }
-        let (head, mut body) = within(ATTEMPT_TIMEOUT, true, connection.begin(request, Bytes::new())).await?.into_parts();
+        let (head, mut body) =
+            within(ATTEMPT_TIMEOUT, true, connection.begin(request, Bytes::new())).await?.into_parts();
         if !head.status.is_success() {
             let read = async { Limited::new(body, MAX_EVENT_BYTES).collect().await.map_err(std::io::Error::other) };
             let problem = parse(&within(ATTEMPT_TIMEOUT, true, read).await?.to_bytes());

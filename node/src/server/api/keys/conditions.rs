@@ -27,7 +27,8 @@ fn revisions(headers: &HeaderMap, name: &HeaderName) -> Result<Option<Revisions>
     if first == "*" && lines.iter().count() == 1 {
         return Ok(Some(Revisions::Any));
     }
-    let invalid = || Problem::malformed(format!(r#"{name} takes *, or 1 to {MAX_REVISIONS} tags in quotes, as in "7""#));
+    let invalid =
+        || Problem::malformed(format!(r#"{name} takes *, or 1 to {MAX_REVISIONS} tags in quotes, as in "7""#));
     let mut tags = Vec::new();
     for line in &lines {
         parse(line.as_bytes(), &mut tags).ok_or_else(invalid)?;
@@ -84,7 +85,8 @@ mod tests {
     #[test]
     fn anything_else_is_refused() {
         let long = r#""1","#.repeat(MAX_REVISIONS + 1);
-        for line in ["", ",", "7", "\"7", "7\"", r#""1" "2""#, r#"w/"1""#, r#"W/ "1""#, r#""a b""#, r#"*, "1""#, &long] {
+        for line in ["", ",", "7", "\"7", "7\"", r#""1" "2""#, r#"w/"1""#, r#"W/ "1""#, r#""a b""#, r#"*, "1""#, &long]
+        {
             assert_eq!(read(&IF_NONE_MATCH, &[line]), None, "{line}");
         }
         assert_eq!(read(&IF_MATCH, &["*", r#""1""#]), None);

@@ -13,7 +13,7 @@ pub(in crate::server::api) struct Fields<'a> {
     #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
     pub(super) kind: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(in crate::server::api) key: Option<&'a str>,
+    pub(super) key: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) index: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -24,7 +24,7 @@ pub(in crate::server::api) struct Fields<'a> {
     pub(super) revision: Option<u64>,
     /// The inner `None` is JSON's null.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(in crate::server::api) value: Option<Option<&'a str>>,
+    pub(super) value: Option<Option<&'a str>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) value_base64: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -32,10 +32,19 @@ pub(in crate::server::api) struct Fields<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) previous_base64: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(in crate::server::api) ttl_ms: Option<u64>,
+    pub(super) ttl_ms: Option<u64>,
 }
 
 impl<'a> Fields<'a> {
+    pub(in crate::server::api) fn of(key: &'a str) -> Self {
+        Self { key: Some(key), ..Self::default() }
+    }
+
+    /// The answer to a get says with null that the key has no value.
+    pub(in crate::server::api) fn without_value(self) -> Self {
+        Self { value: Some(None), ..self }
+    }
+
     /// Bytes that are not UTF-8 have `value_base64` and no `value`. So no reader can take their encoding for the value.
     pub(in crate::server::api) fn with_value(self, value: &'a [u8], ttl: Option<Span>) -> Self {
         let ttl_ms = ttl.map(|ttl| ttl.0.div_ceil(1_000));

@@ -37,7 +37,8 @@ impl<S: Backend> Api<S> {
             if prefixes.peek().is_some_and(|next| Some(*next) <= after.as_deref()) {
                 continue;
             }
-            let (page, cursor) = S::list(self, scope, List { prefix: prefix.into(), after: after.clone(), limit }, how).await?;
+            let (page, cursor) =
+                S::list(self, scope, List { prefix: prefix.into(), after: after.clone(), limit }, how).await?;
             first.get_or_insert(cursor);
             (found, more) = (page.items, page.more || prefixes.peek().is_some());
         }
@@ -49,7 +50,7 @@ impl<S: Backend> Api<S> {
     }
 
     fn describe<'a>(&self, key: &'a str, item: &'a Item) -> Fields<'a> {
-        let fields = Fields { key: Some(key), revision: Some(item.revision), ..Fields::default() };
+        let fields = Fields { revision: Some(item.revision), ..Fields::of(key) };
         fields.with_value(&item.value, S::remaining(self, item))
     }
 }

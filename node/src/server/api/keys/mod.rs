@@ -8,7 +8,7 @@
 mod conditions;
 pub(super) mod fields;
 mod list;
-pub(super) mod watch;
+mod watch;
 
 use std::sync::Arc;
 
@@ -172,6 +172,8 @@ impl<S: Backend> Api<S> {
         let Updated { place, written, previous } = S::update(self, scope, by, head, update).await?;
         let (revision, existed) = match written {
             Written::Done { revision, existed } => (revision, existed),
+            // Without its condition, this renewal would get 404 (RFC 9110 §13.2.1).
+            Written::Unmet { current: None } if renews => return Err(no_key()),
             Written::Unmet { current } => return Err(unmet(current, may_get)),
             Written::NoKey => return Err(no_key()),
             Written::Full => {

@@ -32,7 +32,7 @@ impl<S: Backend> Api<S> {
     ) -> Result<Response, Problem> {
         let prefix = key_parameter(head, "prefix")?.unwrap_or_default();
         visible(by, &prefix)?;
-        let cursor = |text| percent_decode_str(text).decode_utf8_lossy().parse().map_err(|_| WatchError::Foreign);
+        let cursor = |text| percent_decode_str(text).decode_utf8_lossy().parse::<Cursor>();
         let asked = parameter(head, "after")?.map(cursor).transpose()?;
         // A browser that reconnects repeats the URL, and adds the header.
         let asked = header(head, "last-event-id")?.or(asked);
@@ -48,7 +48,7 @@ impl<S: Backend> Api<S> {
     }
 
     /// A node without a leader may be cut off. It ends a quiet stream, so that the reader turns to another node.
-    pub(in crate::server::api) fn batches(
+    fn batches(
         self: &Arc<Self>,
         scope: S::Scope,
         prefix: String,
@@ -69,7 +69,7 @@ impl<S: Backend> Api<S> {
 }
 
 fn event(Change { revision, key, effect }: &Change, cursor: &Cursor) -> Bytes {
-    let fields = |kind| Fields { kind: Some(kind), key: Some(key), revision: Some(*revision), ..Fields::default() };
+    let fields = |kind| Fields { kind: Some(kind), revision: Some(*revision), ..Fields::of(key) };
     let fields = match effect {
         Effect::Set(value) => fields("set").with_value(value, None),
         Effect::Deleted => fields("delete"),
@@ -85,9 +85,8 @@ impl From<WatchError> for Problem {
                 let detail = "the kept history begins later; list the keys, and watch from the list's cursor";
                 Self::new(StatusCode::GONE, "compacted", detail)
             }
-            WatchError::Foreign => {
-                Self::malformed("this is no cursor of these keys; use the id of an event or the cursor of a list")
-            }
+            WatchError::Foreign => Self::malformed(error.to_string()),
+            WatchError::OldFormat => Self::conflict("old-format", error.to_string()),
         }
     }
 }

@@ -2,68 +2,82 @@
 //!
 //! Keys, values, tokens and session headers are those of an ordinary node. A session has one open request at a time.
 
-use hyper::StatusCode;
-use hyper::body::Incoming;
 use hyper::http::request::Parts;
-use quorumscope_core::types::{ClientId, RequestNumber};
-use quorumscope_federation::shard::{Answer, Command, GroupId, Map, Query, Question, Session, Slot, Write, Written};
-use serde::Serialize;
+use quorumscope_core::machine::kv::{Changes, Cursor, Item, List, Page, Update};
+use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::types::{ClientId, RequestNumber, Span};
+use quorumscope_federation::shard::{Answer, Command, GroupId, Session};
 use serde_json::json;
 
-use super::Api;
-use crate::groups::shards::Failed;
+use super::{Api, Shards};
+use crate::groups::shards::{Failed, Scope};
 use crate::node::propose::ProposeError;
-use crate::server::api::auth::permit;
-use crate::server::api::body::{self, Charge, Response};
-use crate::server::api::kv::{self, MAX_NUMBER, MAX_VALUE_BYTES, Named};
+use crate::server::api::body::{self, Response};
+use crate::server::api::keys::{Backend, Found, Place, Updated};
+use crate::server::api::kv::{self, MAX_NUMBER, Named};
 use crate::server::api::problem::Problem;
-use crate::server::api::route::{header, parameter};
-use crate::setup::token::{Capability, Operation};
+use crate::server::api::route::header;
+use crate::setup::token::Capability;
 
-#[derive(Serialize)]
-#[serde(untagged)]
-enum Reply<'a> {
-    Written { group: String, revision: u64, previous: Option<&'a str> },
-    Found { group: String, revision: u64, value: &'a str },
+impl Backend for Shards {
+    type Scope = Scope;
+
+    async fn update(api: &Api, scope: Scope, _: &Capability, head: &Parts, update: Update) -> Result<Updated, Problem> {
+        match api.node.update(scope, update, api.request_of(head).await?, api.deadline()).await? {
+            (group, Answer::Written(written)) => Ok(Updated { place: Place::Group(group), written, previous: None }),
+            (_, Answer::NoSession) => Err(ProposeError::NoSession.into()),
+            (_, Answer::Outdated) => Err(ProposeError::Forgotten.into()),
+            _ => Err(Failed::Unknown.into()),
+        }
+    }
+
+    async fn get(api: &Api, scope: Scope, key: String, how: ReadHow) -> Result<Found, Problem> {
+        is_linearizable(how)?;
+        let (group, item) = api.node.get(scope, key, api.deadline()).await?;
+        Ok(Found { place: Place::Group(group), item })
+    }
+
+    /// The cursor comes first, because the groups go on while the page is read.
+    async fn list(api: &Api, scope: Scope, list: List, how: ReadHow) -> Result<(Page, Cursor), Problem> {
+        is_linearizable(how)?;
+        let deadline = api.deadline();
+        let cursor = api.node.cursor(scope, deadline).await?;
+        Ok((api.node.list(scope, list, deadline).await?, cursor))
+    }
+
+    async fn begin(api: &Api, scope: Scope, after: Option<Cursor>) -> Result<Cursor, Problem> {
+        let Some(after) = after else { return Ok(api.node.cursor(scope, api.deadline()).await?) };
+        api.node.check_cursor(scope, &after).await.ok_or_else(Problem::stopped)??;
+        Ok(after)
+    }
+
+    async fn changes(api: &Api, scope: Scope, prefix: &str, after: &Cursor) -> Option<Changes> {
+        api.node.changes(scope, prefix, after).await?.ok()
+    }
+
+    async fn is_led(api: &Api, scope: Scope) -> bool {
+        let matters = |group| match group {
+            GroupId::Shard(_) => matches!(scope, Scope::Sharded),
+            GroupId::Global => matches!(scope, Scope::Global),
+            GroupId::Local(_) => false,
+        };
+        let groups = api.node.status().await;
+        groups.is_ok_and(|all| all.iter().all(|it| !matters(it.id) || it.reading.now.status.leader.is_some()))
+    }
+
+    fn remaining(api: &Api, item: &Item) -> Option<Span> {
+        api.node.remaining(item)
+    }
+}
+
+fn is_linearizable(how: ReadHow) -> Result<(), Problem> {
+    match how {
+        ReadHow::Index => Ok(()),
+        ReadHow::Lease | ReadHow::Stale => Err(Problem::malformed("all reads of a sharded cluster are linearizable")),
+    }
 }
 
 impl Api {
-    pub(super) async fn key(
-        &self,
-        by: &Capability,
-        operation: Operation,
-        head: &Parts,
-        body: Incoming,
-    ) -> Result<Response, Problem> {
-        let (prefix, fixed) = match head.uri.path() {
-            path if path.starts_with("/global/") => ("/global/", Some(GroupId::Global)),
-            path if path.starts_with("/local/") => ("/local/", Some(GroupId::Local(self.config.node.id))),
-            _ => (kv::PREFIX, None),
-        };
-        let key = kv::key_after(prefix, head)?;
-        permit(by, operation, &key)?;
-        if !matches!(parameter(head, "consistency"), Ok(None | Some("linearizable"))) {
-            return Err(Problem::malformed("a sharded cluster has no ttl_ms, and all its reads are linearizable"));
-        }
-        let slot = Slot::of(&key);
-        let (question, _charge) = match operation {
-            Operation::Set => {
-                let request = self.request_of(head).await?;
-                let (value, charge) = self.bodies.read(body, MAX_VALUE_BYTES, self.limits.stall).await?;
-                str::from_utf8(&value).map_err(|_| Problem::malformed("a value must be UTF-8 text"))?;
-                (Question::Command(Command::Write(Write { key, value: Some(value.into()), request })), charge)
-            }
-            Operation::Delete => {
-                let write = Write { key, value: None, request: self.request_of(head).await? };
-                (Question::Command(Command::Write(write)), Charge::default())
-            }
-            Operation::Get | Operation::Admin => (Question::Query(Query::Get(key)), Charge::default()),
-        };
-        let route = |map: &Map| fixed.unwrap_or_else(|| map.group_of(slot));
-        let (group, answer) = self.node.ask(route, question, self.deadline()).await?;
-        self.reply(group, &answer)
-    }
-
     pub(super) async fn open_session(&self) -> Result<Response, Problem> {
         let nonce =
             crate::os::entropy::random_seed().map_err(|error| Problem::unavailable("stopped", error.to_string()))?;
@@ -85,28 +99,5 @@ impl Api {
         }
         let session = is_known().then_some(Session { opened: session.opened, nonce: session.client.0 });
         Ok(Some((session.ok_or(ProposeError::NoSession)?, number)))
-    }
-
-    fn reply(&self, group: GroupId, answer: &Answer) -> Result<Response, Problem> {
-        let reply = match answer {
-            Answer::Written(Written::Done { revision, existed }) => {
-                Reply::Written { group: group.to_string(), revision: *revision, previous: existed.then_some("") }
-            }
-            Answer::Value(Some(found)) => {
-                let value = str::from_utf8(&found.bytes).unwrap_or_default();
-                Reply::Found { group: group.to_string(), revision: found.revision, value }
-            }
-            Answer::Value(None) => return Err(Problem::new(StatusCode::NOT_FOUND, "no-key", "this key has no value")),
-            Answer::Written(Written::Full) => {
-                return Err(Problem::conflict("group-full", format!("{group} is full; delete keys, or move a range")));
-            }
-            Answer::NoSession => return Err(ProposeError::NoSession.into()),
-            Answer::Outdated => return Err(ProposeError::Forgotten.into()),
-            _ => return Err(Failed::Unknown.into()),
-        };
-        let bytes = serde_json::to_vec(&reply).expect("numbers and strings serialize");
-        // The answer to a write is small, so the budget never refuses it.
-        let charge = self.bodies.take(bytes.capacity())?;
-        Ok(body::full(body::JSON, body::guarded(bytes, charge)))
     }
 }

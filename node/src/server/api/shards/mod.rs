@@ -20,11 +20,11 @@ use super::body::{self, Response};
 use super::connections::{Activity, Service};
 use super::endpoint::{Endpoint, op};
 use super::health::Checks;
+use super::keys::Request;
 use super::problem::Problem;
-use super::route::{self, SESSION};
 use super::shell::{self, Routes};
-use super::{Limits, auth};
-use crate::groups::shards::{Failed, Handle, Status};
+use super::{Limits, auth, route};
+use crate::groups::shards::{Failed, Handle, Scope, Status};
 use crate::net::peers::Peers;
 use crate::node::propose::ProposeError;
 use crate::server::telemetry::metrics::{Metric, gauge};
@@ -34,30 +34,36 @@ use crate::storage::disk::Disk;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Route {
-    Key(Operation),
+    Keys(Request, Scope),
     OpenSession,
     Split,
     Move,
     Map,
 }
 
-/// The paths of sharded, global and local keys.
-const KEYS: [&str; 3] = ["/kv/{key}", "/global/{key}", "/local/{key}"];
-
-const PUT: Endpoint<Route> = op("PUT", KEYS[0], Route::Key(Operation::Set)).headers(SESSION).body();
-const GET: Endpoint<Route> = op("GET", KEYS[0], Route::Key(Operation::Get)).query(&["consistency"]);
-const DELETE: Endpoint<Route> = op("DELETE", KEYS[0], Route::Key(Operation::Delete)).headers(SESSION);
+const fn keys(request: Request, scope: Scope, path: &'static str) -> Endpoint<Route> {
+    request.at(path, Route::Keys(request, scope))
+}
 
 const OPERATIONS: &[Endpoint<Route>] = &[
-    PUT,
-    GET,
-    DELETE,
-    PUT.at(KEYS[1]),
-    GET.at(KEYS[1]),
-    DELETE.at(KEYS[1]),
-    PUT.at(KEYS[2]),
-    GET.at(KEYS[2]),
-    DELETE.at(KEYS[2]),
+    keys(Request::Set, Scope::Sharded, "/kv/{key}"),
+    keys(Request::Get, Scope::Sharded, "/kv/{key}"),
+    keys(Request::Delete, Scope::Sharded, "/kv/{key}"),
+    keys(Request::Renew, Scope::Sharded, "/kv/{key}"),
+    keys(Request::List, Scope::Sharded, "/kv"),
+    keys(Request::Watch, Scope::Sharded, "/watch"),
+    keys(Request::Set, Scope::Global, "/global/{key}"),
+    keys(Request::Get, Scope::Global, "/global/{key}"),
+    keys(Request::Delete, Scope::Global, "/global/{key}"),
+    keys(Request::Renew, Scope::Global, "/global/{key}"),
+    keys(Request::List, Scope::Global, "/global"),
+    keys(Request::Watch, Scope::Global, "/watch/global"),
+    keys(Request::Set, Scope::Local, "/local/{key}"),
+    keys(Request::Get, Scope::Local, "/local/{key}"),
+    keys(Request::Delete, Scope::Local, "/local/{key}"),
+    keys(Request::Renew, Scope::Local, "/local/{key}"),
+    keys(Request::List, Scope::Local, "/local"),
+    keys(Request::Watch, Scope::Local, "/watch/local"),
     op("POST", "/sessions", Route::OpenSession),
     op("POST", "/shards/split", Route::Split).body(),
     op("POST", "/shards/move", Route::Move).body(),
@@ -67,8 +73,10 @@ const OPERATIONS: &[Endpoint<Route>] = &[
 static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
     let parse = |text| serde_json::from_str::<Value>(text).expect("a test parses both documents");
     let (mut document, mut shared) = (parse(include_str!("openapi.json")), parse(route::DOCUMENT));
-    for path in &KEYS[1..] {
-        document["paths"][path] = document["paths"][KEYS[0]].clone();
+    for scope in ["global", "local"] {
+        for (path, like) in [("/%/{key}", "/kv/{key}"), ("/%", "/kv"), ("/watch/%", "/watch")] {
+            document["paths"][path.replace('%', scope)] = document["paths"][like].clone();
+        }
     }
     for path in ["/health", "/ready", "/metrics", "/openapi.json", "/faults"] {
         document["paths"][path] = shared["paths"][path].take();
@@ -118,13 +126,13 @@ impl Routes for Shards {
     async fn dispatch(
         api: &Arc<Api>,
         activity: &Activity,
-        (route, _): (Route, &str),
+        (route, id): (Route, &str),
         head: &Parts,
         body: Incoming,
     ) -> Result<Response, Problem> {
         let capability = || api.authenticate(&head.headers).inspect(|_| activity.trust());
         match route {
-            Route::Key(operation) => api.key(&*capability()?, operation, head, body).await,
+            Route::Keys(request, scope) => api.keys((request, scope, id), &capability()?, head, body).await,
             Route::OpenSession => {
                 capability()?;
                 api.open_session().await

@@ -95,7 +95,6 @@ async fn refuse_requests(cluster: &Cluster) {
         let answer = cluster.ask(0, line, body).await;
         assert!(answer.status == status && !answer.text.contains("secret"), "{line}: {answer:?}");
     }
-    assert_eq!(send(cluster.url(0), "PUT /kv/k", &[bearer(&cluster.admin)], vec![0xff]).await.status, 400);
 }
 
 #[tokio::test]

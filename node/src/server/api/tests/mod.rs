@@ -1,11 +1,13 @@
 //! Tests of the API against real daemons in this process, and the cluster that they share.
 
 mod attempts;
+mod keys;
 mod limits;
 mod operations;
 mod recovery;
 mod refusals;
 mod sorts;
+mod streams;
 mod telemetry;
 
 use std::net::SocketAddr;
@@ -26,7 +28,7 @@ use crate::net::peers::Peers;
 use crate::node::handle::Handle;
 use crate::server::daemon::Daemon;
 use crate::setup::config::{ClientConfig, NodeConfig, ProtocolKind};
-use crate::setup::keys::{self, Plan, SecretKey};
+use crate::setup::keys::{Plan, SecretKey, generate};
 use crate::setup::token::{Capability, Operation};
 use crate::storage::disk::Disk;
 
@@ -55,7 +57,7 @@ impl Cluster {
 
     async fn start(nodes: u16, protocol: ProtocolKind, adjust: impl Fn(&mut NodeConfig)) -> Self {
         let dir = TempDir::new().unwrap();
-        let files = keys::generate(dir.path(), &Plan { nodes, protocol, port: free_base(), ..Plan::default() });
+        let files = generate(dir.path(), &Plan { nodes, protocol, port: free_base(), ..Plan::default() });
         let admin = std::fs::read_to_string(dir.path().join("admin.token")).unwrap().trim().to_owned();
         let mut cluster = Self { daemons: Vec::new(), configs: Vec::new(), admin, dir };
         for file in files.unwrap() {

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use quorumscope_core::protocol::ReadHow;
 use serde_json::{Value, json};
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
+use super::streams::Reader;
 use super::{Client, ClientConfig, Cluster, PATIENCE, bearer, send, until};
 use crate::server::api::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use crate::setup::config::ProtocolKind;
@@ -25,7 +26,7 @@ async fn keys_are_set_read_expired_and_deleted_over_tls() {
     for how in [ReadHow::Index, ReadHow::Lease, ReadHow::Stale] {
         assert_eq!(client.get(key, how).await.unwrap().as_deref(), Some("\"1\"\n"));
     }
-    assert_eq!(client.delete(key).await.unwrap().previous.as_deref(), Some("\"1\"\n"));
+    assert_eq!(client.delete(key).await.unwrap().previous, Some("\"1\"\n".into()));
     assert_eq!(client.get(key, ReadHow::Index).await.unwrap(), None);
     client.set(&"k".repeat(MAX_KEY_BYTES), &"v".repeat(MAX_VALUE_BYTES), None).await.unwrap();
     client.set("brief", "1", Some(Duration::from_millis(1))).await.unwrap();
@@ -68,17 +69,11 @@ async fn a_write_whose_answer_is_lost_happens_once() {
 
 /// Reads the stream's first `count` events, as id and data.
 async fn events(cluster: &Cluster, token: &str, last: u64, count: usize) -> Vec<(u64, Value)> {
-    let mut stream = TcpStream::connect(cluster.configs[0].node.listen_api).await.unwrap();
-    // HTTP/1.0 has no chunks.
-    let head = format!("GET /raft/commits HTTP/1.0\r\nAuthorization: Bearer {token}\r\nLast-Event-ID: {last}\r\n\r\n");
-    stream.write_all(head.as_bytes()).await.unwrap();
-    let (mut lines, mut events, mut id) = (BufReader::new(stream).lines(), Vec::new(), 0);
+    let mut reader = Reader::open(cluster.url(0), "/raft/commits", token, Some(&last.to_string())).await.unwrap();
+    let mut events = Vec::new();
     while events.len() < count {
-        match tokio::time::timeout(PATIENCE, lines.next_line()).await.unwrap().unwrap().unwrap().split_once(": ") {
-            Some(("id", number)) => id = number.parse().unwrap(),
-            Some(("data", data)) => events.push((id, serde_json::from_str(data).unwrap())),
-            _ => {}
-        }
+        let (id, data) = reader.event().await;
+        events.push((id.parse().unwrap(), data));
     }
     events
 }

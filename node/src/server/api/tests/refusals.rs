@@ -97,6 +97,7 @@ async fn refuses_what_it_would_ignore<S: Routes>(plan: Plan) {
         }
         for name in &headers {
             match operation.headers.contains(name) {
+                true if name.ends_with("-match") => refuses(&line, &[name], "", &format!("{name} takes *")).await,
                 true => refuses(&line, &[name, name], "", &format!("{name} comes twice")).await,
                 false => refuses(&line, &[name], "", &format!("take the header {name}")).await,
             }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use super::{Answer, PATIENCE, bearer, free_base, send, until};
+use super::{Answer, Capability, Client, ClientConfig, Operation, PATIENCE, bearer, free_base, send, until};
 use crate::setup::config::{Capacity, NodeConfig, ProtocolKind};
 use crate::setup::keys::{self, Plan};
 use crate::{Daemon, GroupDaemon};
@@ -16,7 +16,7 @@ pub(super) struct Nodes {
     pub(super) running: Vec<Option<Box<dyn Any>>>,
     pub(super) configs: Vec<NodeConfig>,
     pub(super) admin: String,
-    _dir: TempDir,
+    dir: TempDir,
 }
 
 pub(super) fn ordinary(nodes: u16, protocol: ProtocolKind) -> Plan {
@@ -37,7 +37,7 @@ impl Nodes {
         let dir = TempDir::new().unwrap();
         let files: Vec<PathBuf> = keys::generate(dir.path(), &Plan { port: free_base(), ..plan }).unwrap();
         let admin = std::fs::read_to_string(dir.path().join("admin.token")).unwrap().trim().to_owned();
-        let mut nodes = Self { running: Vec::new(), configs: Vec::new(), admin, _dir: dir };
+        let mut nodes = Self { running: Vec::new(), configs: Vec::new(), admin, dir };
         for file in files {
             let mut config = NodeConfig::load_with(file, []).unwrap();
             (config.node.segment_bytes, config.node.allow_faults) = (Some(1 << 20), true);
@@ -74,6 +74,17 @@ impl Nodes {
     /// Sends `line`, such as `GET /kv/x`, with the admin token.
     pub(super) async fn ask(&self, node: usize, line: &str, body: &str) -> Answer {
         send(self.url(node), line, &[bearer(&self.admin)], body.to_owned()).await
+    }
+
+    pub(super) fn client(&self) -> Client {
+        Client::new(&ClientConfig::load(self.dir.path().join("client.toml")).unwrap(), PATIENCE).unwrap()
+    }
+
+    pub(super) fn token(&self, subject: &str, operations: &[Operation], prefixes: &[&str]) -> String {
+        let (operations, prefixes) = (operations.into(), prefixes.iter().map(ToString::to_string).collect());
+        let (subject, cluster) = (subject.into(), self.configs[0].cluster.id);
+        let key = keys::SecretKey::read(&self.dir.path().join("token.key")).unwrap();
+        Capability { subject, operations, prefixes, expires_s: u64::MAX, cluster }.sign(&key)
     }
 
     pub(super) async fn ready(&self, node: usize) {

@@ -1,0 +1,57 @@
+//! What did the applied entries do?
+//!
+//! The log has requests, and the store's history has their effects. A run joins the two, and ends with a whole entry.
+
+use quorumscope_core::entry::Entry;
+use quorumscope_core::machine::kv::{Action, Cursor, Effect, Operation};
+use quorumscope_core::machine::session::Payload;
+use quorumscope_core::types::{LogIndex, Span};
+
+use super::event_loop::EventLoop;
+use crate::node::handle::{Commit, Commits, Compacted};
+use crate::node::protocols::Native;
+
+impl<P: Native> EventLoop<P> {
+    pub(super) fn commits(&self, after: LogIndex) -> Result<Commits, Compacted> {
+        let (log, store, applied) = (self.executor.log(), self.executor.values(), self.executor.applied());
+        if after < log.base().index {
+            return Err(Compacted);
+        }
+        let (mut run, mut cursor) =
+            (Commits { effects: Vec::new(), through: after }, Cursor::after(store.revision_at(after)));
+        if !store.has_revisions() {
+            return Ok(Commits { through: applied.max(after), ..run });
+        }
+        loop {
+            let changes = store.changes("", &cursor, store.revision_at(applied)).map_err(|_| Compacted)?;
+            let mut reach = |revision| {
+                while store.revision_at(run.through) < revision && run.through < applied {
+                    run.through = run.through.next();
+                }
+                run.through
+            };
+            for (change, _) in changes.changes {
+                let entry = log.get(reach(change.revision)).ok_or(Compacted)?;
+                let ttl = matches!(change.effect, Effect::Set(_)).then(|| ttl_of(entry)).flatten();
+                run.effects.push(Commit { index: entry.index, term: entry.term, change, ttl });
+            }
+            let end = store.revision_at(reach(changes.next.0.first().copied().unwrap_or_default()));
+            if changes.next == Cursor::after(end) || changes.next == cursor {
+                return Ok(run);
+            }
+            cursor = changes.next;
+        }
+    }
+}
+
+fn ttl_of(entry: &Entry) -> Option<Span> {
+    let Payload::Command { command, .. } = Payload::decode(&entry.payload)? else { return None };
+    match Operation::decode(&command)? {
+        Operation::SetFor { ttl, .. } => Some(ttl),
+        Operation::Update(update) => match update.action {
+            Action::Set { ttl, .. } => ttl,
+            Action::Delete | Action::Renew { .. } => None,
+        },
+        Operation::Set { .. } | Operation::Get { .. } | Operation::Delete { .. } | Operation::Read { .. } => None,
+    }
+}

@@ -1,0 +1,106 @@
+//! Watches that resume, fall behind, or are too many.
+
+use std::time::Duration;
+
+use quorumscope_core::machine::kv::HISTORY_BYTES;
+use serde_json::Value;
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
+use tokio::net::TcpSocket;
+use tokio::time::timeout;
+
+use super::sorts::{Nodes, ordinary};
+use super::{Cluster, Limits, PATIENCE, until};
+use crate::server::api::MAX_VALUE_BYTES;
+use crate::server::api::client::{ClientError, Effect};
+use crate::setup::config::ProtocolKind;
+use crate::setup::token::{Capability, Operation};
+
+/// Reads an event stream, and only when it is asked to.
+pub(super) struct Reader(Lines<BufReader<tokio::net::TcpStream>>);
+
+impl Reader {
+    /// The error is the status of a refusal.
+    pub(super) async fn open(url: &str, target: &str, token: &str, last: Option<&str>) -> Result<Self, u16> {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.set_recv_buffer_size(64 << 10).unwrap();
+        let mut stream = socket.connect(url.trim_start_matches("http://").parse().unwrap()).await.unwrap();
+        let last = last.map(|id| format!("Last-Event-ID: {id}\r\n")).unwrap_or_default();
+        // HTTP/1.0 has no chunks.
+        let head = format!("GET {target} HTTP/1.0\r\nAuthorization: Bearer {token}\r\n{last}\r\n");
+        stream.write_all(head.as_bytes()).await.unwrap();
+        let mut reader = Self(BufReader::new(stream).lines());
+        let status = reader.line().await.split(' ').nth(1).unwrap().parse().unwrap();
+        if status == 200 { Ok(reader) } else { Err(status) }
+    }
+
+    /// The next event's id and data.
+    pub(super) async fn event(&mut self) -> (String, Value) {
+        let read = async {
+            let mut id = String::new();
+            loop {
+                match self.line().await.split_once(": ") {
+                    Some(("id", text)) => id = text.into(),
+                    Some(("data", data)) => return (id, serde_json::from_str(data).unwrap()),
+                    _ => {}
+                }
+            }
+        };
+        timeout(PATIENCE, read).await.expect("an event comes")
+    }
+
+    async fn line(&mut self) -> String {
+        timeout(PATIENCE, self.0.next_line()).await.unwrap().unwrap().expect("the stream goes on")
+    }
+}
+
+#[tokio::test]
+async fn one_subject_cannot_take_all_streams_and_a_closed_stream_frees_its_place() {
+    let cluster = Cluster::of(1).await;
+    cluster.leader().await;
+    let url =
+        format!("http://{}", cluster.limited(Limits { streams: 3, subject_streams: 2, ..Limits::default() }).await);
+    let open = async |subject: &str, target| {
+        let token = cluster.sign(&Capability { subject: subject.into(), ..cluster.capability(&[Operation::Get], "") });
+        Reader::open(&url, target, &token, None).await
+    };
+    let mut held = vec![open("greedy", "/watch").await.unwrap(), open("greedy", "/raft/commits").await.unwrap()];
+    assert_eq!([open("greedy", "/watch").await.err(), open("greedy", "/raft/commits").await.err()], [Some(429); 2]);
+    held.push(open("second", "/watch").await.unwrap());
+    assert_eq!(open("third", "/watch").await.err(), Some(429));
+    held.remove(0);
+    until(async || open("greedy", "/watch").await.ok()).await;
+}
+
+#[tokio::test]
+async fn a_stalled_watcher_is_dropped_and_gets_410_once_the_history_has_moved_on() {
+    let cluster = Cluster::of(1).await;
+    let mut client = cluster.client();
+    let start = client.set("x", "", None).await.unwrap().revision.unwrap().to_string();
+    let limits = Limits { streams: 1, stall: Duration::from_millis(500), idle: 2 * PATIENCE, ..Limits::default() };
+    let url = format!("http://{}", cluster.limited(limits).await);
+    let _stalled = Reader::open(&url, "/watch", &cluster.admin, Some(&start)).await.unwrap();
+    let value = "v".repeat(MAX_VALUE_BYTES);
+    for key in 0..HISTORY_BYTES / MAX_VALUE_BYTES + 2 {
+        client.set(&key.to_string(), &value, None).await.unwrap();
+    }
+    let again = async || Reader::open(&url, "/watch", &cluster.admin, Some(&start)).await.err();
+    assert_eq!(until(async || again().await.filter(|status| *status != 429)).await, 410);
+    assert!(matches!(client.watch("", Some(&start)).await, Err(ClientError::Compacted(_))));
+}
+
+#[tokio::test]
+async fn the_clients_watch_goes_on_at_another_node() {
+    let mut nodes = Nodes::start(ordinary(3, ProtocolKind::Raft), |_| {}).await;
+    // A new client asks the first node.
+    let (mut watch, mut client) = (nodes.client().watch("k", None).await.unwrap(), nodes.client());
+    for round in 0..2 {
+        let values = [0, 1].map(|count| format!("{round}.{count}"));
+        for value in &values {
+            client.set("k", value, None).await.unwrap();
+        }
+        for value in values {
+            assert_eq!(timeout(PATIENCE, watch.next()).await.unwrap().unwrap().effect, Effect::Set(value.into()));
+        }
+        nodes.running[0] = None;
+    }
+}
