@@ -24,12 +24,7 @@ pub(super) fn around(
     rounds: impl FnOnce(&mut Cluster) -> Report,
 ) -> Report {
     let (tally, moves, groups) = (&Tally::default(), &AtomicUsize::new(0), cluster.plan.shards);
-    // An ordinary cluster takes no watch before its upgrade, so there the watcher names the start of the history.
-    let mut watcher = Watcher::new(cluster, groups.is_none().then(|| "0".into()), seed);
-    eventually("the watch begins", || {
-        watcher.visit(0);
-        watcher.has_begun().then_some(())
-    });
+    let mut watcher = Watcher::new(cluster, seed);
     let pace = Duration::from_millis(if cluster.plan.nodes == 3 { 60 } else { 240 });
     let (report, acknowledged) = thread::scope(|scope| {
         let (_failed, stop) = (Stop(&tally.failed), Stop(&tally.stop));
@@ -37,7 +32,8 @@ pub(super) fn around(
         let raisers: Vec<_> = raisers.map(|raiser| scope.spawn(move || raiser.work(pace))).collect();
         scope.spawn(|| {
             while !tally.stop.load(Relaxed) {
-                watcher.visit(usize::MAX);
+                watcher.visit(if watcher.has_begun() { usize::MAX } else { 0 });
+                tally.watched.store(watcher.has_begun(), Relaxed);
             }
         });
         if let Some(groups) = groups {

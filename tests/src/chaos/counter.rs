@@ -30,6 +30,8 @@ pub(super) struct Tally {
     pub(super) raised: AtomicU64,
     /// Those that got 412.
     pub(super) refused: AtomicU64,
+    /// The watcher has a cursor, so the clients may begin. An ordinary cluster takes no watch before its upgrade.
+    pub(super) watched: AtomicBool,
     /// The clients finish their request and end.
     pub(super) stop: AtomicBool,
     /// The run has failed, so nothing waits for an answer.
@@ -56,7 +58,10 @@ impl<'a> Raiser<'a> {
     /// Returns the changes that the cluster has acknowledged to this client.
     pub(super) fn work(mut self, pace: Duration) -> Vec<Change> {
         let mut changes = Vec::new();
-        while !self.tally.stop.load(Relaxed) && self.raise(&mut changes).is_some() {
+        while !self.tally.stop.load(Relaxed) {
+            if self.tally.watched.load(Relaxed) && self.raise(&mut changes).is_none() {
+                break;
+            }
             sleep(self.draw.up_to(pace * 2));
         }
         changes
@@ -69,18 +74,18 @@ impl<'a> Raiser<'a> {
         let (count, condition) = match (found.status, &found.etag) {
             (404, _) => (0, "If-None-Match: *\r\n".into()),
             (200, Some(tag)) => (count_of(&found.text("value")?), format!("If-Match: {tag}\r\n")),
+            // The node has not applied the upgrade yet.
+            (200, None) => return Some(()),
             _ => panic!("the read of the counter got {found:?}"),
         };
         let value = format!("{} by {}", count + 1, self.id);
         let written = self.write(&format!("PUT /kv/{KEY}"), &condition, &value)?;
-        match (written.status, written.text("code").as_deref()) {
-            (200, _) => self.tally.raised.fetch_add(1, Relaxed),
-            (412, _) => {
+        match written.status {
+            200 => self.tally.raised.fetch_add(1, Relaxed),
+            412 => {
                 self.tally.refused.fetch_add(1, Relaxed);
                 return Some(());
             }
-            // Conditions begin to work with the rolling upgrade.
-            (409, Some("old-format")) => return Some(()),
             _ => panic!("the write of the counter got {written:?}"),
         };
         changes.push(Change { key: KEY.into(), revision: written.revision(), value: Some(value.clone()) });
@@ -112,6 +117,7 @@ impl<'a> Raiser<'a> {
                 return Some(None);
             }
             let leader = match self.connections[self.node].ask_with(request, headers, body) {
+                Ok(reply) if reply.text("code").as_deref() == Some("old-format") => None,
                 Ok(reply) if !reply.is_refusal() && reply.status != 504 => return Some(Some(reply)),
                 other => other.ok().and_then(|reply| cluster::number(&reply.json()["leader"])),
             };

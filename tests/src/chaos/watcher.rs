@@ -44,10 +44,10 @@ pub(super) struct Watcher {
 }
 
 impl Watcher {
-    /// It starts at `cursor`, or without one at the present.
-    pub(super) fn new(cluster: &Cluster, cursor: Option<String>, seed: u64) -> Self {
+    /// It starts at the present of the first node that takes its watch.
+    pub(super) fn new(cluster: &Cluster, seed: u64) -> Self {
         let ports = cluster.nodes().into_iter().map(|node| cluster.site.port + node).collect();
-        Self { ports, token: cluster.token.clone(), cursor, draw: Draw::new(seed), seen: Vec::new(), streams: 0 }
+        Self { ports, token: cluster.token.clone(), cursor: None, draw: Draw::new(seed), seen: Vec::new(), streams: 0 }
     }
 
     /// Whether it knows where to resume.
