@@ -26,6 +26,7 @@ mod status;
 mod streams;
 #[cfg(test)]
 mod tests;
+mod voters;
 
 use std::io;
 use std::sync::Arc;

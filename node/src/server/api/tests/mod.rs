@@ -6,6 +6,7 @@ mod limits;
 mod operations;
 mod recovery;
 mod refusals;
+mod replacement;
 mod sorts;
 mod streams;
 mod telemetry;
