@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::executor::Report;
-use quorumscope_core::machine::kv::{Change, Operation};
+pub use quorumscope_core::machine::kv::FORMAT_KEY;
+use quorumscope_core::machine::kv::{Answer, Change, Operation};
 use quorumscope_core::machine::session::Owner;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::{OperatorAnswer, ReadHow};
@@ -16,6 +17,7 @@ use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Span, Term};
 use tokio::sync::{mpsc, oneshot, watch};
 
+use crate::node::keys::{Found, Look, Numbering};
 use crate::node::observed::Observed;
 use crate::node::propose::{Placed, ProposeError};
 
@@ -24,6 +26,7 @@ use crate::node::propose::{Placed, ProposeError};
 pub struct Handle {
     pub(crate) control: mpsc::Sender<Control>,
     pub(crate) applied: watch::Receiver<LogIndex>,
+    pub(crate) numbering: Arc<Numbering>,
 }
 
 /// A client session (Ongaro's thesis §6.3). The cluster applies each of its request numbers at most once.
@@ -55,6 +58,8 @@ pub struct Executed {
     pub term: Term,
     /// The value that a get found, or that a set or delete replaced.
     pub value: Option<String>,
+    /// The answer to an [`Operation::Update`] or an [`Operation::Read`], in place of the value.
+    pub answer: Option<Answer>,
 }
 
 /// An effect of an applied entry. A refused write and a retry have none.
@@ -101,15 +106,13 @@ pub(crate) enum Control {
     Change(MembershipChange, oneshot::Sender<Option<OperatorAnswer>>),
     Observe(oneshot::Sender<Observed>),
     Report(oneshot::Sender<Report>),
+    Look(Look),
     SetPaused(bool),
     Replica(super::replica::Request),
     Timeout,
     Snapshot,
     Stop,
 }
-
-/// The key whose value is the cluster's disk format. Clients may not use keys that start with its first character.
-pub const FORMAT_KEY: &str = "\0format";
 
 impl Handle {
     /// Executes an operation through the log. Without a session, the node uses one of its own.
@@ -120,12 +123,14 @@ impl Handle {
         self.request(|caller| Control::Execute(operation, session, caller)).await
     }
 
-    /// Reads a key. The Byzantine protocols order every read that is not stale through the log.
+    /// Reads a key as text. [`Self::get`] returns its bytes and its revision.
     ///
     /// # Errors
     /// The node cannot read with this consistency now.
     pub async fn read(&self, key: String, how: ReadHow) -> Result<Executed, ProposeError> {
-        self.request(|caller| Control::Read(key, how, caller)).await
+        let Found { index, term, item } = self.get(key, how).await?;
+        let value = item.map(|item| String::from_utf8_lossy(&item.value).into_owned());
+        Ok(Executed { index, term, value, answer: None })
     }
 
     /// Opens a session. Any node of the cluster accepts its requests.
@@ -222,7 +227,7 @@ impl Handle {
         self.ask(Control::Report).await
     }
 
-    async fn request<T>(&self, control: impl FnOnce(Caller<T>) -> Control) -> Result<T, ProposeError> {
+    pub(super) async fn request<T>(&self, control: impl FnOnce(Caller<T>) -> Control) -> Result<T, ProposeError> {
         self.ask(control).await.ok_or(ProposeError::Stopped)?
     }
 
