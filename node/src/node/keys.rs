@@ -7,8 +7,8 @@
 //! folder waits for the operator, and writes the plain operations until then.
 
 use core::fmt;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use bytes::Bytes;
 use quorumscope_core::machine::kv::{
@@ -65,8 +65,6 @@ pub struct Listed {
 #[derive(Debug, Default)]
 pub(crate) struct Numbering {
     has_revisions: AtomicBool,
-    /// The revision of index 0.
-    origin: AtomicU64,
     /// Held while a request raises the format, so that the others add no entry.
     raising: Mutex<()>,
 }
@@ -119,12 +117,16 @@ impl Handle {
     /// # Errors
     /// The node cannot read with this consistency now.
     pub async fn get(&self, key: String, how: ReadHow) -> Result<Found, ProposeError> {
-        let Executed { index, term, value, answer } = self.request(|caller| Control::Read(key, how, caller)).await?;
-        let item = match answer {
-            Some(Answer::Item(item)) => item,
-            Some(_) | None => value.map(|value| Item { value: value.into(), revision: 0, expires: None }),
-        };
-        Ok(Found { index, term, item })
+        self.request(|caller| Control::Read(key, how, caller)).await.map(found)
+    }
+
+    /// Reads a key through the log.
+    ///
+    /// # Errors
+    /// As for [`Self::execute`].
+    pub async fn get_in_log(&self, key: String, session: Option<InSession>) -> Result<Found, ProposeError> {
+        let operation = if self.upgrade().await? { Operation::Read { key } } else { Operation::Get { key } };
+        self.execute(operation, session).await.map(found)
     }
 
     /// Reads one page of keys, from a state that is at least as fresh as a get's.
@@ -168,18 +170,6 @@ impl Handle {
     #[must_use]
     pub fn remaining(&self, item: &Item) -> Option<Span> {
         item.remaining(Wall(unix_now_us()))
-    }
-
-    /// The cursor after the entry at this index.
-    #[must_use]
-    pub fn cursor_at(&self, index: LogIndex) -> Cursor {
-        Cursor::after(self.numbering.origin.load(Relaxed).saturating_add(index.0.saturating_mul(2)))
-    }
-
-    /// The entry that made the change of this revision.
-    #[must_use]
-    pub fn index_of(&self, revision: u64) -> LogIndex {
-        LogIndex(revision.saturating_sub(self.numbering.origin.load(Relaxed)).div_ceil(2))
     }
 
     /// Raises the format of a new cluster. Returns whether the log takes entries that older releases cannot apply.
@@ -236,7 +226,6 @@ impl View<'_> {
 
 impl Numbering {
     pub(super) fn publish(&self, store: &KeyValue) {
-        self.origin.store(store.revision_at(LogIndex::ZERO), Relaxed);
         self.has_revisions.fetch_or(store.has_revisions(), Relaxed);
     }
 }
@@ -257,6 +246,14 @@ impl<P: Native> EventLoop<P> {
         let mut levels = [self.disk.usage().format].into_iter().chain(members.filter_map(|peer| peer.max_format));
         if levels.any(is_old) { Format::Old } else { Format::Raisable }
     }
+}
+
+fn found(Executed { index, term, value, answer }: Executed) -> Found {
+    let item = match answer {
+        Some(Answer::Item(item)) => item,
+        Some(_) | None => value.map(|value| Item { value: value.into(), revision: 0, expires: None }),
+    };
+    Found { index, term, item }
 }
 
 /// The same update as an operation of the older releases, if they have one.

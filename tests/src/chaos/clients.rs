@@ -136,6 +136,8 @@ impl Client {
                 }
                 // The session has expired.
                 Some(reply) if reply.text("code").as_deref() == Some("no-session") => self.session = None,
+                // The upgrade came between two attempts, and gave the request another form.
+                Some(reply) if doubt && reply.text("code").as_deref() == Some("number-reused") => {}
                 Some(reply) => panic!("`{request}` with {headers:?} got {reply:?}"),
                 None => {}
             }
