@@ -86,6 +86,7 @@ impl Client {
             endpoints: self.endpoints.clone(),
             authorization: self.authorization.clone(),
             tls: self.tls.clone(),
+            ca: self.ca.clone(),
             target: self.target.clone(),
             connection: None,
             session: None,
