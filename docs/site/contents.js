@@ -30,6 +30,7 @@ const sections = {
     "rest",
     "keys",
     "monitoring",
+    "faults",
     "storage",
     "node-performance",
   ),

@@ -37,6 +37,7 @@ pub(crate) fn heavy() -> Plan {
         zones: false,
         hung_disks: 0,
         hangs_on: false,
+        jumps: false,
         settings: Profile::None.settings(),
         attempts: [0; 4],
         classes: [Class::Critical; 4],
@@ -80,7 +81,7 @@ pub(crate) fn forgetful(plan: Plan) -> Plan {
 /// Merges the plans of several rules into one.
 #[must_use]
 pub fn plan_for(rules: &[Rule]) -> Plan {
-    let plans = rules.iter().map(|rule| plan(*rule));
+    let plans = rules.iter().map(|rule| Plan { swaps: false, ..plan(*rule) });
     plans
         .reduce(|one, other| Plan {
             crashes: one.crashes.max(other.crashes),

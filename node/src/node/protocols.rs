@@ -7,7 +7,7 @@ use quorumscope_core::protocols::raft::{self, AllOn, Raft};
 use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft};
 use quorumscope_core::record::{AnyMessage, Recordable};
 use quorumscope_core::replica::epoch::{EpochProof, Epochs};
-use quorumscope_core::types::LogIndex;
+use quorumscope_core::types::{LogIndex, NodeId};
 
 /// A protocol that the native node runs.
 pub(crate) trait Native:
@@ -21,6 +21,9 @@ pub(crate) trait Native:
         None
     }
 
+    /// The voters of the newest configuration that it knows.
+    fn latest_voters(&self) -> &[NodeId];
+
     /// The proofs of all epochs so far, and the members of the current one. Only a Byzantine protocol has epochs.
     fn epochs(&self) -> Option<(&[Arc<EpochProof>], &Membership)> {
         None
@@ -33,6 +36,10 @@ pub(crate) trait Native:
 }
 
 impl Native for Raft<AllOn> {
+    fn latest_voters(&self) -> &[NodeId] {
+        &self.membership().voters
+    }
+
     fn leader_commit(message: &raft::Message) -> Option<LogIndex> {
         if let raft::Message::InstallSnapshot(part) = message {
             return Some(part.meta.index);
@@ -45,15 +52,27 @@ impl Native for Raft<AllOn> {
     }
 }
 
-impl Native for paxos::Paxos<AllOn> {}
+impl Native for paxos::Paxos<AllOn> {
+    fn latest_voters(&self) -> &[NodeId] {
+        &self.membership().voters
+    }
+}
 
 impl Native for Epochs<pbft::Pbft<AllOn>> {
+    fn latest_voters(&self) -> &[NodeId] {
+        &self.members().voters
+    }
+
     fn epochs(&self) -> Option<(&[Arc<EpochProof>], &Membership)> {
         Some((self.proofs(), self.members()))
     }
 }
 
 impl Native for Epochs<hybrid::Hybrid<AllOn>> {
+    fn latest_voters(&self) -> &[NodeId] {
+        &self.members().voters
+    }
+
     fn epochs(&self) -> Option<(&[Arc<EpochProof>], &Membership)> {
         Some((self.proofs(), self.members()))
     }
@@ -61,6 +80,10 @@ impl Native for Epochs<hybrid::Hybrid<AllOn>> {
 
 impl Native for Epochs<hotstuff::HotStuff<AllOn>> {
     const LEADERS_ROTATE: bool = true;
+
+    fn latest_voters(&self) -> &[NodeId] {
+        &self.members().voters
+    }
 
     fn epochs(&self) -> Option<(&[Arc<EpochProof>], &Membership)> {
         Some((self.proofs(), self.members()))

@@ -4,6 +4,7 @@
 //! body begins with the name of its cluster's [`Sort`]. The checksum detects damage. It does not authenticate the file,
 //! and the file is not encrypted. Read `signed` next for the backups of the Byzantine protocols.
 
+pub mod groups;
 mod signed;
 #[cfg(test)]
 mod tests;
@@ -21,6 +22,9 @@ pub use signed::{Trust, Verified};
 
 const MAGIC: &[u8; 8] = b"QSBACKUP";
 const CHECKSUM_BYTES: usize = 32;
+
+/// A restored cluster continues this far above its backup, so that no index that a client saw gets a second meaning.
+pub(crate) const RESTORED_ABOVE: u64 = 1 << 32;
 
 /// What follows the name of the sort. The byte is the file's version for releases that know only the first layout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

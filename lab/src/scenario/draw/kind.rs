@@ -92,13 +92,13 @@ impl Kind {
     }
 
     /// Applies the choices to a scenario.
-    pub(super) fn vary(&self, scenario: &mut Scenario) {
+    pub(super) fn vary(&self, scenario: &mut Scenario, may_swap: bool) {
         scenario.machine.kind = self.machine;
         scenario.machine.session_timeout = self.session_timeout;
         for workload in scenario.clients.iter_mut().filter_map(|client| client.workload.as_mut()) {
             workload.ttl = self.ttl.filter(|_| self.machine == MachineKind::Kv);
             workload.mixed = self.mixed;
-            workload.swaps = self.swaps && self.machine == MachineKind::Kv;
+            workload.swaps = may_swap && self.swaps && self.machine == MachineKind::Kv;
         }
         for client in &mut scenario.clients {
             client.class = if self.mixed { Default::default() } else { client.class };

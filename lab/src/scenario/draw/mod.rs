@@ -5,6 +5,7 @@
 //! be checked. `members` draws membership changes and joining nodes, and the plan (`profile`) sets the number of
 //! faults.
 
+mod clocks;
 pub(super) mod kind;
 mod liars;
 mod members;
@@ -84,6 +85,9 @@ pub fn generate(
         plan,
     };
     draw.faults(scenario.nodes.contains(&spare).then_some(spare));
+    if plan.jumps {
+        draw.clocks(seed);
+    }
     let mut steps = draw.steps;
     // Without learners, a node joins by its promotion alone.
     steps.retain(|step| step.command.as_ref().is_none_or(|command| unsupported(command, protocol).is_none()));
@@ -113,7 +117,7 @@ fn configure(scenario: &mut Scenario, plan: &Plan, drawn: &Kind) {
     scenario.settings = settings.only(protocol);
     scenario.clients = clients(plan);
     if plan.varied {
-        drawn.vary(scenario);
+        drawn.vary(scenario, plan.swaps);
     }
     if !protocol.supports(Feature::EarlyAnswers) {
         let workloads = scenario.clients.iter_mut().filter_map(|client| client.workload.as_mut());

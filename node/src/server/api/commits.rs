@@ -54,7 +54,8 @@ impl Api {
             let through = commits.through;
             Some((commits, (node, through)))
         });
-        Ok(seat.respond(after, stream::iter([first]).chain(rest).flat_map(move |run| stream::iter(events(run, &by)))))
+        let events = stream::iter([first]).chain(rest).flat_map(move |run| stream::iter(events(run, &by)));
+        Ok(seat.respond(self.peers.clone(), after, events))
     }
 }
 

@@ -10,43 +10,16 @@ use serde_json::{Value, json};
 use super::Api;
 use super::body::{self, Response};
 use super::problem::Problem;
+use crate::net::peers::Peers;
+use crate::node::observed::Reading;
+use crate::setup::config::NodeConfig;
 
 impl Api {
     pub(super) async fn status(&self) -> Result<Response, Problem> {
         let epoch = self.context.node.epoch().await.map(|epoch| epoch.number());
-        let (now, config) = (self.observe().await?, &self.context.config);
-        let status = &now.status;
-        let peers = self.context.peers.list().into_iter().map(|peer| {
-            let progress = status.progress.iter().find(|progress| progress.node == peer.node);
-            json!({
-                "node": peer.node.to_string(),
-                "api": peer.api,
-                "connected": peer.connected,
-                "max_format": peer.max_format,
-                "matched": progress.map(|progress| progress.matched),
-            })
-        });
-        let Membership { voters, learners, observers, .. } = &now.members;
-        Ok(body::json(&json!({
-            "node": config.node.id.to_string(),
-            "cluster": format!("{:016x}", config.cluster.id),
-            "protocol": config.cluster.protocol.name(),
-            "role": status.role.name(),
-            "term": status.term,
-            "leader": status.leader.map(|leader| leader.to_string()),
-            "leader_api": status.leader.and_then(|leader| self.context.peers.api_of(leader)),
-            "commit": status.commit,
-            "applied": status.applied,
-            "durable": status.durable,
-            "snapshot_index": now.snapshot_index,
-            "format": self.context.disk.usage().format,
-            "max_format": config.offered_format(),
-            "epoch": epoch,
-            "voters": names(voters),
-            "learners": names(learners),
-            "observers": names(observers),
-            "peers": peers.collect::<Vec<_>>(),
-        })))
+        let mut status = of(&self.config, &self.peers, &self.context.reading(self.observe().await?));
+        status["epoch"] = json!(epoch);
+        Ok(body::json(&status))
     }
 
     pub(super) async fn bft_status(&self) -> Result<Response, Problem> {
@@ -75,6 +48,42 @@ impl Api {
             "convictions": convictions.collect::<Vec<_>>(),
         })))
     }
+}
+
+/// The status of one replica.
+pub(super) fn of(config: &NodeConfig, peers: &Peers, Reading { now, disk, .. }: &Reading) -> Value {
+    let status = &now.status;
+    let others = peers.list().into_iter().map(|peer| {
+        let progress = status.progress.iter().find(|progress| progress.node == peer.node);
+        json!({
+            "node": peer.node.to_string(),
+            "api": peer.api,
+            "connected": peer.connected,
+            "max_format": peer.max_format,
+            "matched": progress.map(|progress| progress.matched),
+        })
+    });
+    let Membership { voters, learners, observers, .. } = &now.members;
+    json!({
+        "node": config.node.id.to_string(),
+        "cluster": format!("{:016x}", config.cluster.id),
+        "protocol": config.cluster.protocol.name(),
+        "role": status.role.name(),
+        "term": status.term,
+        "leader": status.leader.map(|leader| leader.to_string()),
+        "leader_api": status.leader.and_then(|leader| peers.api_of(leader)),
+        "commit": status.commit,
+        "applied": status.applied,
+        "durable": status.durable,
+        "snapshot_index": now.snapshot_index,
+        "format": disk.usage().format,
+        "max_format": config.offered_format(),
+        "epoch": null,
+        "voters": names(voters),
+        "learners": names(learners),
+        "observers": names(observers),
+        "peers": others.collect::<Vec<_>>(),
+    })
 }
 
 pub(super) fn members(members: &Membership) -> Value {

@@ -18,6 +18,7 @@ use serde::Serialize;
 use super::auth;
 use super::body::Response;
 use super::problem::Problem;
+use crate::net::peers::Peers;
 use crate::os::lock;
 use crate::setup::token::Capability;
 
@@ -59,12 +60,17 @@ impl Streams {
 
 impl Seat {
     /// Sends the position `start`, and then `events` until they end or the token expires.
-    pub(super) fn respond(self, start: impl Display, events: impl Stream<Item = Bytes> + Send + 'static) -> Response {
+    pub(super) fn respond(
+        self,
+        peers: Peers,
+        start: impl Display,
+        events: impl Stream<Item = Bytes> + Send + 'static,
+    ) -> Response {
         let events = Box::pin(stream::iter([position(start)]).chain(events));
-        let frames = stream::unfold((self, events), |(seat, mut events)| async {
+        let frames = stream::unfold((self, peers, events), |(seat, peers, mut events)| async {
             let bytes = tokio::time::timeout(KEEP_ALIVE, events.next()).await.unwrap_or(Some(":\n\n".into()))?;
-            auth::check_expiry(&seat.holder).ok()?;
-            Some((Ok(Frame::data(bytes)), (seat, events)))
+            auth::check_expiry(&seat.holder, &peers).ok()?;
+            Some((Ok(Frame::data(bytes)), (seat, peers, events)))
         });
         let mut response = Response::new(Either::Right(StreamBody::new(frames).boxed_unsync()));
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));

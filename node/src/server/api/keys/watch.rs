@@ -44,7 +44,7 @@ impl<S: Backend> Api<S> {
             let end = changes.last().is_none_or(|(_, cursor)| *cursor != next).then(|| streams::position(next));
             stream::iter(changes.into_iter().map(|(change, cursor)| event(&change, &cursor)).chain(end))
         });
-        Ok(seat.respond(start, events))
+        Ok(seat.respond(self.peers.clone(), start, events))
     }
 
     /// A node without a leader may be cut off. It ends a quiet stream, so that the reader turns to another node.

@@ -3,6 +3,7 @@
 //! Any node answers any request. `keys` serves the three kinds of keys, and this file the map. `openapi.json` in this
 //! folder describes both, with the components of an ordinary node's document.
 
+mod admin;
 mod keys;
 
 use std::io;
@@ -39,6 +40,9 @@ pub(super) enum Route {
     Split,
     Move,
     Map,
+    Status,
+    Members,
+    Backup,
 }
 
 const fn keys(request: Request, scope: Scope, path: &'static str) -> Endpoint<Route> {
@@ -68,6 +72,9 @@ const OPERATIONS: &[Endpoint<Route>] = &[
     op("POST", "/shards/split", Route::Split).body(),
     op("POST", "/shards/move", Route::Move).body(),
     op("GET", "/shards", Route::Map),
+    op("GET", "/raft/status", Route::Status),
+    op("POST", "/raft/members", Route::Members).body(),
+    op("GET", "/raft/backup", Route::Backup),
 ];
 
 static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
@@ -79,6 +86,9 @@ static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
         }
     }
     for path in ["/health", "/ready", "/metrics", "/openapi.json", "/faults"] {
+        document["paths"][path] = shared["paths"][path].take();
+    }
+    for path in ["/raft/status", "/raft/members", "/raft/backup"] {
         document["paths"][path] = shared["paths"][path].take();
     }
     for name in ["Changed", "Shards"] {
@@ -148,6 +158,16 @@ impl Routes for Shards {
                 api.map().await
             }
             Route::Map => api.map().await,
+            Route::Status => Box::pin(api.status()).await,
+            Route::Members | Route::Backup => {
+                let by = capability()?;
+                auth::permit(&by, Operation::Admin, "")?;
+                let answer = match route {
+                    Route::Members => Box::pin(api.change(body)).await,
+                    _ => Box::pin(api.backup()).await,
+                };
+                shell::audit(&by, route, answer)
+            }
         }
     }
 
@@ -256,7 +276,7 @@ impl From<Failed> for Problem {
             Failed::NoLeader => Self::unavailable("no-leader", "this node reaches no leader of the group; try again"),
             Failed::Moving => Self::unavailable("moving", "the key's range is moving; try again"),
             Failed::Overloaded => ProposeError::Overloaded.into(),
-            Failed::DiskFull => Self::unavailable("disk-full", "the leader's disk is nearly full; free space"),
+            Failed::DiskFull => Self::unavailable("disk-full", "a disk is nearly full; free space, or delete keys"),
             Failed::Stopped => Self::stopped(),
             Failed::Unknown => ProposeError::TimedOut.into(),
             Failed::OldFormat => {

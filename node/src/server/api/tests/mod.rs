@@ -1,12 +1,14 @@
 //! Tests of the API against real daemons in this process, and the cluster that they share.
 
 mod attempts;
+mod full;
 mod keys;
 mod limits;
 mod operations;
 mod recovery;
 mod refusals;
 mod replacement;
+mod revisions;
 mod sorts;
 mod streams;
 mod telemetry;
