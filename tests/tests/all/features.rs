@@ -75,7 +75,7 @@ fn honest(scenario: &mut Scenario) {
     scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Byzantine { .. })));
 }
 
-const CASES: [Case; 74] = [
+const CASES: [Case; 75] = [
     ("late-heartbeat", "followers that keep what follows", |scenario| {
         scenario.rules_off.push(Rule::KeepMatchingSuffix);
     }),

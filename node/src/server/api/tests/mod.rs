@@ -2,7 +2,6 @@
 
 mod attempts;
 mod full;
-mod keys;
 mod limits;
 mod operations;
 mod recovery;
@@ -12,6 +11,7 @@ mod revisions;
 mod sorts;
 mod streams;
 mod telemetry;
+mod values;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
@@ -31,7 +31,7 @@ use crate::net::peers::Peers;
 use crate::node::handle::Handle;
 use crate::server::daemon::Daemon;
 use crate::setup::config::{ClientConfig, NodeConfig, ProtocolKind};
-use crate::setup::keys::{Plan, SecretKey, generate};
+use crate::setup::keys::{self, Plan, SecretKey};
 use crate::setup::token::{Capability, Operation};
 use crate::storage::disk::Disk;
 
@@ -60,7 +60,7 @@ impl Cluster {
 
     async fn start(nodes: u16, protocol: ProtocolKind, adjust: impl Fn(&mut NodeConfig)) -> Self {
         let dir = TempDir::new().unwrap();
-        let files = generate(dir.path(), &Plan { nodes, protocol, port: free_base(), ..Plan::default() });
+        let files = keys::generate(dir.path(), &Plan { nodes, protocol, port: free_base(), ..Plan::default() });
         let admin = std::fs::read_to_string(dir.path().join("admin.token")).unwrap().trim().to_owned();
         let mut cluster = Self { daemons: Vec::new(), configs: Vec::new(), admin, dir };
         for file in files.unwrap() {

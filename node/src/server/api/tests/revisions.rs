@@ -75,7 +75,8 @@ async fn two_restores_of_one_backup_hand_out_rising_revisions() {
         assert!(revision > highest, "{revision} follows {highest}");
         let last = daemon.node().update(Update::delete("x"), None).await.unwrap();
         let Written::Done { revision, .. } = last.written else { panic!("{last:?}") };
-        assert_eq!(daemon.node().index_of(revision), last.index);
+        let run = daemon.node().commits_after(last.index.previous()).await.unwrap().unwrap();
+        assert_eq!((run.effects[0].index, run.effects[0].change.revision), (last.index, revision));
         let stale = daemon.node().check_cursor(&Cursor::after(highest)).await;
         assert!(matches!(stale, Some(Err(WatchError::Gone { .. }))));
         highest = revision;
