@@ -70,6 +70,10 @@ impl Table {
         queued
     }
 
+    pub(super) fn is_linked(&self, node: NodeId) -> bool {
+        !self.cut.contains(&node) && self.peers.get(&node).is_some_and(|peer| peer.link().is_some())
+    }
+
     pub(super) fn ping_all(&self) {
         self.peers.values().filter_map(Peer::link).for_each(|link| link.ping());
     }
