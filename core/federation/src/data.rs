@@ -13,6 +13,7 @@
 
 mod load;
 mod mail;
+mod requests;
 
 use core::ops::Bound::{Excluded, Unbounded};
 use std::collections::{BTreeMap, BTreeSet};
@@ -119,7 +120,7 @@ pub enum Outcome {
     Fenced,
     /// The host's state is not the end of the history, or no effect has had the device's number.
     Diverged,
-    /// The client has sent a later request since, or the effect has run.
+    /// The client has sent a later request since, or another under this number, or the effect has run.
     Outdated,
     /// The request may have run in a session that has expired. The history ends with this record.
     Expired(Seq),
@@ -163,6 +164,8 @@ struct History {
     epoch: Epoch,
     stored: Stored,
     sessions: BTreeMap<ClientId, Receipt>,
+    #[serde(skip)]
+    requests: requests::Requests,
     /// The last record of an effect. It answers the repetition of that record, and it never expires.
     effect: Option<Receipt>,
     /// The latest record whose session has expired.
@@ -190,7 +193,7 @@ impl History {
         limits: Limits,
         rules: Rules,
     ) -> Outcome {
-        let Record { seq, client, number, seen, mut change, mut answer, mut effects, .. } = record;
+        let Record { seq, client, number, seen, request, mut change, mut answer, mut effects, .. } = record;
         if !rules.on(Rule::EffectsWithRecord) {
             mail.post((agent, epoch, seq), core::mem::take(&mut effects));
         }
@@ -208,6 +211,9 @@ impl History {
             }
         } else {
             match self.sessions.get(&client).filter(|last| last.epoch == epoch || rules.on(Rule::ClientsSession)) {
+                Some(last) if last.number == number && self.requests.differs(client, &request) => {
+                    return Outcome::Outdated;
+                }
                 Some(last) if last.number == number => return Outcome::Recorded(last.clone()),
                 Some(last) if last.number > number => return Outcome::Outdated,
                 None if seen < self.expired && rules.on(Rule::ExpireSafely) => {
@@ -233,12 +239,16 @@ impl History {
         let receipt = Receipt { number, epoch, seq, answer };
         match client {
             MAILBOX => self.effect = Some(receipt.clone()),
-            _ => drop(self.sessions.insert(client, receipt.clone())),
+            _ => {
+                self.sessions.insert(client, receipt.clone());
+                self.requests.remember(client, &request);
+            }
         }
         if self.sessions.len() > limits.sessions
             && let Some((seq, oldest)) = self.sessions.iter().map(|(client, last)| (last.seq, *client)).min()
         {
             self.sessions.remove(&oldest);
+            self.requests.forget(oldest);
             self.expired = seq;
         }
         Outcome::Recorded(receipt)
@@ -415,11 +425,15 @@ impl Machine for DataGroup {
     }
 
     fn snapshot(&self, _ranges: Option<&[u64]>) -> (Digest, Bytes) {
-        (self.digest(), encode(&(&self.histories, &self.refused, &self.mail)))
+        let requests: Vec<_> = self.histories.values().map(|history| &history.requests).collect();
+        (self.digest(), encode(&(&self.histories, &self.refused, &self.mail, requests)))
     }
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
-        (self.histories, self.refused, self.mail) = decode(&snapshot.data).ok_or(NotAState)?;
+        let (state, rest) = postcard::take_from_bytes(&snapshot.data).map_err(|_| NotAState)?;
+        let requests: Vec<_> = if rest.is_empty() { Vec::new() } else { decode(rest).ok_or(NotAState)? };
+        (self.histories, self.refused, self.mail) = state;
+        self.histories.values_mut().zip(requests).for_each(|(history, requests)| history.requests = requests);
         Ok(())
     }
 }

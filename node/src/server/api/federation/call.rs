@@ -122,9 +122,10 @@ impl Api {
                     "the session has expired, and the request may have run; begin anew from the agent's record";
                 Err(Problem::new(StatusCode::GONE, "session-expired", detail))
             }
-            Reply::Outdated => {
-                Err(Problem::conflict("forgotten", "the session has run a later request; use a higher number"))
-            }
+            Reply::Outdated => Err(Problem::conflict(
+                "forgotten",
+                "the session has run another request with this or a higher number; use a higher one",
+            )),
             Reply::TooLarge => Err(Problem::too_large("a request", MAX_MESSAGE_BYTES)),
             Reply::Overloaded | Reply::Elsewhere(_) => Err(Problem::busy("too many requests wait for this agent")),
         }

@@ -1,0 +1,79 @@
+//! Which request does a session's receipt answer?
+//!
+//! A number that is used again for other bytes must not get the stored answer. Older releases kept no fingerprints.
+//! So they follow the older state in a snapshot, and no digest covers them. They choose between two answers, and
+//! neither changes the state.
+
+use core::hash::{Hash, Hasher};
+use std::collections::BTreeMap;
+
+use quorumscope_core::types::{ClientId, Digest};
+
+use crate::types::digest;
+
+/// The fingerprint of each session's last request.
+#[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
+pub(super) struct Requests(BTreeMap<ClientId, Digest>);
+
+impl Hash for Requests {
+    fn hash<H: Hasher>(&self, _state: &mut H) {}
+}
+
+impl Requests {
+    pub(super) fn remember(&mut self, client: ClientId, request: &[u8]) {
+        self.0.insert(client, digest(&request));
+    }
+
+    pub(super) fn forget(&mut self, client: ClientId) {
+        self.0.remove(&client);
+    }
+
+    /// Whether the client's last request is known to be another one.
+    pub(super) fn differs(&self, client: ClientId, request: &[u8]) -> bool {
+        self.0.get(&client).is_some_and(|last| *last != digest(&request))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use quorumscope_core::executor::Machine as _;
+    use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
+    use quorumscope_core::types::{NodeId, RequestNumber};
+
+    use super::*;
+    use crate::agent::Change;
+    use crate::data::{Command, DataGroup, Operation, Outcome, Record};
+    use crate::types::{AgentId, Epoch, Seq, encode};
+
+    fn append(group: &mut DataGroup, request: &'static str) -> Outcome {
+        let record = Record {
+            seq: Seq(1),
+            before: Digest(0),
+            client: ClientId(7),
+            number: RequestNumber(1),
+            seen: Seq(0),
+            request: request.into(),
+            change: Change::default(),
+            answer: Ok(Bytes::new()),
+            effects: Vec::new(),
+        };
+        group.execute(NodeId(1), Command { agent: AgentId(1), epoch: Epoch(0), operation: Operation::Append(record) })
+    }
+
+    fn restored(data: Bytes) -> DataGroup {
+        let mut group = DataGroup::default();
+        group.restore(&Snapshot { meta: SnapshotMeta::default(), data }).expect("a state of the data group");
+        group
+    }
+
+    #[test]
+    fn a_number_answers_only_its_first_request_and_an_older_snapshot_still_loads() {
+        let mut group = DataGroup::default();
+        let first = append(&mut group, "+wash");
+        let mut older = restored(encode(&(&group.histories, &group.refused, &group.mail)));
+        assert_eq!((older.digest(), append(&mut older, "+wash")), (group.digest(), first.clone()));
+        let mut group = restored(group.snapshot(None).1);
+        assert_eq!([append(&mut group, "+dry"), append(&mut group, "+wash")], [Outcome::Outdated, first]);
+    }
+}
