@@ -38,6 +38,7 @@ impl Requests {
 mod tests {
     use bytes::Bytes;
     use quorumscope_core::executor::Machine as _;
+    use quorumscope_core::membership::Membership;
     use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
     use quorumscope_core::types::{NodeId, RequestNumber};
 
@@ -63,7 +64,9 @@ mod tests {
 
     fn restored(data: Bytes) -> DataGroup {
         let mut group = DataGroup::default();
-        group.restore(&Snapshot { meta: SnapshotMeta::default(), data }).expect("a state of the data group");
+        let (index, term, log_time, digest, subscription) = Default::default();
+        let meta = SnapshotMeta { index, term, log_time, membership: Membership::of(vec![NodeId(1)]), digest, subscription };
+        group.restore(&Snapshot { meta, data }).expect("a state of the data group");
         group
     }
 
