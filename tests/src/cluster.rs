@@ -72,6 +72,8 @@ pub struct Cluster {
     pub plan: Plan,
     /// The administrator's token.
     pub token: String,
+    /// Further variables for the process of each node.
+    pub environment: BTreeMap<u16, Vec<(&'static str, PathBuf)>>,
     processes: BTreeMap<u16, Process>,
     paused: Option<u16>,
     /// The folder and the ports.
@@ -80,9 +82,16 @@ pub struct Cluster {
 
 impl Cluster {
     /// Generates keys and configuration, for a backup if one is given. It formats and starts nothing.
-    fn generate(plan: Plan, backup: Option<&Path>) -> Self {
+    pub fn generate(plan: Plan, backup: Option<&Path>) -> Self {
         let site = Site::new(&plan.parent);
-        let mut cluster = Self { plan, token: String::new(), processes: BTreeMap::new(), paused: None, site };
+        let mut cluster = Self {
+            plan,
+            token: String::new(),
+            environment: BTreeMap::new(),
+            processes: BTreeMap::new(),
+            paused: None,
+            site,
+        };
         let (Plan { nodes, protocol, .. }, port) = (&cluster.plan, cluster.site.port);
         let mut command = format!("keys generate --dir cluster --nodes {nodes} --protocol {protocol} --port {port}");
         command.extend(cluster.plan.federation.as_ref().map(|options| format!(" --federation {}", options.trim())));
@@ -91,6 +100,12 @@ impl Cluster {
         if let Some(backup) = backup {
             std::fs::copy(backup, cluster.site.folder.join("backup")).expect("the backup is a file");
             command.push_str(" --backup backup");
+            if !matches!(cluster.plan.protocol.as_str(), "raft" | "paxos") {
+                let signers =
+                    std::fs::copy(backup.with_file_name("cluster/cluster.toml"), cluster.site.folder.join("old.toml"));
+                signers.expect("a signed backup lies in the folder of its cluster");
+                command.push_str(" --trust old.toml");
+            }
         }
         cluster.run(&command);
         let token = std::fs::read_to_string(cluster.site.folder.join("cluster/admin.token"));
@@ -161,6 +176,7 @@ impl Cluster {
     /// Starts a node without waiting for it.
     pub fn start(&mut self, node: u16) {
         let mut command = self.command(&format!("node --config cluster/n{node}/node.toml"));
+        command.envs(self.environment.get(&node).cloned().unwrap_or_default());
         let replaced = self.processes.insert(node, Process::start(&mut command, &self.site.log(node)));
         assert!(replaced.is_none(), "n{node} was running already");
     }
@@ -264,15 +280,22 @@ impl Cluster {
     }
 
     /// Waits until a majority of the awake nodes names one of them as leader. HotStuff changes its leader with every
-    /// view and its nodes are often a view apart, so there one node's word is enough.
+    /// view and its nodes are often a view apart, so there one node's word is enough. On shards it is the global group's.
     pub fn leader(&self) -> u16 {
         eventually("a majority names a leader", || {
             let awake = self.awake();
-            let named: Vec<_> = awake.iter().filter_map(|node| number(&self.status(*node)?["leader"])).collect();
+            let named: Vec<_> = awake.iter().filter_map(|node| self.leader_at(*node)).collect();
             let votes = |node: u16| named.iter().filter(|leader| **leader == node).count();
             let needed = if self.plan.protocol == "hotstuff" { 1 } else { awake.len() / 2 + 1 };
             awake.iter().copied().filter(|node| votes(*node) >= needed).max_by_key(|node| votes(*node))
         })
+    }
+
+    fn leader_at(&self, node: u16) -> Option<u16> {
+        match self.plan.shards {
+            None => number(&self.status(node)?["leader"]),
+            Some(_) => number(&self.connect(node, ATTEMPT).ask("GET /shards", "").ok()?.json()["groups"][0]["leader"]),
+        }
     }
 
     /// Replaces a node's injected faults.
@@ -296,7 +319,7 @@ impl Cluster {
     pub fn set(&self, key: &str, value: &str) -> u64 {
         let reply = self.insist(&format!("PUT /kv/{key}"), "", value);
         assert_eq!(reply.status, 200, "{reply:?}");
-        reply.json()["index"].as_u64().expect("a write has an index")
+        reply.json()["index"].as_u64().or(reply.revision()).expect("a write has an index, or on shards a revision")
     }
 
     /// Reads a key linearizably.
@@ -311,8 +334,10 @@ impl Cluster {
     pub fn assert_holds(&mut self, node: u16, index: u64, pairs: &[(String, String)]) {
         self.await_applied(node, index);
         let mut connection = self.connect(node, PATIENCE);
+        // A sharded node answers a linearizable read from its own state.
+        let query = if self.plan.shards.is_some() { "" } else { "?consistency=stale" };
         for (key, value) in pairs {
-            let request = format!("GET /kv/{key}?consistency=stale");
+            let request = format!("GET /kv/{key}{query}");
             let reply = eventually(&format!("n{node} answers `{request}`"), || {
                 connection.ask(&request, "").ok().filter(|reply| !reply.is_refusal())
             });

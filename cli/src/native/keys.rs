@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use quorumscope_core::types::NodeId;
+use quorumscope_node::backup::groups::Saved;
 use quorumscope_node::backup::{self, Trust, Verified};
 use quorumscope_node::config::{Capacity, NodeConfig, ProtocolKind, Regions, parse_duration};
 use quorumscope_node::keys::{self, KeysError, Plan};
@@ -147,6 +148,11 @@ impl Shape {
         let bytes = std::fs::read(file).map_err(|error| Failure::reading(file, &error))?;
         let refused = |error| Failure::input(format!("{}: {error}", file.display()));
         backup::check_sort(&bytes, sort).map_err(refused)?;
+        if let Some(saved) = Saved::decode(&bytes).map_err(refused)? {
+            let fits = saved.check_shape(self.shards, &Regions(self.regions.clone()));
+            fits.map_err(|problem| Failure::input(format!("{}: {problem}", file.display())))?;
+            eprintln!("{} holds {saved}", file.display());
+        }
         let trust = self.trust.as_deref().map(Trust::load).transpose();
         let voters = (!self.voters.is_empty()).then(|| self.voters.clone());
         let trust = trust.map_err(|error| Failure::input(error.to_string()))?.map(|trust| Trust { voters, ..trust });

@@ -28,7 +28,7 @@ pub enum Profile {
     Light,
     /// All kinds of faults.
     Heavy,
-    /// All kinds of faults, and Byzantine nodes.
+    /// All kinds of faults but jumps of wall clocks, and Byzantine nodes.
     Byzantine,
 }
 
@@ -99,14 +99,16 @@ impl Profile {
                 zones: true,
                 drifts: 2,
                 skews: 1,
+                jumps: true,
                 transfers: 2,
                 reads: MIXED_READS,
                 attempts: [0, 0, 2, 0],
                 classes: [Class::Critical, Class::Critical, Class::Critical, Class::Relaxed],
                 varied: true,
+                swaps: true,
                 ..calm
             },
-            Self::Byzantine => Plan { liars: Liars::UpToFaulty, ..Self::Heavy.plan() },
+            Self::Byzantine => Plan { liars: Liars::UpToFaulty, jumps: false, ..Self::Heavy.plan() },
         }
     }
 }
@@ -190,6 +192,8 @@ pub struct Plan {
     pub drift_ppm: u32,
     /// Clocks that jump forward.
     pub skews: u32,
+    /// Whether wall clocks jump by hours, or all nodes are down for days, in half of the seeds.
+    pub jumps: bool,
     /// Election timers that are forced to fire.
     pub timeouts: u32,
     /// Requests to transfer leadership.
@@ -207,6 +211,8 @@ pub struct Plan {
     pub signer: Scheme,
     /// Whether the machine, sessions, times to live, classes, message limits and snapshot triggers vary by seed.
     pub varied: bool,
+    /// Whether the clients compare and swap in half of the varied runs of the key-value store.
+    pub swaps: bool,
     /// How many nodes lie.
     pub liars: Liars,
     /// The tricks of all liars. If this is empty, each liar draws its own.
@@ -301,6 +307,7 @@ impl Default for Plan {
             drifts: 0,
             drift_ppm: 20_000,
             skews: 0,
+            jumps: false,
             timeouts: 0,
             transfers: 0,
             reads: [None; 4],
@@ -309,6 +316,7 @@ impl Default for Plan {
             settings: Profile::None.settings(),
             signer: Scheme::Cheap,
             varied: false,
+            swaps: false,
             liars: Liars::None,
             tricks: Vec::new(),
             rules_off: Vec::new(),

@@ -7,7 +7,7 @@
 
 mod active_faults;
 mod any_subject;
-mod client;
+pub(crate) mod client;
 mod count;
 mod coverage;
 mod epochs;
@@ -26,6 +26,7 @@ mod snapshot;
 mod subject;
 #[cfg(test)]
 mod tests;
+mod time;
 mod transit;
 mod trust;
 mod watch;

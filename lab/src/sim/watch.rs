@@ -198,6 +198,7 @@ impl<P: Subject> World<P> {
             self.coverage.commits += 1;
             Arc::make_mut(&mut self.decided).insert(index, term);
             self.recorder.emit(stamp, || Body::Decided { index, term });
+            self.watch_log_time(index, cause);
             for judged in self.early.committed(index, &*self.checks) {
                 self.judge_early(judged, cause);
             }
@@ -250,6 +251,9 @@ impl<P: Subject> World<P> {
                 self.history.answer(self.now, client, number, value.as_deref());
             }
             (Verdict::Ok, Some(Answer::Refused(_))) => self.history.answer(self.now, client, number, None),
+            (Verdict::Ok, Some(answer @ (Answer::Written { .. } | Answer::Item(_)))) => {
+                self.history.answer_with(self.now, client, number, answer.clone());
+            }
             (Verdict::Failed, _) => self.history.refuse(client, number),
             (Verdict::Ok, Some(Answer::Malformed) | None) | (Verdict::Unknown | Verdict::Early, _) => {}
         }

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_core::client::request::Bundle;
-use quorumscope_core::entry::{EntryKind, Proposal};
-use quorumscope_core::machine::kv::Operation;
-use quorumscope_core::machine::session::{Payload, Sessions};
+use quorumscope_core::entry::Proposal;
+use quorumscope_core::machine::kv::{Answer, Operation};
+use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::protocol::{Outcome, ReadHow};
 use quorumscope_core::record::Body;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
@@ -18,7 +18,8 @@ use tokio::sync::oneshot;
 
 use super::event_loop::EventLoop;
 use crate::node::gateway::Finished;
-use crate::node::handle::{Caller, Commit, Commits, Compacted, Control, Executed, FORMAT_KEY, InSession};
+use crate::node::handle::{Caller, Control, Executed, FORMAT_KEY, InSession};
+use crate::node::keys::Format;
 use crate::node::observed::{Counters, Observed};
 use crate::node::propose::ProposeError;
 use crate::node::protocols::Native;
@@ -26,10 +27,7 @@ use crate::node::protocols::Native;
 /// The node refuses sets once a snapshot is this large. A follower accepts snapshots of up to twice this size.
 pub(crate) const STATE_QUOTA_BYTES: u32 = 1 << 30;
 
-/// A node that is full makes a snapshot this often, if it has applied anything.
-const RELIEF_EVERY: Span = Span::from_secs(2);
-
-/// A bundle or a run of commits takes no more commands beyond this many bytes.
+/// A bundle takes no more commands beyond this many bytes.
 const RUN_BYTES: usize = 1 << 20;
 
 impl<P: Native> EventLoop<P> {
@@ -39,6 +37,9 @@ impl<P: Native> EventLoop<P> {
         match control {
             Control::Execute(operation, session, caller) => self.execute(now, &operation, session, caller),
             Control::Read(key, how, caller) => self.read(now, key, how, caller),
+            Control::OpenSession(_, caller) if self.is_stalled() => drop(caller.send(Err(ProposeError::DiskFull))),
+            Control::CloseSession(_, caller) if self.is_stalled() => drop(caller.send(Err(ProposeError::DiskFull))),
+            Control::Propose(_, caller) if self.is_stalled() => drop(caller.send(Err(ProposeError::DiskFull))),
             Control::OpenSession(owner, caller) => match self.refusal() {
                 Some(why) => drop(caller.send(Err(why))),
                 None => self.gateway.open_session(now, owner, caller),
@@ -58,6 +59,7 @@ impl<P: Native> EventLoop<P> {
             Control::State(answer) => self.back_up(answer),
             Control::Observe(answer) => drop(answer.send(self.observe(now))),
             Control::Report(answer) => drop(answer.send(self.executor.report())),
+            Control::Look(look) => self.on_look(look),
             Control::SetPaused(paused) => self.set_paused(paused),
             Control::Replica(request) => self.on_replica_request(request),
             Control::Stop => self.begin_to_stop(),
@@ -77,7 +79,7 @@ impl<P: Native> EventLoop<P> {
     }
 
     /// Why the node takes no request now.
-    fn refusal(&self) -> Option<ProposeError> {
+    pub(super) fn refusal(&self) -> Option<ProposeError> {
         match self.executor.broken() {
             Some(_) => Some(self.why_over()),
             None if self.is_leaving() => Some(ProposeError::NotLeader { leader: self.other_leader() }),
@@ -88,14 +90,14 @@ impl<P: Native> EventLoop<P> {
 
     fn execute(&mut self, now: Mono, operation: &Operation, session: Option<InSession>, caller: Caller<Executed>) {
         self.monitor.counters.submitted += 1;
-        let adds = matches!(operation, Operation::Set { .. } | Operation::SetFor { .. });
-        let full = (adds && self.is_full() && operation.key() != FORMAT_KEY).then_some(ProposeError::DiskFull);
-        match self.refusal().or(full) {
+        let (adds, command) = (operation.adds_data() && operation.key() != FORMAT_KEY, operation.encode());
+        let is_full = || self.is_stalled() || adds && !self.admits(command.len());
+        match self.refusal().or_else(|| is_full().then_some(ProposeError::DiskFull)) {
             Some(why) => {
                 self.monitor.counters.rejected += 1;
                 drop(caller.send(Err(why)));
             }
-            None => self.gateway.execute(now, operation.encode(), session, caller),
+            None => self.gateway.execute(now, command, session, caller),
         }
     }
 
@@ -103,12 +105,15 @@ impl<P: Native> EventLoop<P> {
         match (self.refusal(), how) {
             (Some(why), _) => drop(caller.send(Err(why))),
             (None, ReadHow::Stale) => {
-                let (index, value) = (self.executor.applied(), self.executor.values().get(&key).map(str::to_owned));
+                let (index, answer) = (self.executor.applied(), Some(Answer::Item(self.executor.values().item(&key))));
                 let term = self.executor.log().term_at(index).unwrap_or_default();
                 self.monitor.counters.reads += 1;
-                drop(caller.send(Ok(Executed { index, term, value })));
+                drop(caller.send(Ok(Executed { index, term, value: None, answer })));
             }
-            (None, _) if self.signer.is_some() => self.execute(now, &Operation::Get { key }, None, caller),
+            (None, _) if self.signer.is_some() => {
+                let read = if self.format() == Format::Old { Operation::Get { key } } else { Operation::Read { key } };
+                self.execute(now, &read, None, caller);
+            }
             (None, how) => self.gateway.read(now, key, how, caller),
         }
     }
@@ -154,11 +159,9 @@ impl<P: Native> EventLoop<P> {
     pub(super) fn sweep(&mut self, now: Mono) {
         self.gateway.expire(now);
         self.share_keys(now);
-        // Only a snapshot frees the log, and shows that deletes have shrunk the state.
+        self.tend_disk(now);
         let is_long = |limit| self.executor.log().bytes_after(self.snapshot_index()) > limit;
-        let relieves = self.is_full() && now >= self.work.next_relief;
-        if !self.work.snapshotting && (relieves || self.log_limit.is_some_and(is_long)) {
-            self.work.next_relief = now + RELIEF_EVERY;
+        if !self.work.snapshotting && self.log_limit.is_some_and(is_long) {
             self.executor.on_snapshot_asked();
         }
         self.work.image.take_if(|(made, image)| *made + image_lifetime(image.get()) < now);
@@ -191,29 +194,6 @@ impl<P: Native> EventLoop<P> {
         self.executor.outbox().answers = answers;
     }
 
-    fn commits(&self, after: LogIndex) -> Result<Commits, Compacted> {
-        let (log, mut bytes) = (self.executor.log(), 0);
-        if after < log.base().index {
-            return Err(Compacted { base: log.base().index });
-        }
-        let mut run = Commits { commands: Vec::new(), through: after };
-        while run.through < self.executor.applied()
-            && bytes < RUN_BYTES
-            && let Some(entry) = log.get(run.through.next())
-        {
-            (run.through, bytes) = (entry.index, bytes + entry.payload.len() + 64);
-            if entry.kind == EntryKind::Command
-                && let Some(Payload::Command { command, .. }) = Payload::decode(&entry.payload)
-                && let Some(operation) = Operation::decode(&command)
-                && !matches!(operation, Operation::Get { .. })
-                && operation.key() != FORMAT_KEY
-            {
-                run.commands.push(Commit { index: entry.index, term: entry.term, operation });
-            }
-        }
-        Ok(run)
-    }
-
     /// Makes one backup at a time, because each takes as much memory as the state.
     fn back_up(&mut self, answer: oneshot::Sender<Arc<Snapshot>>) {
         let Some(meta) = self.executor.applied_meta().filter(|_| Arc::strong_count(&self.work.backup) == 1) else {
@@ -231,11 +211,11 @@ impl<P: Native> EventLoop<P> {
         });
     }
 
-    fn is_full(&self) -> bool {
-        !self.disk.has_room() || self.snapshot_bytes() > STATE_QUOTA_BYTES.into()
+    pub(super) fn is_over_quota(&self) -> bool {
+        self.snapshot_bytes() > STATE_QUOTA_BYTES.into()
     }
 
-    fn snapshot_index(&self) -> LogIndex {
+    pub(super) fn snapshot_index(&self) -> LogIndex {
         self.executor.snapshot().map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index)
     }
 
@@ -246,7 +226,7 @@ impl<P: Native> EventLoop<P> {
     fn observe(&self, now: Mono) -> Observed {
         let counters = Counters { forged: self.executor.forged(), ..self.monitor.counters.clone() };
         let of = Observed::of(&self.executor, self.work.target, self.gateway.len(), self.writer.wait(now), counters);
-        Observed { members: self.members().clone(), ..of }
+        Observed { members: self.members().clone(), full_peers: self.rooms.full_peers(), ..of }
     }
 }
 

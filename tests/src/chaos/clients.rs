@@ -122,7 +122,9 @@ impl Client {
             Operation::Set { key, value } => (format!("PUT /kv/{key}"), value.clone()),
             Operation::Delete { key } => (format!("DELETE /kv/{key}"), String::new()),
             Operation::Get { key } => (format!("GET /kv/{key}?consistency={}", self.style.reads), String::new()),
-            Operation::SetFor { .. } => unreachable!("the clients set no time to live"),
+            Operation::SetFor { .. } | Operation::Update(_) | Operation::Read { .. } => {
+                unreachable!("these clients use the plain operations")
+            }
         };
         let reads = matches!(operation, Operation::Get { .. });
         let headers = if reads { String::new() } else { self.next_write(node) };
@@ -134,6 +136,8 @@ impl Client {
                 }
                 // The session has expired.
                 Some(reply) if reply.text("code").as_deref() == Some("no-session") => self.session = None,
+                // The upgrade came between two attempts, and gave the request another form.
+                Some(reply) if doubt && reply.text("code").as_deref() == Some("number-reused") => {}
                 Some(reply) => panic!("`{request}` with {headers:?} got {reply:?}"),
                 None => {}
             }
@@ -210,7 +214,7 @@ impl UniqueWrites {
             match connection.ask(&format!("PUT /kv/{key}"), &value_of(&key)) {
                 Ok(reply) if reply.status == 200 => {
                     assert_eq!(reply.text("previous"), None, "the cluster applied the write of {key} twice");
-                    let index = reply.json()["index"].as_u64().expect("a write has an index");
+                    let index = reply.json()["index"].as_u64().or(reply.revision()).expect("a write has an index");
                     let mut acknowledged = lock(&self.acknowledged);
                     acknowledged.push(Acknowledged { key, index, began, ended: Instant::now() });
                 }

@@ -3,6 +3,7 @@
 //! Any node answers any request. `keys` serves the three kinds of keys, and this file the map. `openapi.json` in this
 //! folder describes both, with the components of an ordinary node's document.
 
+mod admin;
 mod keys;
 
 use std::io;
@@ -20,11 +21,11 @@ use super::body::{self, Response};
 use super::connections::{Activity, Service};
 use super::endpoint::{Endpoint, op};
 use super::health::Checks;
+use super::keys::Request;
 use super::problem::Problem;
-use super::route::{self, SESSION};
 use super::shell::{self, Routes};
-use super::{Limits, auth};
-use crate::groups::shards::{Failed, Handle, Status};
+use super::{Limits, auth, route};
+use crate::groups::shards::{Failed, Handle, Scope, Status};
 use crate::net::peers::Peers;
 use crate::node::propose::ProposeError;
 use crate::server::telemetry::metrics::{Metric, gauge};
@@ -34,43 +35,60 @@ use crate::storage::disk::Disk;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Route {
-    Key(Operation),
+    Keys(Request, Scope),
     OpenSession,
     Split,
     Move,
     Map,
+    Status,
+    Members,
+    Backup,
 }
 
-/// The paths of sharded, global and local keys.
-const KEYS: [&str; 3] = ["/kv/{key}", "/global/{key}", "/local/{key}"];
-
-const PUT: Endpoint<Route> = op("PUT", KEYS[0], Route::Key(Operation::Set)).headers(SESSION).body();
-const GET: Endpoint<Route> = op("GET", KEYS[0], Route::Key(Operation::Get)).query(&["consistency"]);
-const DELETE: Endpoint<Route> = op("DELETE", KEYS[0], Route::Key(Operation::Delete)).headers(SESSION);
+const fn keys(request: Request, scope: Scope, path: &'static str) -> Endpoint<Route> {
+    request.at(path, Route::Keys(request, scope))
+}
 
 const OPERATIONS: &[Endpoint<Route>] = &[
-    PUT,
-    GET,
-    DELETE,
-    PUT.at(KEYS[1]),
-    GET.at(KEYS[1]),
-    DELETE.at(KEYS[1]),
-    PUT.at(KEYS[2]),
-    GET.at(KEYS[2]),
-    DELETE.at(KEYS[2]),
+    keys(Request::Set, Scope::Sharded, "/kv/{key}"),
+    keys(Request::Get, Scope::Sharded, "/kv/{key}"),
+    keys(Request::Delete, Scope::Sharded, "/kv/{key}"),
+    keys(Request::Renew, Scope::Sharded, "/kv/{key}"),
+    keys(Request::List, Scope::Sharded, "/kv"),
+    keys(Request::Watch, Scope::Sharded, "/watch"),
+    keys(Request::Set, Scope::Global, "/global/{key}"),
+    keys(Request::Get, Scope::Global, "/global/{key}"),
+    keys(Request::Delete, Scope::Global, "/global/{key}"),
+    keys(Request::Renew, Scope::Global, "/global/{key}"),
+    keys(Request::List, Scope::Global, "/global"),
+    keys(Request::Watch, Scope::Global, "/watch/global"),
+    keys(Request::Set, Scope::Local, "/local/{key}"),
+    keys(Request::Get, Scope::Local, "/local/{key}"),
+    keys(Request::Delete, Scope::Local, "/local/{key}"),
+    keys(Request::Renew, Scope::Local, "/local/{key}"),
+    keys(Request::List, Scope::Local, "/local"),
+    keys(Request::Watch, Scope::Local, "/watch/local"),
     op("POST", "/sessions", Route::OpenSession),
     op("POST", "/shards/split", Route::Split).body(),
     op("POST", "/shards/move", Route::Move).body(),
     op("GET", "/shards", Route::Map),
+    op("GET", "/raft/status", Route::Status),
+    op("POST", "/raft/members", Route::Members).body(),
+    op("GET", "/raft/backup", Route::Backup),
 ];
 
 static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
     let parse = |text| serde_json::from_str::<Value>(text).expect("a test parses both documents");
     let (mut document, mut shared) = (parse(include_str!("openapi.json")), parse(route::DOCUMENT));
-    for path in &KEYS[1..] {
-        document["paths"][path] = document["paths"][KEYS[0]].clone();
+    for scope in ["global", "local"] {
+        for (path, like) in [("/%/{key}", "/kv/{key}"), ("/%", "/kv"), ("/watch/%", "/watch")] {
+            document["paths"][path.replace('%', scope)] = document["paths"][like].clone();
+        }
     }
     for path in ["/health", "/ready", "/metrics", "/openapi.json", "/faults"] {
+        document["paths"][path] = shared["paths"][path].take();
+    }
+    for path in ["/raft/status", "/raft/members", "/raft/backup"] {
         document["paths"][path] = shared["paths"][path].take();
     }
     for name in ["Changed", "Shards"] {
@@ -118,13 +136,13 @@ impl Routes for Shards {
     async fn dispatch(
         api: &Arc<Api>,
         activity: &Activity,
-        (route, _): (Route, &str),
+        (route, id): (Route, &str),
         head: &Parts,
         body: Incoming,
     ) -> Result<Response, Problem> {
         let capability = || api.authenticate(&head.headers).inspect(|_| activity.trust());
         match route {
-            Route::Key(operation) => api.key(&*capability()?, operation, head, body).await,
+            Route::Keys(request, scope) => api.keys((request, scope, id), &capability()?, head, body).await,
             Route::OpenSession => {
                 capability()?;
                 api.open_session().await
@@ -140,6 +158,16 @@ impl Routes for Shards {
                 api.map().await
             }
             Route::Map => api.map().await,
+            Route::Status => Box::pin(api.status()).await,
+            Route::Members | Route::Backup => {
+                let by = capability()?;
+                auth::permit(&by, Operation::Admin, "")?;
+                let answer = match route {
+                    Route::Members => Box::pin(api.change(body)).await,
+                    _ => Box::pin(api.backup()).await,
+                };
+                shell::audit(&by, route, answer)
+            }
         }
     }
 
@@ -248,9 +276,13 @@ impl From<Failed> for Problem {
             Failed::NoLeader => Self::unavailable("no-leader", "this node reaches no leader of the group; try again"),
             Failed::Moving => Self::unavailable("moving", "the key's range is moving; try again"),
             Failed::Overloaded => ProposeError::Overloaded.into(),
-            Failed::DiskFull => Self::unavailable("disk-full", "the leader's disk is nearly full; free space"),
+            Failed::DiskFull => Self::unavailable("disk-full", "a disk is nearly full; free space, or delete keys"),
             Failed::Stopped => Self::stopped(),
             Failed::Unknown => ProposeError::TimedOut.into(),
+            Failed::OldFormat => {
+                let detail = "this request needs format 3; run this release on all nodes, without `max_format`";
+                Self::conflict("old-format", detail)
+            }
         }
     }
 }

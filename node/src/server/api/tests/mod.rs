@@ -1,13 +1,17 @@
 //! Tests of the API against real daemons in this process, and the cluster that they share.
 
 mod attempts;
+mod full;
 mod limits;
 mod operations;
 mod recovery;
 mod refusals;
 mod replacement;
+mod revisions;
 mod sorts;
+mod streams;
 mod telemetry;
+mod values;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
