@@ -224,7 +224,11 @@ impl From<ClientError> for Failure {
 
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
-    arguments.target.with_client(async |mut client| perform(&mut client, &arguments.command).await)?;
+    arguments.target.with_client(async |mut client| {
+        let done = perform(&mut client, &arguments.command).await;
+        client.close().await;
+        done
+    })?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -147,7 +147,7 @@ impl Handle {
     /// # Errors
     /// As for [`Self::execute`].
     pub async fn open_session_for(&self, owner: Owner) -> Result<Session, ProposeError> {
-        let owner = Some(owner); // UPGRADE
+        let owner = self.upgrade().await?.then_some(owner);
         self.request(|caller| Control::OpenSession(owner, caller)).await
     }
 

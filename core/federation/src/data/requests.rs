@@ -65,7 +65,8 @@ mod tests {
     fn restored(data: Bytes) -> DataGroup {
         let mut group = DataGroup::default();
         let (index, term, log_time, digest, subscription) = Default::default();
-        let meta = SnapshotMeta { index, term, log_time, membership: Membership::of(vec![NodeId(1)]), digest, subscription };
+        let meta =
+            SnapshotMeta { index, term, log_time, membership: Membership::of(vec![NodeId(1)]), digest, subscription };
         group.restore(&Snapshot { meta, data }).expect("a state of the data group");
         group
     }

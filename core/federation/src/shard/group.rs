@@ -58,12 +58,17 @@ impl Group {
         let (store, settings) = (&mut self.store, &self.settings);
         match (command, &mut self.map) {
             (Command::Write(Write { key, value, request }), _) => match value {
-                Some(value) => store.write(Update::set(key, value), request, settings),
-                None => store.write(Update::delete(key), request, settings),
+                Some(value) => store.write(Update::set(key, value), request, None, settings),
+                None => store.write(Update::delete(key), request, None, settings),
             },
             (Command::Update(update, request), _) => {
                 store.upgrade();
-                store.write(*update, request, settings)
+                let fingerprint = request.map(|_| digest(&encode(&update)));
+                store.write(*update, request, fingerprint, settings)
+            }
+            (Command::Close(session), _) => {
+                store.upgrade();
+                store.close(session, settings)
             }
             (Command::Upgrade, _) => {
                 store.upgrade();

@@ -116,6 +116,8 @@ pub enum Command {
     Update(Box<Update>, Option<(Session, RequestNumber)>),
     /// To any group: begin to keep a history.
     Upgrade,
+    /// To each group: refuse all further requests of this session.
+    Close(Session),
 }
 
 impl Command {
@@ -205,6 +207,8 @@ pub enum Answer {
     Malformed,
     /// The result of a read.
     Item(Option<Item>),
-    /// The group is upgraded, or has passed a barrier.
+    /// The group is upgraded, has passed a barrier, or has closed a session.
     Done,
+    /// The session has used this number for another request.
+    Reused,
 }

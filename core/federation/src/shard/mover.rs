@@ -116,6 +116,7 @@ impl Mover {
             | Answer::NotHere
             | Answer::NoSession
             | Answer::Outdated
+            | Answer::Reused
             | Answer::Opened(_)
             | Answer::Map(_)
             | Answer::Ordered(_)

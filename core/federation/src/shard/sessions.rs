@@ -5,21 +5,45 @@
 //!
 //! A full table forgets its oldest session, and from then on refuses that one and all older ones. This bound travels
 //! too. So no group needs to open a session, and none runs a request whose earlier attempt it may have forgotten.
+//!
+//! One owner gets a quarter of the table, and a bound of its own. So it cannot push out the sessions of others.
 
 use std::collections::BTreeMap;
 
-use quorumscope_core::types::{LogIndex, RequestNumber};
+use quorumscope_core::machine::session::Owner;
+use quorumscope_core::types::{Digest, LogIndex, RequestNumber};
 use serde::{Deserialize, Serialize};
 
 use super::{Answer, Written};
+
+/// The receipt of a closed session. No request has a higher number.
+pub(super) const CLOSED: Receipt = (RequestNumber(u64::MAX), Written::NoKey);
 
 /// A client's session with all groups. Sessions are ordered by age.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Session {
     /// The entry of the global log that opened it.
     pub opened: LogIndex,
-    /// A random number, so that no other client can guess the session.
+    /// The upper half names its owner. The lower half is random, so that no other client can guess the session.
     pub nonce: u64,
+}
+
+impl Session {
+    /// A session of this owner.
+    #[must_use]
+    pub fn of(owner: Owner, opened: LogIndex, random: u32) -> Self {
+        Self { opened, nonce: owner.0 >> 32 << 32 | u64::from(random) }
+    }
+
+    /// Whether [`Self::of`] made it for this owner.
+    #[must_use]
+    pub fn belongs_to(self, owner: Owner) -> bool {
+        self.owner() == owner.0 >> 32
+    }
+
+    fn owner(self) -> u64 {
+        self.nonce >> 32
+    }
 }
 
 /// The last request of a session, and its result.
@@ -30,35 +54,159 @@ pub(super) struct Sessions {
     /// All are younger than `forgotten`.
     pub last: BTreeMap<Session, Receipt>,
     pub forgotten: Session,
+    /// Older releases did not know it. A snapshot holds it in its trailer, and a chunk in its annex.
+    #[serde(skip)]
+    pub owned: Owned,
+}
+
+/// What a group knows of each owner's sessions.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Owned(BTreeMap<u64, Share>);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+struct Share {
+    /// The fingerprint of each session's last request.
+    requests: BTreeMap<Session, Digest>,
+    /// The owner's sessions up to this one are forgotten.
+    forgotten: Option<Session>,
+}
+
+/// Without owners, a store has the digest that it had in older releases.
+impl core::hash::Hash for Owned {
+    fn hash<H: core::hash::Hasher>(&self, state: &mut H) {
+        self.0.iter().for_each(|share| share.hash(state));
+    }
+}
+
+impl Owned {
+    /// All bounds, and the fingerprints of these sessions.
+    pub fn part(&self, sessions: &[(Session, Receipt)]) -> Self {
+        let bounded = self.0.iter().filter(|(_, share)| share.forgotten.is_some());
+        let bound = |share: &Share| Share { requests: BTreeMap::new(), forgotten: share.forgotten };
+        let mut part: BTreeMap<_, _> = bounded.map(|(owner, share)| (*owner, bound(share))).collect();
+        for (session, request) in sessions.iter().filter_map(|(session, _)| Some((*session, self.request(*session)?))) {
+            part.entry(session.owner()).or_default().requests.insert(session, request);
+        }
+        Self(part)
+    }
+
+    fn request(&self, session: Session) -> Option<Digest> {
+        self.0.get(&session.owner())?.requests.get(&session).copied()
+    }
 }
 
 impl Sessions {
-    /// The answer to a request that must not run.
-    pub fn recall(&self, session: Session, number: RequestNumber) -> Option<Answer> {
+    /// The answer to a request that must not run. Only the writes of older releases have no fingerprint.
+    pub fn recall(&self, session: Session, number: RequestNumber, request: Option<Digest>) -> Option<Answer> {
+        let is_other = || request.zip(self.owned.request(session)).is_some_and(|(new, old)| new != old);
+        let own_bound = || self.owned.0.get(&session.owner())?.forgotten;
         match self.last.get(&session) {
+            Some(&CLOSED) => Some(Answer::NoSession),
+            Some((last, _)) if *last == number && is_other() => Some(Answer::Reused),
             Some((last, written)) if *last == number => Some(Answer::Written(*written)),
             Some((last, _)) => (*last > number).then_some(Answer::Outdated),
-            None => (session <= self.forgotten).then_some(Answer::NoSession),
+            None => (session <= self.forgotten || Some(session) <= own_bound()).then_some(Answer::NoSession),
         }
     }
 
     /// Keeps a receipt unless it has a later one, and at most `most` sessions.
-    pub fn remember(&mut self, session: Session, receipt: Receipt, most: u32) {
-        if self.recall(session, receipt.0).is_none() {
+    pub fn remember(&mut self, session: Session, receipt: Receipt, request: Option<Digest>, most: u32) {
+        if self.recall(session, receipt.0, None).is_none() {
             self.last.insert(session, receipt);
+            match request {
+                Some(request) => self.bind(session, request, most),
+                None => self.unbind(session),
+            }
         }
         if self.last.len() > most as usize
             && let Some((oldest, _)) = self.last.pop_first()
         {
             self.forgotten = oldest;
+            self.unbind(oldest);
         }
     }
 
-    /// Another group has forgotten these sessions, so the receipts here may not be their last.
-    pub fn forget_through(&mut self, session: Session) {
-        if session > self.forgotten {
-            self.forgotten = session;
-            self.last.retain(|kept, _| *kept > session);
+    /// Takes the sessions of another group. It has forgotten some, so the receipts here may not be their last.
+    pub fn merge(&mut self, forgotten: Session, receipts: Vec<(Session, Receipt)>, owned: &Owned, most: u32) {
+        self.forgotten = self.forgotten.max(forgotten);
+        for (owner, theirs) in owned.0.iter().filter(|(_, share)| share.forgotten.is_some()) {
+            let share = self.owned.0.entry(*owner).or_default();
+            share.forgotten = share.forgotten.max(theirs.forgotten);
         }
+        let Self { last, forgotten, owned: Owned(shares) } = &mut *self;
+        let bound = |session: &Session| shares.get(&session.owner()).and_then(|share| share.forgotten);
+        last.retain(|kept, _| *kept > *forgotten && Some(*kept) > bound(kept));
+        shares.retain(|_, share| {
+            share.requests.retain(|session, _| last.contains_key(session));
+            share.is_needed(*forgotten)
+        });
+        for (session, receipt) in receipts {
+            self.remember(session, receipt, owned.request(session), most);
+        }
+    }
+
+    fn bind(&mut self, session: Session, request: Digest, most: u32) {
+        let share = self.owned.0.entry(session.owner()).or_default();
+        share.requests.insert(session, request);
+        if share.requests.len() > most.div_ceil(4) as usize
+            && let Some((oldest, _)) = share.requests.pop_first()
+        {
+            share.forgotten = share.forgotten.max(Some(oldest));
+            self.last.remove(&oldest);
+        }
+    }
+
+    fn unbind(&mut self, session: Session) {
+        let Some(share) = self.owned.0.get_mut(&session.owner()) else { return };
+        share.requests.remove(&session);
+        if !share.is_needed(self.forgotten) {
+            self.owned.0.remove(&session.owner());
+        }
+    }
+}
+
+impl Share {
+    fn is_needed(&self, all_forgotten: Session) -> bool {
+        !self.requests.is_empty() || self.forgotten > Some(all_forgotten)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DONE: Receipt = (RequestNumber(2), Written::Done { revision: 1, existed: false });
+
+    fn session(subject: &str, opened: u64) -> Session {
+        Session::of(Owner::named(subject), LogIndex(opened), 7)
+    }
+
+    /// The sessions of a group that has got all of these in a move.
+    fn moved(source: &Sessions) -> Sessions {
+        let (mut target, receipts) = (Sessions::default(), Vec::from_iter(source.last.clone()));
+        target.merge(source.forgotten, receipts.clone(), &source.owned.part(&receipts), 8);
+        target
+    }
+
+    #[test]
+    fn a_receipt_answers_only_its_request_until_the_session_is_closed() {
+        let (mut sessions, own) = (Sessions::default(), session("app", 1));
+        assert!(own.belongs_to(Owner::named("app")) && !own.belongs_to(Owner::named("admin")));
+        sessions.remember(own, DONE, Some(Digest(1)), 8);
+        let answers = [1, 2].map(|request| moved(&sessions).recall(own, DONE.0, Some(Digest(request))));
+        assert_eq!(answers, [Some(Answer::Written(DONE.1)), Some(Answer::Reused)]);
+        sessions.remember(own, CLOSED, Some(Digest(0)), 8);
+        assert_eq!(moved(&sessions).recall(own, RequestNumber(3), None), Some(Answer::NoSession));
+    }
+
+    #[test]
+    fn an_owner_pushes_out_only_its_own_sessions() {
+        let mut sessions = Sessions::default();
+        sessions.remember(session("admin", 1), DONE, Some(Digest(1)), 8);
+        (2..20).for_each(|opened| sessions.remember(session("app", opened), DONE, Some(Digest(1)), 8));
+        let sessions = moved(&sessions);
+        let next = |session| sessions.recall(session, RequestNumber(3), None);
+        assert_eq!([session("admin", 1), session("app", 17)].map(next), [None, Some(Answer::NoSession)]);
+        assert_eq!(sessions.last.len(), 3);
     }
 }

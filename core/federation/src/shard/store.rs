@@ -11,10 +11,10 @@ mod recent;
 use std::collections::BTreeMap;
 
 use quorumscope_core::machine::kv::Update;
-use quorumscope_core::types::RequestNumber;
+use quorumscope_core::types::{Digest, RequestNumber};
 use serde::{Deserialize, Serialize};
 
-use super::sessions::Sessions;
+use super::sessions::{CLOSED, Sessions};
 use super::{Answer, Chunk, Cursor, MoveId, Range, Rule, Session, Settings, Slot, Usage, Value, Verdict};
 pub(super) use recent::Annex;
 use recent::Recent;
@@ -93,20 +93,27 @@ impl Store {
         &mut self,
         update: Update,
         request: Option<(Session, RequestNumber)>,
+        fingerprint: Option<Digest>,
         settings: &Settings,
     ) -> Answer {
         let slot = Slot::of(&update.key);
         if !self.serves(slot) && settings.rules.on(Rule::CheckAtApply) {
             return Answer::NotHere;
         }
-        if let Some(answer) = request.and_then(|(session, number)| self.sessions.recall(session, number)) {
+        if let Some(answer) = request.and_then(|(session, number)| self.sessions.recall(session, number, fingerprint)) {
             return answer;
         }
         let written = self.change(slot, update, settings);
         if let Some((session, number)) = request {
-            self.sessions.remember(session, (number, written), settings.sessions);
+            self.sessions.remember(session, (number, written), fingerprint, settings.sessions);
         }
         Answer::Written(written)
+    }
+
+    /// A closed session counts against its owner's share, like an open one.
+    pub(super) fn close(&mut self, session: Session, settings: &Settings) -> Answer {
+        self.sessions.remember(session, CLOSED, Some(Digest(0)), settings.sessions);
+        Answer::Done
     }
 
     pub(super) fn freeze(&mut self, id: MoveId, range: Range) -> Answer {
@@ -162,10 +169,8 @@ impl Store {
         (self.bytes, self.revision) = (self.bytes + bytes, self.revision.max(chunk.revision));
         if settings.rules.on(Rule::SessionsTravel) {
             // A receipt stays true if the move is refused later.
-            self.sessions.forget_through(chunk.forgotten);
-            for (session, receipt) in chunk.sessions {
-                self.sessions.remember(session, receipt, settings.sessions);
-            }
+            let owned = chunk.annex.map(|annex| annex.owned).unwrap_or_default();
+            self.sessions.merge(chunk.forgotten, chunk.sessions, &owned, settings.sessions);
         }
         if chunk.next.is_none() {
             self.toggle(range);

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::machine::kv::{Action, Condition, Update};
 use quorumscope_core::protocol::{Input, Outcome, ReadRequest};
-use quorumscope_core::types::{ClientId, Mono, NodeId, RequestNumber, Span, Time};
+use quorumscope_core::types::{ClientId, LogIndex, Mono, NodeId, RequestNumber, Span, Time};
 use quorumscope_federation::shard::{
     Answer, Command, GroupId, Map, MoveId, Mover, Query, Question, Session, Slot, Write, Written,
 };
@@ -47,6 +47,8 @@ pub struct Client {
     scope: Option<GroupId>,
     reads_ppm: u32,
     session: Option<Session>,
+    /// The owner of all its sessions, named after the first.
+    owner: Option<LogIndex>,
     number: RequestNumber,
     /// `None` after a group has refused a key.
     map: Option<Map>,
@@ -174,7 +176,7 @@ impl World {
     fn on_answer(&mut self, client: &mut Client, answer: Answer) -> Span {
         let checker = &mut *self.checker.borrow_mut();
         if let Answer::Opened(opened) = answer {
-            client.session = Some(Session { opened, nonce: 0 });
+            client.session = Some(Session { opened, nonce: client.owner.get_or_insert(opened).0 << 32 });
         } else if let Answer::Map(map) = answer {
             client.map = Some(map);
         } else if answer == Answer::NotHere {

@@ -274,7 +274,15 @@ impl Checker {
             (Command::Record(order, verdict), _) => Decision::Recorded(*order, *verdict),
             (Command::Release(order, verdict), _) => Decision::Released(*order, *verdict),
             (Command::Finish(order), _) => Decision::Finished(*order),
-            (Command::Write(_) | Command::Update(..) | Command::Upgrade | Command::Open | Command::Refuse(_), _) => {
+            (
+                Command::Write(_)
+                | Command::Update(..)
+                | Command::Upgrade
+                | Command::Open
+                | Command::Close(_)
+                | Command::Refuse(_),
+                _,
+            ) => {
                 return;
             }
         };

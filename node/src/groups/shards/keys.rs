@@ -84,6 +84,16 @@ impl Handle {
         self.ask(route, Question::Command(command), deadline).await
     }
 
+    /// Ends a session in the global group and in each shard group, and for this node's local keys.
+    pub(crate) async fn close(&self, session: Session, deadline: Instant) -> Result<(), Failed> {
+        if !self.may_upgrade() {
+            return Err(Failed::OldFormat);
+        }
+        let groups = [Scope::Sharded, Scope::Global, Scope::Local].into_iter().flat_map(|scope| self.groups(scope));
+        let close = |group| self.ask(move |_| group, Question::Command(Command::Close(session)), deadline);
+        futures_util::future::join_all(groups.map(close)).await.into_iter().try_for_each(|closed| closed.map(drop))
+    }
+
     /// A linearizable read.
     pub(crate) async fn get(
         &self,

@@ -127,10 +127,12 @@ impl<'a> Signed<'a> {
         Ok(Capability { subject, operations, prefixes, expires_s: u64::MAX, cluster: self.cluster })
     }
 
-    pub(super) fn verify_opening(&self, signed_at: Option<u64>, peers: &Peers) -> Result<(), Problem> {
+    /// Returns the signer's subject.
+    pub(super) fn verify_opening(&self, signed_at: Option<u64>, peers: &Peers) -> Result<&'a str, Problem> {
         let recent = signed_at.filter(|at| at.abs_diff(now_s(peers)) <= SIGNED_AT_TOLERANCE_S);
         let stale = || Problem::unauthorized("Signed-At must be the current unix time in seconds; check the clock");
-        self.verify(&session_message(self.cluster, recent.ok_or_else(stale)?))
+        self.verify(&session_message(self.cluster, recent.ok_or_else(stale)?))?;
+        Ok(&self.signer.subject)
     }
 
     fn verify(&self, message: &[u8]) -> Result<(), Problem> {

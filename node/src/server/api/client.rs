@@ -213,6 +213,15 @@ impl Client {
         status.ok_or_else(|| format!("it answered {}", answer.status()))
     }
 
+    /// Closes the client's session, so that the cluster frees the value that the last write replaced. It tries once. A
+    /// session that stays open ends after ten minutes. The next write opens another.
+    pub async fn close(&mut self) {
+        if let Some((session, _)) = self.session.take() {
+            let target = format!("/sessions/{session}");
+            drop(timeout(CONNECT_TIMEOUT, self.attempt(&Call::new(Kind::Read, Method::DELETE, &target))).await);
+        }
+    }
+
     async fn write(&mut self, mut call: Call<'_>) -> Result<Response<Bytes>, ClientError> {
         #[derive(Deserialize)]
         struct Opened {

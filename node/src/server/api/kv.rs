@@ -7,6 +7,7 @@ use std::str::FromStr;
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
 use quorumscope_core::machine::kv::{Action, Changes, Condition, Cursor, Item, List, Page, Update};
+use quorumscope_core::machine::session::Owner;
 use quorumscope_core::protocol::ReadHow;
 use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Span};
 use serde::Deserialize;
@@ -19,6 +20,7 @@ use super::problem::Problem;
 use super::route::header;
 use super::{Api, Store};
 use crate::node::handle::{InSession, Session};
+use crate::node::propose::ProposeError;
 use crate::setup::token::{Capability, Operation};
 
 /// The longest body of `/raft/propose`. JSON escapes make it longer than its value.
@@ -38,8 +40,8 @@ enum Command {
 impl Backend for Store {
     type Scope = ();
 
-    async fn update(api: &Api, (): (), _: &Capability, head: &Parts, update: Update) -> Result<Updated, Problem> {
-        let done = api.in_time(api.context.node.update(update, session_of(head)?)).await??;
+    async fn update(api: &Api, (): (), by: &Capability, head: &Parts, update: Update) -> Result<Updated, Problem> {
+        let done = api.in_time(api.context.node.update(update, session_of(head)?.map(|place| of(by, place)))).await??;
         Ok(Updated { place: Place::Log(done.index, done.term), written: done.written, previous: done.previous })
     }
 
@@ -78,13 +80,19 @@ impl Backend for Store {
 impl Api {
     pub(super) async fn open_session(&self, activity: &Activity, head: &Parts) -> Result<Response, Problem> {
         let signed_at = header(head, "signed-at")?;
-        match Signed::of(head, &self.context.config)? {
-            Some(signed) => signed.verify_opening(signed_at, &self.peers)?,
-            None => drop(self.authenticate(&head.headers)?),
-        }
+        let owner = match Signed::of(head, &self.context.config)? {
+            Some(signed) => Owner::named(signed.verify_opening(signed_at, &self.peers)?),
+            None => Owner::named(&self.authenticate(&head.headers)?.subject),
+        };
         activity.trust();
-        let session = self.in_time(self.context.node.open_session()).await??;
+        let session = self.in_time(self.context.node.open_session_for(owner)).await??;
         Ok(body::json(&serde_json::json!({ "session": session_name(session) })))
+    }
+
+    pub(super) async fn close_session(&self, by: &Capability, name: &str) -> Result<Response, Problem> {
+        let session = Some(named(name)?.0).filter(Session::is_valid).ok_or(ProposeError::NoSession)?;
+        self.in_time(self.context.node.close_session(session.of(Owner::named(&by.subject)))).await??;
+        Ok(body::json(&serde_json::json!({ "session": name })))
     }
 
     pub(super) async fn propose(&self, activity: &Activity, head: &Parts, body: Incoming) -> Result<Response, Problem> {
@@ -109,7 +117,8 @@ impl Api {
             Command::Delete { key } => (Operation::Delete, key, Action::Delete),
             Command::Get { key } => {
                 // A session would store the value in every node's state. Only a signed get needs that, against a replay.
-                let session = session.filter(|_| head.headers.contains_key("signed-by"));
+                let session =
+                    session.filter(|_| head.headers.contains_key("signed-by")).map(|place| of(&capability, place));
                 return self.order_get(permitted(&capability, Operation::Get, key)?, session).await;
             }
         };
@@ -147,12 +156,22 @@ impl FromStr for Named {
     }
 }
 
+/// The session in a path.
+pub(super) fn named(name: &str) -> Result<Named, Problem> {
+    name.parse().map_err(|()| Problem::malformed("a session's name has 32 hex digits, as `POST /sessions` gives it"))
+}
+
+/// The place that a session's name stands for if this subject presents it.
+fn of(by: &Capability, place: InSession) -> InSession {
+    InSession { session: place.session.of(Owner::named(&by.subject)), ..place }
+}
+
 fn session_of(head: &Parts) -> Result<Option<InSession>, Problem> {
     match (header(head, "session")?, header(head, "request-number")?, header::<u64>(head, "acknowledged")?) {
         (None, None, None) => Ok(None),
         (Some(Named(session)), Some(number @ 2..=MAX_NUMBER), acknowledged) if acknowledged < Some(number) => {
             if !session.is_valid() {
-                return Err(crate::node::propose::ProposeError::NoSession.into());
+                return Err(ProposeError::NoSession.into());
             }
             let (number, acknowledged) = (RequestNumber(number), RequestNumber(acknowledged.unwrap_or(0)));
             Ok(Some(InSession { session, number, acknowledged }))

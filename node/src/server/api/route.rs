@@ -22,6 +22,7 @@ pub(super) enum Route {
     Keys(Request),
     Propose,
     OpenSession,
+    CloseSession,
     Commits,
     Status,
     BftStatus,
@@ -55,6 +56,7 @@ const OPERATIONS: &[Endpoint<Route>] = &[
         .headers(&["session", "request-number", "acknowledged", "signed-by"])
         .body(),
     op("POST", "/sessions", Route::OpenSession).headers(&["signed-by", "signed-at"]),
+    op("DELETE", "/sessions/{id}", Route::CloseSession),
     op("GET", "/raft/commits", Route::Commits).query(&["after"]).headers(&["last-event-id"]),
     op("GET", "/raft/status", Route::Status),
     op("GET", "/bft/status", Route::BftStatus),
@@ -90,6 +92,7 @@ impl Routes for Store {
             Route::Keys(request) => api.keys((request, (), id), &capability()?, head, body).await,
             Route::Propose => Box::pin(api.propose(activity, head, body)).await,
             Route::OpenSession => Box::pin(api.open_session(activity, head)).await,
+            Route::CloseSession => Box::pin(api.close_session(&*capability()?, id)).await,
             Route::Commits => Box::pin(api.commits(capability()?, head)).await,
             Route::Status => Box::pin(api.status()).await,
             Route::BftStatus => Box::pin(api.bft_status()).await,

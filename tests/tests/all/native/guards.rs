@@ -60,7 +60,7 @@ fn each_route_of_a_sharded_cluster_checks_the_token() {
     let paths = ["kv", "global", "local"];
     let keys = paths.map(|path| ["GET", "PUT", "DELETE"].map(|method| format!("{method} /{path}/own")));
     let keys: Vec<_> = keys.iter().flatten().map(String::as_str).collect();
-    assert_tokens_are_checked(&cluster, &["GET /shards"], &["POST /sessions"], &keys);
+    assert_tokens_are_checked(&cluster, &["GET /shards"], &["POST /sessions", "DELETE /sessions/own"], &keys);
 }
 
 /// Each request is valid but for the one limit. JSON and WebAssembly text allow trailing spaces.

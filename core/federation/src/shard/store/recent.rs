@@ -20,6 +20,7 @@ use quorumscope_core::types::{Span, Wall};
 use serde::{Deserialize, Serialize};
 
 use super::{Place, Store, size};
+use crate::shard::sessions::Owned;
 use crate::shard::{Answer, Chunk, Range, Settings, Slot, Value, Written};
 
 /// The groups share the bytes of one ordinary history. Each gets at least an eighth, so that its memory holds several
@@ -45,7 +46,7 @@ pub(super) struct Recent {
 /// The end of an upgraded store's snapshot.
 #[derive(Serialize, Deserialize)]
 pub(in crate::shard) enum Trailer {
-    First { history: SavedHistory, deadlines: Vec<(Place, Wall)>, sources: Vec<(u16, u64)> },
+    First { history: SavedHistory, deadlines: Vec<(Place, Wall)>, sources: Vec<(u16, u64)>, owned: Owned },
 }
 
 /// The end of an upgraded store's chunk.
@@ -55,6 +56,8 @@ pub(in crate::shard) struct Annex {
     source: u16,
     /// The deadline of each key of the chunk.
     deadlines: Vec<Option<Wall>>,
+    /// The owners of the chunk's sessions.
+    pub(super) owned: Owned,
 }
 
 /// The history does not count: replicas keep more or less of it.
@@ -134,10 +137,12 @@ impl Store {
             history: self.history()?.save(share(SAVED_HISTORY_BYTES, settings)),
             deadlines: self.recent.deadlines.iter().map(|(place, at)| (place.clone(), *at)).collect(),
             sources: self.recent.sources.iter().map(|(group, revision)| (*group, *revision)).collect(),
+            owned: self.sessions.owned.clone(),
         })
     }
 
-    pub(in crate::shard) fn take_trailer(&mut self, Trailer::First { history, deadlines, sources }: Trailer) {
+    pub(in crate::shard) fn take_trailer(&mut self, Trailer::First { history, deadlines, sources, owned }: Trailer) {
+        self.sessions.owned = owned;
         self.recent.history = Some(history.into());
         self.recent.sources.extend(sources);
         deadlines.into_iter().for_each(|(place, at)| self.set_deadline(&place, Some(at)));
@@ -145,14 +150,18 @@ impl Store {
 
     pub(super) fn annex(&self, source: u16, chunk: &Chunk) -> Option<Annex> {
         let deadlines = chunk.keys.iter().map(|(place, _)| self.recent.deadlines.get(place).copied());
-        self.is_upgraded().then(|| Annex { source, deadlines: deadlines.collect() })
+        self.is_upgraded().then(|| Annex {
+            source,
+            deadlines: deadlines.collect(),
+            owned: self.sessions.owned.part(&chunk.sessions),
+        })
     }
 
     /// Takes the deadlines of a chunk. After the last chunk the history notes the move, so that a watcher hears the
     /// source's changes of the range before the target's.
     pub(super) fn take_annex(&mut self, chunk: &Chunk, settings: &Settings) {
         self.recent.sorted.take();
-        let Some(Annex { source, deadlines }) = &chunk.annex else { return };
+        let Some(Annex { source, deadlines, .. }) = &chunk.annex else { return };
         self.upgrade();
         chunk.keys.iter().zip(deadlines).for_each(|((place, _), at)| self.set_deadline(place, *at));
         if chunk.next.is_none() {

@@ -4,6 +4,7 @@
 
 use hyper::http::request::Parts;
 use quorumscope_core::machine::kv::{Changes, Cursor, Item, List, Page, Update};
+use quorumscope_core::machine::session::Owner;
 use quorumscope_core::protocol::ReadHow;
 use quorumscope_core::types::{ClientId, RequestNumber, Span};
 use quorumscope_federation::shard::{Answer, Command, GroupId, Session};
@@ -22,11 +23,18 @@ use crate::setup::token::Capability;
 impl Backend for Shards {
     type Scope = Scope;
 
-    async fn update(api: &Api, scope: Scope, _: &Capability, head: &Parts, update: Update) -> Result<Updated, Problem> {
-        match api.node.update(scope, update, api.request_of(head).await?, api.deadline()).await? {
+    async fn update(
+        api: &Api,
+        scope: Scope,
+        by: &Capability,
+        head: &Parts,
+        update: Update,
+    ) -> Result<Updated, Problem> {
+        match api.node.update(scope, update, api.request_of(by, head).await?, api.deadline()).await? {
             (group, Answer::Written(written)) => Ok(Updated { place: Place::Group(group), written, previous: None }),
             (_, Answer::NoSession) => Err(ProposeError::NoSession.into()),
             (_, Answer::Outdated) => Err(ProposeError::Forgotten.into()),
+            (_, Answer::Reused) => Err(ProposeError::NumberReused.into()),
             _ => Err(Failed::Unknown.into()),
         }
     }
@@ -78,26 +86,40 @@ fn is_linearizable(how: ReadHow) -> Result<(), Problem> {
 }
 
 impl Api {
-    pub(super) async fn open_session(&self) -> Result<Response, Problem> {
-        let nonce =
+    pub(super) async fn open_session(&self, by: &Capability) -> Result<Response, Problem> {
+        let random =
             crate::os::entropy::random_seed().map_err(|error| Problem::unavailable("stopped", error.to_string()))?;
         let Answer::Opened(opened) = self.decide(Command::Open).await? else { return Err(Failed::Unknown.into()) };
+        let Session { nonce, .. } = Session::of(Owner::named(&by.subject), opened, random as u32);
         let name = kv::session_name(crate::node::handle::Session { client: ClientId(nonce), opened });
         Ok(body::json(&json!({ "session": name })))
     }
 
+    pub(super) async fn close_session(&self, by: &Capability, name: &str) -> Result<Response, Problem> {
+        self.node.close(self.session(by, kv::named(name)?).await?, self.deadline()).await?;
+        Ok(body::json(&json!({ "session": name })))
+    }
+
+    async fn request_of(&self, by: &Capability, head: &Parts) -> Result<Option<(Session, RequestNumber)>, Problem> {
+        match (header(head, "session")?, header(head, "request-number")?) {
+            (None, None) => Ok(None),
+            (Some(name), Some(number @ 2..=MAX_NUMBER)) => {
+                Ok(Some((self.session(by, name).await?, RequestNumber(number))))
+            }
+            _ => Err(Problem::malformed("send Session with a Request-Number from 2")),
+        }
+    }
+
     /// A group forgets its oldest sessions first. So invented sessions from the future would push out all true ones.
-    async fn request_of(&self, head: &Parts) -> Result<Option<(Session, RequestNumber)>, Problem> {
-        let (session, number) = match (header(head, "session")?, header(head, "request-number")?) {
-            (None, None) => return Ok(None),
-            (Some(Named(session)), Some(number @ 2..=MAX_NUMBER)) => (session, RequestNumber(number)),
-            _ => return Err(Problem::malformed("send Session with a Request-Number from 2")),
-        };
+    ///
+    /// An older release opens sessions without an owner. They count until the cluster has left its format.
+    async fn session(&self, by: &Capability, Named(name): Named) -> Result<Session, Problem> {
+        let session = Session { opened: name.opened, nonce: name.client.0 };
         let is_known = || session.opened <= self.node.map.borrow().0;
         if !is_known() {
             self.node.catch_up(self.deadline()).await?;
         }
-        let session = is_known().then_some(Session { opened: session.opened, nonce: session.client.0 });
-        Ok(Some((session.ok_or(ProposeError::NoSession)?, number)))
+        let is_own = session.belongs_to(Owner::named(&by.subject)) || !self.node.is_upgraded();
+        if is_known() && is_own { Ok(session) } else { Err(ProposeError::NoSession.into()) }
     }
 }

@@ -37,6 +37,7 @@ use crate::storage::disk::Disk;
 pub(super) enum Route {
     Keys(Request, Scope),
     OpenSession,
+    CloseSession,
     Split,
     Move,
     Map,
@@ -69,6 +70,7 @@ const OPERATIONS: &[Endpoint<Route>] = &[
     keys(Request::List, Scope::Local, "/local"),
     keys(Request::Watch, Scope::Local, "/watch/local"),
     op("POST", "/sessions", Route::OpenSession),
+    op("DELETE", "/sessions/{id}", Route::CloseSession),
     op("POST", "/shards/split", Route::Split).body(),
     op("POST", "/shards/move", Route::Move).body(),
     op("GET", "/shards", Route::Map),
@@ -88,7 +90,7 @@ static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
     for path in ["/health", "/ready", "/metrics", "/openapi.json", "/faults"] {
         document["paths"][path] = shared["paths"][path].take();
     }
-    for path in ["/raft/status", "/raft/members", "/raft/backup"] {
+    for path in ["/raft/status", "/raft/members", "/raft/backup", "/sessions/{id}"] {
         document["paths"][path] = shared["paths"][path].take();
     }
     for name in ["Changed", "Shards"] {
@@ -143,10 +145,8 @@ impl Routes for Shards {
         let capability = || api.authenticate(&head.headers).inspect(|_| activity.trust());
         match route {
             Route::Keys(request, scope) => api.keys((request, scope, id), &capability()?, head, body).await,
-            Route::OpenSession => {
-                capability()?;
-                api.open_session().await
-            }
+            Route::OpenSession => api.open_session(&*capability()?).await,
+            Route::CloseSession => Box::pin(api.close_session(&*capability()?, id)).await,
             Route::Split | Route::Move => {
                 let by = capability()?;
                 auth::permit(&by, Operation::Admin, "")?;

@@ -8,6 +8,7 @@ mod recovery;
 mod refusals;
 mod replacement;
 mod revisions;
+mod sessions;
 mod sorts;
 mod streams;
 mod telemetry;
