@@ -69,7 +69,8 @@ impl World {
         for (scope, reads_ppm) in self.script.clients.clone() {
             let (served, session, map, open) = (None, None, None, None);
             let (longest_wait, number, revisions) = (Span(0), RequestNumber(0), BTreeMap::new());
-            let client = Client { served, longest_wait, scope, reads_ppm, session, number, map, open, revisions };
+            let client =
+                Client { served, longest_wait, scope, reads_ppm, session, owner: None, number, map, open, revisions };
             self.add_caller(OUTSIDE, Job::Client(Box::new(client)));
         }
     }
