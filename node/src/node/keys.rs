@@ -16,7 +16,7 @@ use quorumscope_core::machine::kv::{
     Update, WatchError, Written,
 };
 use quorumscope_core::protocol::ReadHow;
-use quorumscope_core::types::{LogIndex, Span, Term, Wall};
+use quorumscope_core::types::{LogIndex, Term};
 use tokio::sync::{Mutex, oneshot};
 
 use super::event_loop::EventLoop;
@@ -24,7 +24,6 @@ use crate::net::peers::Peers;
 use crate::node::handle::{Control, Executed, Handle, InSession};
 use crate::node::propose::ProposeError;
 use crate::node::protocols::Native;
-use crate::os::clock::unix_now_us;
 
 /// The result of an update.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -164,12 +163,6 @@ impl Handle {
     /// Whether a watch can begin at this cursor. `None`: the node has stopped.
     pub async fn check_cursor(&self, cursor: &Cursor) -> Option<Result<(), WatchError>> {
         Some(self.changes_now(FORMAT_KEY, cursor).await?.map(drop))
-    }
-
-    /// The time that a value has left to live, by this node's wall clock.
-    #[must_use]
-    pub fn remaining(&self, item: &Item) -> Option<Span> {
-        item.remaining(Wall(unix_now_us()))
     }
 
     /// Raises the format of a new cluster. Returns whether the log takes entries that older releases cannot apply.

@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use quorumscope_core::machine::kv::{
     Action, Changes, Condition, Cursor, Item, List, Page, REVISIONS_FORMAT, Update, WatchError,
 };
-use quorumscope_core::types::{NodeId, RequestNumber, Span, Wall};
+use quorumscope_core::types::{NodeId, RequestNumber};
 use quorumscope_federation::shard::{
     Across, Answer, Command, Group, GroupId, Map, Query, Question, Session, Slot, Write,
 };
@@ -23,7 +23,6 @@ use tokio::time::{Instant, timeout_at};
 use super::event_loop::Control;
 use super::{Failed, Handle, number};
 use crate::groups::Groups;
-use crate::os::clock::unix_now_us;
 use crate::setup::config::NodeConfig;
 
 /// A kind of keys.
@@ -146,12 +145,6 @@ impl Handle {
     /// Whether a watch can begin at this cursor. `None`: the node has stopped.
     pub(crate) async fn check_cursor(&self, scope: Scope, cursor: &Cursor) -> Option<Result<(), WatchError>> {
         Some(self.changes_now(scope, "\0", cursor).await?.map(drop))
-    }
-
-    /// The time that a value has left to live, by this node's wall clock.
-    #[expect(clippy::unused_self, reason = "the handles of both sorts of node have the same methods")]
-    pub(crate) fn remaining(&self, item: &Item) -> Option<Span> {
-        item.remaining(Wall(unix_now_us()))
     }
 
     /// Whether the logs take entries that older releases cannot apply.

@@ -6,10 +6,10 @@ use std::str::FromStr;
 
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
-use quorumscope_core::machine::kv::{Action, Changes, Condition, Cursor, Item, List, Page, Update};
+use quorumscope_core::machine::kv::{Action, Changes, Condition, Cursor, List, Page, Update};
 use quorumscope_core::machine::session::Owner;
 use quorumscope_core::protocol::ReadHow;
-use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Span};
+use quorumscope_core::types::{ClientId, LogIndex, RequestNumber};
 use serde::Deserialize;
 
 use super::auth::Signed;
@@ -70,10 +70,6 @@ impl Backend for Store {
 
     async fn is_led(api: &Api, (): ()) -> bool {
         api.context.node.observe().await.is_some_and(|now| now.status.leader.is_some())
-    }
-
-    fn remaining(api: &Api, item: &Item) -> Option<Span> {
-        api.context.node.remaining(item)
     }
 }
 

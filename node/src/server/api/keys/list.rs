@@ -51,7 +51,7 @@ impl<S: Backend> Api<S> {
 
     fn describe<'a>(&self, key: &'a str, item: &'a Item) -> Fields<'a> {
         let fields = Fields { revision: Some(item.revision), ..Fields::of(key) };
-        fields.with_value(&item.value, S::remaining(self, item))
+        fields.with_value(&item.value, item.remaining(self.peers.log_time()))
     }
 }
 

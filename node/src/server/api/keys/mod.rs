@@ -103,9 +103,6 @@ pub(super) trait Backend: Routes {
 
     /// Whether the node knows a leader, from which it would hear of changes.
     fn is_led(api: &Api<Self>, scope: Self::Scope) -> impl Future<Output = bool> + Send;
-
-    /// The time that a key has left, if it expires.
-    fn remaining(api: &Api<Self>, item: &Item) -> Option<Span>;
 }
 
 /// The log that answered a request.
@@ -207,7 +204,10 @@ impl<S: Backend> Api<S> {
             body::full(BYTES, body::guarded(item.value.clone(), self.bodies.take(item.value.len())?))
         } else {
             let answer = Fields { term: None, revision: current.filter(|it| *it != 0), ..place.fields() };
-            let bytes = fields::encode(&answer.with_value(&item.value, S::remaining(self, &item)), item.value.len());
+            let bytes = fields::encode(
+                &answer.with_value(&item.value, item.remaining(self.peers.log_time())),
+                item.value.len(),
+            );
             let charge = self.bodies.take(bytes.capacity())?;
             fields::respond(bytes, charge)
         };

@@ -3,10 +3,10 @@
 //! Keys, values, tokens and session headers are those of an ordinary node. A session has one open request at a time.
 
 use hyper::http::request::Parts;
-use quorumscope_core::machine::kv::{Changes, Cursor, Item, List, Page, Update};
+use quorumscope_core::machine::kv::{Changes, Cursor, List, Page, Update};
 use quorumscope_core::machine::session::Owner;
 use quorumscope_core::protocol::ReadHow;
-use quorumscope_core::types::{ClientId, RequestNumber, Span};
+use quorumscope_core::types::{ClientId, RequestNumber};
 use quorumscope_federation::shard::{Answer, Command, GroupId, Session};
 use serde_json::json;
 
@@ -71,10 +71,6 @@ impl Backend for Shards {
         };
         let groups = api.node.status().await;
         groups.is_ok_and(|all| all.iter().all(|it| !matters(it.id) || it.reading.now.status.leader.is_some()))
-    }
-
-    fn remaining(api: &Api, item: &Item) -> Option<Span> {
-        api.node.remaining(item)
     }
 }
 
