@@ -19,5 +19,5 @@ pub mod sim;
 #[cfg(test)]
 mod golden;
 #[cfg(test)]
-#[path = "/tmp/probe.rs"]
-mod probe;
+#[path = "../../../tests/sweep.rs"]
+mod sweep;
