@@ -8,8 +8,11 @@ mod recovery;
 mod refusals;
 mod replacement;
 mod revisions;
+mod sessions;
 mod sorts;
+mod streams;
 mod telemetry;
+mod values;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
