@@ -47,6 +47,8 @@ struct Call<'a> {
     is_plain: bool,
     /// The position of its answer among all invocations and answers; `u64::MAX` if it is open.
     answered: u64,
+    /// The revision of an open write whose value no other call writes, if a client has read that value.
+    read_at: Option<u64>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -133,6 +135,14 @@ impl<'a> Search<'a> {
                 values.insert(item.revision, &item.value[..]);
             }
         }
+        for open in answered..calls.len() {
+            let Change::Put(value, _) = calls[open].change else { continue };
+            let writes = |call: &&Call<'_>| matches!(call.change, Change::Put(other, _) if other == value);
+            let read_at = values.iter().find(|(revision, read)| **revision > 1 && **read == value);
+            if read_at.is_some() && calls.iter().filter(writes).count() == 1 {
+                calls[open].read_at = read_at.map(|(revision, _)| *revision);
+            }
+        }
         Self { is_taken: vec![false; calls.len()], calls, answered, values }
     }
 
@@ -147,15 +157,21 @@ impl<'a> Search<'a> {
     ) -> Frame<'a> {
         let mut waiting = (first..self.answered).filter(|call| !self.is_taken[*call]).peekable();
         let (first, mut deadline, mut moves) = (waiting.peek().copied().unwrap_or(self.answered), u64::MAX, Vec::new());
+        let mut is_too_late = false;
         while let Some(next) = waiting.next_if(|next| self.calls[*next].invoked.order < deadline) {
             deadline = deadline.min(self.calls[next].answered);
+            is_too_late |= self.calls[next].revision().is_some_and(|revision| revision < register.highest);
             self.add_moves(next, register, before_open, &mut moves);
+        }
+        // Revisions never fall, so no later move helps a call whose revision has passed.
+        if is_too_late {
+            moves.clear();
         }
         // A call that only looks, and fits now, loses nothing by going first.
         let is_forced = |(call, after): &&(usize, Register<'_>)| *after == register && self.calls[*call].only_looks();
         let forced = moves.iter().find(is_forced).copied();
         quorumscope_core::few::sort(&mut moves, |a, b| a.1.highest > b.1.highest);
-        let (moves, has_tried_open) = (forced.map_or(moves, |forced| vec![forced]), forced.is_some());
+        let (moves, has_tried_open) = (forced.map_or(moves, |forced| vec![forced]), forced.is_some() || is_too_late);
         Frame { call, register, before_open, first, deadline, taken, moves, has_tried_open }
     }
 
@@ -235,11 +251,21 @@ impl<'a> Call<'a> {
         };
         let condition = if let Operation::Update(update) = operation { &update.condition } else { &ALWAYS };
         let answered = if let Outcome::Answered { order, .. } = invoked.outcome { order } else { u64::MAX };
-        Some(Self { invoked, change, condition, is_plain: !has_revision(invoked), answered })
+        Some(Self { invoked, change, condition, is_plain: !has_revision(invoked), answered, read_at: None })
     }
 
     fn written(&self) -> Option<Written> {
         if let Some(Answer::Written { written, .. }) = self.invoked.answer { Some(written) } else { None }
+    }
+
+    /// The revision in its answer, unless that is one of an older format.
+    fn revision(&self) -> Option<u64> {
+        let revision = match (&self.invoked.answer, self.written()) {
+            (Some(Answer::Item(Some(item))), _) => item.revision,
+            (_, Some(Written::Done { revision, .. } | Written::Unmet { current: Some(revision) })) => revision,
+            _ => 0,
+        };
+        (revision > 1).then_some(revision)
     }
 
     fn only_looks(&self) -> bool {
@@ -282,7 +308,9 @@ impl<'a> Call<'a> {
                 }
             },
             (Outcome::Answered { before, .. }, _) => (before.as_deref().map(str::as_bytes) == register.value, None),
-            (Outcome::Open | Outcome::Refused, _) => (runs, None),
+            (Outcome::Open | Outcome::Refused, _) => {
+                (runs && self.read_at.is_none_or(|revision| revision > register.highest), self.read_at)
+            }
         };
         let highest = register.highest.max(revision.unwrap_or(0));
         // A store of an older format answers with revision 0.

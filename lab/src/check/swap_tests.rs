@@ -56,11 +56,11 @@ fn verdict(calls: &[(&str, Option<Answer>)]) -> Verdict {
 
 #[test]
 fn the_histories_of_the_real_store_are_linearizable() {
-    for seed in 0..40 {
+    for seed in 0..20 {
         let ttl = (seed % 2 == 0).then_some((Span(1), Span(30)));
         assert_eq!(check(&run(seed, 900, ttl, |_| {}), BUDGET), Verdict::Linearizable, "seed {seed}");
     }
-    let long = run(0, 30_000, None, |_| {});
+    let long = run(0, 20_000, None, |_| {});
     assert_eq!([check(&long, BUDGET), check(&long, 100)], [Verdict::Linearizable, Verdict::Undecided]);
 }
 

@@ -182,6 +182,36 @@ mod tests {
     }
 
     #[test]
+    fn heavy_runs_with_compare_and_swap_are_linearizable_and_survive_their_file() {
+        for protocol in ProtocolName::ALL {
+            let runs = (0..).map(|seed| generate(protocol, 4, seed, &Profile::Heavy.plan(), SHORTEST_RUN, &[]));
+            let swaps = |run: &Scenario| run.clients.iter().any(|client| client.workload.is_some_and(|it| it.swaps));
+            for scenario in runs.filter(swaps).take(sweep::seeds(0..10).count()) {
+                assert_eq!(
+                    Scenario::from_toml(&scenario.to_toml()).expect("it is a scenario").clients,
+                    scenario.clients
+                );
+                let outcome = explore(&scenario).expect("it can run");
+                assert!(!outcome.failed() && !outcome.undecided, "{}: {:?}", scenario.name, outcome.violations);
+            }
+        }
+    }
+
+    #[test]
+    fn a_lock_is_taken_by_compare_and_swap() {
+        let text = include_str!("../../../tests/scenarios/compare-and-swap.toml");
+        let scenario = Scenario::from_toml(text).expect("it is a scenario");
+        let mut run = Run::new(&scenario).expect("it can run");
+        run.run_to_end();
+        assert!(run.succeeded(), "{:?} {:?}", run.error(), run.expectations());
+        assert_eq!(linearizable::check(run.simulation().history(), 1_000), Verdict::Linearizable);
+        assert_eq!(
+            Scenario::from_toml(&scenario.to_toml()).expect("it is a scenario").steps.len(),
+            scenario.steps.len()
+        );
+    }
+
+    #[test]
     fn reads_that_all_overlap_are_decided_with_every_seed() {
         let text = include_str!("../../../tests/scenarios/overlapping-reads.toml");
         let scenario = Scenario::from_toml(text).expect("it is a scenario");
