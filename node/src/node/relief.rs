@@ -29,6 +29,9 @@ const HAND_OVER_EVERY: Span = Span::from_secs(2);
 /// The first checkpoint shrinks the state. Its last segment may hold later entries, so the second one frees the log.
 const CHECKPOINTS: u8 = 2;
 
+/// The fillers of one checkpoint write about this much. They cannot help a smaller store.
+const FILLERS_BYTES: u64 = 2 << 20;
+
 /// What the loop has under way for its disk.
 #[derive(Debug, Default)]
 pub(super) struct Relief {
@@ -133,7 +136,8 @@ impl<P: Native> EventLoop<P> {
         }
         changed.1 = changed.1.saturating_add(u8::from(saved > seen.1 && saved >= changed.0));
         *seen = (applied, saved);
-        if changed.1 < CHECKPOINTS {
+        let usage = self.disk.usage();
+        if changed.1 < CHECKPOINTS && usage.log_bytes + usage.snapshot_bytes > FILLERS_BYTES {
             let (caller, answer) = oneshot::channel();
             self.gateway.execute(now, filler, None, caller);
             self.work.relief.filler = Some(answer);

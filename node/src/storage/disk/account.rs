@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 /// The margin is a sixteenth of the file system, within these bounds. A tiny file system gives a quarter.
 const MARGIN_BYTES: (u64, u64) = (8 << 20, 64 << 20);
 
-/// A command costs at most this many times its bytes: twice in the log, and twice in the next snapshot.
+/// A command takes up to this many times its bytes: twice in the log, and twice in the next snapshot. With the room for
+/// its copies, it claims up to twice as much.
 const COST: u64 = 4;
 
 /// What one store needs, in bytes.
@@ -17,9 +18,9 @@ const COST: u64 = 4;
 pub(super) struct Claim {
     /// The segments and the snapshot that a start reads, and the room for that start.
     pub(super) files: u64,
-    /// The used part of these segments. A snapshot frees it.
+    /// The part of the claim that a snapshot frees. Mostly it is the used part of these segments.
     pub(super) log: u64,
-    /// An estimate of the next snapshot's file.
+    /// An estimate of the next snapshot's file, and of what the log repeats until then.
     pub(super) next: u64,
     /// The file of a snapshot that found no room. It corrects the estimate.
     pub(super) refused: u64,
@@ -73,7 +74,7 @@ impl Account {
 
     /// Says whether a command that adds this many bytes may be ordered, and counts it if so.
     pub(super) fn admit(&mut self, store: u64, bytes: u64) -> bool {
-        let cost = self.total.admitted.saturating_add(bytes).saturating_mul(COST);
+        let cost = (2 * self.total.admitted).saturating_add(bytes).saturating_mul(COST);
         let fits = !self.low && cost <= self.slack().saturating_add(self.margin() / 2);
         if fits {
             self.claim(store, |claim| claim.admitted += bytes);
@@ -179,7 +180,7 @@ mod tests {
     #[test]
     fn a_burst_is_counted_before_it_reaches_the_disk() {
         let mut account = account();
-        assert_eq!((0..100).filter(|_| account.admit(1, MIB)).count(), 24);
+        assert_eq!((0..100).filter(|_| account.admit(1, MIB)).count(), 12);
         account.claim(1, |claim| claim.admitted = 0);
         assert!(account.admit(1, MIB));
     }

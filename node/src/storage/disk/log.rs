@@ -28,6 +28,10 @@ const ENTRY_BYTES: u64 = 64;
 /// The state may hold its latest changes a second time, for watchers.
 const HISTORY_BYTES: u64 = 4 << 20;
 
+/// A Byzantine hard state holds the commands since the snapshot. A view change and a start after a crash each write them
+/// again. The store keeps room for this many copies, under every protocol that writes its hard state in parts.
+const COPIES: u64 = 3;
+
 /// Where the next frame goes.
 pub(super) struct End {
     /// The earlier segments that the log may need, in order.
@@ -174,10 +178,11 @@ impl<H: Durable> Log<H> {
         let (before, unsaved) = (earlier.iter().map(|old| old.length).sum::<u64>(), self.unsaved.1);
         files.gauges.log_bytes.store(before + *offset, Relaxed);
         files.gauges.snapshot_bytes.store(stored, Relaxed);
+        let copies = if as_raft(&self.hard).is_some() { 0 } else { COPIES * unsaved };
         files.claim(|claim| {
             claim.files = before + segment.length.max(*offset) + stored + files.start_bytes();
-            claim.log = before + *offset;
-            claim.next = stored + unsaved + unsaved.min(HISTORY_BYTES);
+            claim.log = before + *offset + copies;
+            claim.next = stored + unsaved + unsaved.min(HISTORY_BYTES) + copies;
             claim.admitted = claim.admitted.saturating_sub(written);
         });
     }

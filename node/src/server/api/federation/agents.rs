@@ -162,9 +162,8 @@ impl Api {
     }
 
     /// Refuses a request that adds this many bytes to a group, unless this voter and a quorum have room.
-    pub(super) async fn require_room(&self, group: GroupId, bytes: usize) -> Result<(), Problem> {
-        let full = || Problem::unavailable("disk-full", "a voter's disk is nearly full; free space, or stop an agent");
-        self.look(move |event_loop, _| event_loop.admits(group, bytes).then_some(()).ok_or_else(full)).await
+    async fn require_room(&self, group: GroupId, bytes: usize) -> Result<(), Problem> {
+        self.look(move |event_loop, _| event_loop.admits(group, bytes).then_some(()).ok_or_else(disk_full)).await
     }
 
     pub(super) async fn current(&self, id: &str) -> Result<(AgentId, Agent), Problem> {
@@ -214,6 +213,10 @@ pub(super) fn check_name(by: &Capability, id: &str) -> Result<(), Problem> {
 
 fn may_see(by: &Capability, name: &str) -> bool {
     [Operation::Admin, Operation::Set, Operation::Get].into_iter().any(|operation| by.allows(operation, name))
+}
+
+pub(super) fn disk_full() -> Problem {
+    Problem::unavailable("disk-full", "a voter's disk is nearly full; free space, or stop an agent")
 }
 
 pub(super) fn no_agent() -> Problem {

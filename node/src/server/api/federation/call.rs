@@ -90,9 +90,6 @@ impl Api {
             found => found,
         }?;
         auth::permit(by, if read { Operation::Get } else { Operation::Set }, &name)?;
-        if !read {
-            self.require_room(DATA, bytes.len()).await?;
-        }
 
         // A session belongs to one subject and one agent, so no client can get another's answer.
         let (client, number, seen, borrowed) = match call.session {
@@ -103,7 +100,13 @@ impl Api {
             }
         };
         let request = Request { agent, client, number, seen, read, bytes };
-        let answered = self.in_time(self.with(move |event_loop| event_loop.call(request, stale)).await?).await;
+        let call = self.with(move |event_loop| {
+            (read || event_loop.admits(DATA, request.bytes.len())).then(|| event_loop.call(request, stale))
+        });
+        let answered = match call.await? {
+            Some(answer) => self.in_time(answer).await,
+            None => Err(agents::disk_full()),
+        };
         lock(&self.sessions).idle.extend(borrowed);
         let Answered { host, reply } = answered?;
         match reply {

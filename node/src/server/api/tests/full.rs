@@ -1,5 +1,7 @@
 //! Clusters in which some disks report that they lack room. `tests/all/native/faults` fills real ones.
 
+use std::time::Duration;
+
 use super::sorts::{Nodes, federated, ordinary, sharded};
 use super::until;
 use crate::setup::config::ProtocolKind;
@@ -68,8 +70,13 @@ async fn a_full_leader_hands_over_and_a_cluster_refuses_once_no_quorum_has_room(
 
 #[tokio::test]
 async fn a_full_byzantine_replica_reaches_a_checkpoint_without_clients() {
-    let nodes = Nodes::start(ordinary(1, ProtocolKind::Pbft), |_| {}).await;
-    nodes.gets("PUT /kv/x", "1", (200, "")).await;
+    let nodes = Nodes::start(ordinary(1, ProtocolKind::Pbft), |config| {
+        config.consensus.election_timeout = Some(Duration::from_secs(2))
+    })
+    .await;
+    for _ in 0..4 {
+        nodes.gets("PUT /kv/x", &"1".repeat(300_000), (200, "")).await;
+    }
     nodes.set_full(0, true).await;
     assert_eq!(nodes.ask(0, "PUT /kv/x", "2").await.problem(), (503, "disk-full"));
     nodes.shows(0, "GET /metrics", "consensus_disk_full 1\n").await;
