@@ -78,9 +78,6 @@ pub enum Event {
     Broken(GroupId, String),
 }
 
-/// Says whether a replica takes a message.
-pub type Guard = fn(&raft::Raft, &raft::Message) -> bool;
-
 /// The Raft groups of one node. Dropping it kills them.
 #[derive(Debug)]
 pub struct Groups<M> {
@@ -93,7 +90,6 @@ pub struct Groups<M> {
     groups: BTreeMap<GroupId, Group<M>>,
     /// The only nodes whose Raft messages count. `None` admits every peer.
     admitted: Option<Vec<NodeId>>,
-    guard: Guard,
     rooms: Rooms,
     /// When the node next looks at its disk.
     next_look: Mono,
@@ -133,7 +129,6 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
             first: None,
             groups,
             admitted: None,
-            guard: |_, _| true,
             rooms: Rooms::new(node),
             next_look: Mono(0),
             work: Arc::default(),
@@ -181,11 +176,6 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
     /// Drops the Raft messages of all other nodes from now on.
     pub fn admit_only(&mut self, nodes: Vec<NodeId>) {
         self.admitted = Some(nodes);
-    }
-
-    /// Drops each Raft message that `guard` refuses from now on.
-    pub fn guard(&mut self, guard: Guard) {
-        self.guard = guard;
     }
 
     /// This node's replica of a group.
@@ -256,6 +246,15 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
 
     /// Handles all that is ready, starts writes and sends messages. It never blocks.
     pub fn turn(&mut self, events: &mut Vec<Event>) {
+        self.turn_admitting(events, |_, _, _| true);
+    }
+
+    /// The same, but a replica takes a peer's message only if `admits` says so.
+    pub fn turn_admitting(
+        &mut self,
+        events: &mut Vec<Event>,
+        admits: impl Fn(NodeId, &raft::Raft, &raft::Message) -> bool,
+    ) {
         self.agree_on_time();
         for _ in 0..PACKETS_PER_TURN {
             let Some((from, packet)) = self.first.take().or_else(|| self.packets.try_recv().ok()) else { break };
@@ -264,7 +263,7 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
                 Some((&FOR_GROUP, rest)) if self.admitted.as_ref().is_none_or(|nodes| nodes.contains(&from)) => {
                     if let Ok((id, message)) = postcard::from_bytes::<(GroupId, raft::Message)>(rest)
                         && let Some(group) = self.groups.get_mut(&id)
-                        && (self.guard)(group.raft(), &message)
+                        && admits(from, group.raft(), &message)
                     {
                         group.step(self.clock.now(), Input::Receive { from, message }, events);
                     }

@@ -9,7 +9,9 @@ mod refusals;
 mod replacement;
 mod revisions;
 mod sorts;
+mod streams;
 mod telemetry;
+mod values;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
