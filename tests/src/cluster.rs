@@ -63,6 +63,15 @@ impl Plan {
         self.overrides.insert(key, value.to_string());
         self
     }
+
+    /// Sets the entries between two snapshots. A Byzantine protocol has fixed checkpoints, and refuses that setting.
+    #[must_use]
+    pub fn with_snapshots_every(self, entries: u32) -> Self {
+        match self.protocol.as_str() {
+            "raft" | "paxos" => self.with("CONSENSUS_SNAPSHOT_THRESHOLD", entries),
+            _ => self,
+        }
+    }
 }
 
 /// The processes of a cluster. Dropping it kills them.

@@ -12,13 +12,14 @@ use quorumscope_node::{NEWEST_FORMAT, backup};
 use serde_json::{Value, json};
 
 use super::kv::Target;
+use super::roles;
 use crate::failure::Failure;
 use crate::report;
 
 /// Show and change a running cluster
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Exit codes: 0 done, 1 a node or a leader is missing (status), 2 refused, 3 the cluster is unavailable."
+    after_help = "Exit codes: 0 done, 1 a node or a leader is missing or a node has lost entries (status), 2 refused, 3 the cluster is unavailable."
 )]
 pub struct Arguments {
     #[command(subcommand)]
@@ -155,7 +156,7 @@ async fn status(client: &Client, as_json: bool) -> Result<ExitCode, Failure> {
         let reasons = rows.iter().filter_map(|row| Some(format!("{}: {}", row.endpoint, row.status.as_ref().err()?)));
         return Err(Failure::environment(format!("no node answers ({})", reasons.collect::<Vec<_>>().join("; "))));
     };
-    let mut complete = answers().any(|status| status["leader"].is_string());
+    let mut complete = answers().any(|it| it["leader"].is_string() && roles::member(&newest, &it["node"]).is_some());
     for member in KINDS.iter().flat_map(|kind| names(&newest[kind])) {
         let is_member = |row: &Row| row.status.as_ref().is_ok_and(|status| status["node"] == member);
         if rows.iter().any(is_member) {
@@ -174,6 +175,14 @@ async fn status(client: &Client, as_json: bool) -> Result<ExitCode, Failure> {
         rows.push(Row { endpoint: endpoint.unwrap_or("-").into(), status });
     }
     let mut rows: Vec<_> = rows.into_iter().map(Row::into_json).collect();
+    let lost = Vec::from_iter(rows.iter().filter_map(|row| row["lost"].as_array()).flatten().cloned());
+    for row in rows.iter_mut().filter(|row| row["node"].is_string()) {
+        if roles::member(&newest, &row["node"]).is_none() {
+            row["role"] = roles::outsider(row).into();
+        } else if let Some(loss) = lost.iter().find(|loss| loss["node"] == row["node"]) {
+            (complete, row["error"]) = (false, loss["detail"].clone());
+        }
+    }
     rows.sort_by_key(|row| row["node"].as_str().and_then(|node| node.parse().ok()).unwrap_or(NodeId(u32::MAX)));
     if as_json { report::print_json(&rows) } else { report::print(&table(&rows)) }?;
     Ok(if complete { ExitCode::SUCCESS } else { ExitCode::FAILURE })

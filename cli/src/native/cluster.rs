@@ -19,7 +19,8 @@ use tokio::net::TcpStream;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
-use super::keys::{Shape, failure};
+use super::keys::{Shape, failure, generate};
+use super::{preflight, roles};
 use crate::failure::Failure;
 
 /// Set for a node that this command started.
@@ -44,7 +45,7 @@ const EXAMPLES: &str = "Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
-    /// The cluster's folder. If it holds a cluster, that one starts again and the other options have no effect
+    /// The cluster's folder. If it holds a cluster, that one starts again, and the other options must fit it
     #[arg(long)]
     dir: PathBuf,
     #[command(flatten)]
@@ -73,16 +74,24 @@ pub fn follow_supervisor() {
 
 /// Creates the cluster if the folder holds none, and runs it.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
-    let dir = &arguments.dir;
-    if dir.join("cluster.toml").exists() {
+    let (dir, exists) = (&arguments.dir, arguments.dir.join("cluster.toml").exists());
+    if exists {
         if arguments.shape.backup.is_some() {
             return Err(Failure::input(format!("{} holds a cluster; restore into a new --dir", dir.display())));
         }
+        preflight::options_fit(&arguments.shape, dir, &keys::node_files(dir).map_err(failure)?)?;
         say(&format!("Starting the existing cluster in {}, with its own settings.", dir.display()));
     } else {
         // Only a new cluster is formatted. A node that lost its folder must not vote again under its old id.
-        let files = keys::generate(dir, &arguments.shape.plan()?).map_err(failure)?;
-        files.iter().try_for_each(|file| format(file, arguments.shape.backup.as_deref()))?;
+        let (plan, is_ours) = (arguments.shape.plan()?, !dir.exists());
+        preflight::ports_are_free(&plan)?;
+        let files = generate(dir, &plan)?;
+        let formatted = files.iter().try_for_each(|file| format(file, arguments.shape.backup.as_deref()));
+        if formatted.is_err() && is_ours {
+            // The next attempt would take a half-made cluster for an existing one.
+            drop(std::fs::remove_dir_all(dir));
+        }
+        formatted?;
     }
     let files = keys::node_files(dir).map_err(failure)?;
     if files.is_empty() {
@@ -96,13 +105,13 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         tokio::select! {
             _ = interrupt.recv() => Ok(ExitCode::SUCCESS),
             _ = terminate.recv() => Ok(ExitCode::SUCCESS),
-            failure = processes.supervise(dir, &files) => failure,
+            failure = processes.supervise(dir, &files, exists) => failure,
         }
     })
 }
 
 impl Processes {
-    async fn supervise(&mut self, dir: &Path, files: &[PathBuf]) -> Result<ExitCode, Failure> {
+    async fn supervise(&mut self, dir: &Path, files: &[PathBuf], has_run: bool) -> Result<ExitCode, Failure> {
         let configs = files.iter().map(|file| prepare(file)).collect::<Result<Vec<_>, _>>()?;
         for (file, config) in files.iter().zip(configs) {
             self.0.push(Process::spawn(file, config)?);
@@ -117,8 +126,13 @@ impl Processes {
         let federation = self.0.iter().filter(|process| process.config.cluster.agents.is_some());
         // An agent that starts before the nodes are up would get a poor place.
         drop(tokio::time::timeout(GRACE, await_ready(federation)).await);
+        // The log holds each change of the members, and the files hold none.
+        let (mut current, deadline) = (Vec::new(), tokio::time::Instant::now() + GRACE);
+        for process in self.0.iter().filter(|_| has_run) {
+            current.push(tokio::time::timeout_at(deadline, roles::current(&process.config)).await.ok().flatten());
+        }
         if !self.0.is_empty() {
-            self.announce(dir);
+            self.announce(dir, &current);
         }
         while !self.0.is_empty() {
             sleep(POLL).await;
@@ -127,14 +141,15 @@ impl Processes {
         Err(Failure::environment("all nodes have stopped; their logs say why"))
     }
 
-    fn announce(&self, dir: &Path) {
-        for Process { config, log, child } in &self.0 {
+    /// `current` has the role of each node, unless the cluster is new.
+    fn announce(&self, dir: &Path, current: &[Option<&str>]) {
+        for (at, Process { config, log, child }) in self.0.iter().enumerate() {
             let Some(member) = config.cluster.member(config.node.id) else { continue };
             let zone = member.zone.as_ref().map(|zone| format!("  zone {zone}")).unwrap_or_default();
             let regions = &config.cluster.regions;
             let region = regions.name_of(member.id).map(|region| format!("  region {region}")).unwrap_or_default();
-            let (role, zone) =
-                if regions.is_gateway(member.id) { ("gateway", "") } else { (member.role.name(), &*zone) };
+            let role = current.get(at).map_or(member.role.name(), |role| role.unwrap_or("unknown"));
+            let (role, zone) = if regions.is_gateway(member.id) { ("gateway", "") } else { (role, &*zone) };
             let (node, api, pid) = (member.id, &member.api, child.id());
             say(&format!("{node}  {api}  {role:8}{region}{zone}  pid {pid}  log {}", log.display()));
         }

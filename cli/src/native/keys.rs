@@ -75,46 +75,47 @@ enum Command {
 pub struct Shape {
     /// The number of voters [default: 3, or 4 for pbft, hotstuff and hybrid]
     #[arg(long)]
-    nodes: Option<u16>,
-    /// The number of observers, in addition to the voters
-    #[arg(long, default_value_t = 0)]
-    observers: u16,
+    pub nodes: Option<u16>,
+    /// The number of observers, in addition to the voters [default: 0]
+    #[arg(long)]
+    pub observers: Option<u16>,
     /// Zones, separated by commas; the nodes take them in turn
     #[arg(long, value_delimiter = ',')]
-    zones: Vec<String>,
+    pub zones: Vec<String>,
     /// An emulated one-way delay between zones or regions, such as 40ms
     #[arg(long, value_parser = parse_duration)]
-    latency: Option<Duration>,
-    /// raft, paxos, pbft, hotstuff or hybrid
-    #[arg(long, default_value = "raft")]
-    protocol: ProtocolKind,
-    /// Node K serves REST on this port + K, and peers on this port + 100 + K
-    #[arg(long, default_value_t = 7100)]
-    port: u16,
+    pub latency: Option<Duration>,
+    /// raft, paxos, pbft, hotstuff or hybrid [default: raft]
+    #[arg(long)]
+    pub protocol: Option<ProtocolKind>,
+    /// Node K serves REST on this port + K, and peers on this port + 100 + K [default: 7100]
+    #[arg(long)]
+    pub port: Option<u16>,
     /// Begin with the state of this backup
     #[arg(long, value_name = "FILE")]
     pub backup: Option<PathBuf>,
     /// Divide the keys among this many Raft groups, up to 64
     #[arg(long, value_name = "N")]
-    shards: Option<u16>,
+    pub shards: Option<u16>,
     /// Run agents in place of a key-value store
     #[arg(long)]
-    federation: bool,
+    pub federation: bool,
     /// With --federation: 3 to 9 regions, separated by commas. Each gets a gateway, --nodes voters and --observers
     #[arg(long, value_delimiter = ',', requires = "federation")]
-    regions: Vec<String>,
-    /// With --federation: thousandths of a core that each node offers to agents
-    #[arg(long, default_value_t = 4_000, requires = "federation")]
-    cpu_milli: u32,
-    /// With --federation: mebibytes that each node offers to agents
-    #[arg(long, default_value_t = 4_096, requires = "federation")]
-    memory_mib: u32,
+    pub regions: Vec<String>,
+    /// With --federation: thousandths of a core that each node offers to agents [default: 4000]
+    #[arg(long, requires = "federation")]
+    pub cpu_milli: Option<u32>,
+    /// With --federation: mebibytes that each node offers to agents [default: 4096]
+    #[arg(long, requires = "federation")]
+    pub memory_mib: Option<u32>,
 }
 
 impl Shape {
     /// The plan for this cluster on the loopback address.
     pub fn plan(&self) -> Result<Plan, Failure> {
-        let Self { observers, latency, protocol, port, .. } = *self;
+        let (observers, latency) = (self.observers.unwrap_or(0), self.latency);
+        let (protocol, port) = (self.protocol.unwrap_or_default(), self.port.unwrap_or(Plan::default().port));
         // Four is the smallest cluster that tolerates one liar.
         let nodes = self.nodes.unwrap_or(if protocol.is_byzantine() { 4 } else { 3 });
         let name = |file: &Path| {
@@ -122,7 +123,8 @@ impl Shape {
             backup::name(&bytes).map_err(|error| Failure::input(format!("{}: {error}", file.display())))
         };
         let backup = self.backup.as_deref().map(name).transpose()?;
-        let agents = self.federation.then_some(Capacity { cpu_milli: self.cpu_milli, memory_mib: self.memory_mib });
+        let (cpu_milli, memory_mib) = (self.cpu_milli.unwrap_or(4_000), self.memory_mib.unwrap_or(4_096));
+        let agents = self.federation.then_some(Capacity { cpu_milli, memory_mib });
         Ok(Plan {
             nodes,
             observers,
@@ -144,7 +146,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let text = match &arguments.command {
         Command::Generate { dir, shape, host, hosts } => {
             let hosts = if hosts.is_empty() { vec![host.clone()] } else { hosts.clone() };
-            let files = keys::generate(dir, &Plan { hosts, ..shape.plan()? }).map_err(failure)?;
+            let files = generate(dir, &Plan { hosts, ..shape.plan()? })?;
             let starts: String = files.iter().map(|file| start(file, shape.backup.as_deref())).collect();
             format!(
                 "Wrote {}. Keep ca.key, token.key and admin.token secret.\n\
@@ -165,6 +167,15 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         .write_all(text.as_bytes())
         .map_err(|error| Failure::writing(Path::new("standard output"), &error))?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Writes a new cluster, and warns if it tolerates no fault.
+pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, Failure> {
+    let files = keys::generate(dir, plan).map_err(failure)?;
+    if let Some(warning) = plan.warning() {
+        eprintln!("quorumscope: warning: {warning}");
+    }
+    Ok(files)
 }
 
 /// How the node of a new `node.toml` becomes a member.

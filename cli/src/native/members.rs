@@ -88,7 +88,7 @@ pub struct Join {
     #[arg(long)]
     memory_mib: Option<u32>,
     /// Do not ask to run agents
-    #[arg(long)]
+    #[arg(long, conflicts_with_all = ["cpu_milli", "memory_mib"])]
     no_host: bool,
     /// How long to keep trying
     #[arg(long, default_value = "10s", value_parser = parse_duration)]

@@ -7,6 +7,8 @@ mod keys;
 mod kv;
 pub mod members;
 mod node;
+mod preflight;
+mod roles;
 mod shards;
 
 use std::process::ExitCode;

@@ -15,6 +15,7 @@ use super::{Event, GroupId};
 use crate::node::StartError;
 use crate::node::observed::Observed;
 use crate::node::protocols::Native;
+use crate::node::watch::Watch;
 use crate::storage::disk::Disk;
 use crate::storage::store::Store;
 use crate::storage::writer::{Writer, Written, make_snapshot};
@@ -38,8 +39,7 @@ pub struct Group<M> {
     snapshot: Option<oneshot::Receiver<Result<Taken, String>>>,
     work: Arc<Notify>,
     told_broken: bool,
-    /// The first commit index that it heard from a leader. It has caught up once it has applied that.
-    target: Option<LogIndex>,
+    watch: Watch,
 }
 
 impl<M: Machine + Clone + Send + 'static> Group<M> {
@@ -97,7 +97,7 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
             snapshot: None,
             work,
             told_broken: false,
-            target: None,
+            watch: Watch::default(),
         })
     }
 
@@ -110,7 +110,7 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
     pub(super) fn observe(&self, now: Mono) -> Observed {
         let Tally { counters, pending, .. } = &self.executor.hook;
         let observed =
-            Observed::of(&self.executor, self.target, pending.len(), self.writer.wait(now), counters.clone());
+            Observed::of(&self.executor, &self.watch, pending.len(), self.writer.wait(now), counters.clone());
         Observed { members: self.raft().membership().clone(), ..observed }
     }
 
@@ -148,6 +148,7 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
         if let Err(fact) = self.writer.write(now.mono, &mut self.executor.outbox.writes) {
             self.executor.halt(fact);
         }
+        self.watch.on_turn(&self.executor);
         self.begin_snapshot();
         if let Some(fact) = self.executor.broken().filter(|_| !self.told_broken) {
             self.told_broken = true;
@@ -157,10 +158,14 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
 
     /// Gives Raft one input, and turns its answers into events.
     pub(super) fn step(&mut self, now: Now, input: Input<Message>, events: &mut Vec<Event>) {
-        if let Input::Receive { message, .. } = &input {
-            self.target = self.target.or_else(|| <Raft as Native>::leader_commit(message));
-        }
+        let sign = match &input {
+            Input::Receive { from, message } => <Raft as Native>::sign(message).map(|sign| (*from, sign)),
+            _ => None,
+        };
         self.executor.step(now, input);
+        if let Some(loss) = sign.and_then(|(from, sign)| self.watch.on_sign(from, sign, &self.executor)) {
+            loss.log(Some(self.id.0));
+        }
         let (role, term, leader) = (self.raft().role(), self.raft().current_term(), self.raft().leader());
         let Durable { outbox, hook: tally, .. } = &mut self.executor;
         tally.elections.count(&mut tally.counters, role, term, leader);

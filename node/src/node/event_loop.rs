@@ -16,7 +16,7 @@ use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::protocol::OperatorAnswer;
 use quorumscope_core::record::Role;
 use quorumscope_core::snapshot::Taken;
-use quorumscope_core::types::{LogIndex, Mono, NodeId, Span};
+use quorumscope_core::types::{Incarnation, LogIndex, Mono, NodeId, Span};
 use quorumscope_core::wire::Frame;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -28,6 +28,8 @@ use crate::node::handle::{Control, FORMAT_KEY};
 use crate::node::monitor::Monitor;
 use crate::node::propose::ProposeError;
 use crate::node::protocols::Native;
+use crate::node::reports::Reports;
+use crate::node::watch::Watch;
 use crate::os::clock::Clock;
 use crate::storage::disk::Disk;
 use crate::storage::store::StoreError;
@@ -81,12 +83,19 @@ pub(super) struct Work {
     pub(super) image: Option<(Mono, Arc<OnceLock<Bytes>>)>,
     /// Whether a thread is making a snapshot.
     pub(super) snapshotting: bool,
-    /// The first commit index that it heard from a leader. It has caught up once it has applied that.
-    pub(super) target: Option<LogIndex>,
+    pub(super) watch: Watch,
+    pub(super) reports: Reports,
     /// When a full disk may cause the next snapshot.
     pub(super) next_relief: Mono,
     next_sweep: Mono,
     format: u8,
+}
+
+impl Work {
+    /// `last_index` is that of the data folder at this start.
+    pub(super) fn new(incarnation: Incarnation, last_index: LogIndex) -> Self {
+        Self { reports: Reports::new(incarnation, last_index), ..Self::default() }
+    }
 }
 
 /// The channels that wake the loop.
@@ -155,6 +164,7 @@ impl<P: Native> EventLoop<P> {
             }
             self.work.next_sweep = now + SWEEP_EVERY;
             self.sweep(now);
+            self.report_if_due(now);
         }
     }
 
@@ -226,6 +236,7 @@ impl<P: Native> EventLoop<P> {
         self.publish();
         self.send_messages();
         self.monitor.look(now, self.executor.status());
+        self.work.watch.on_turn(&self.executor);
         self.answer(now);
         self.publish();
         self.report_progress();

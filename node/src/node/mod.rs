@@ -32,9 +32,11 @@ pub(crate) mod packet;
 pub(crate) mod propose;
 pub(crate) mod protocols;
 mod relay;
+mod reports;
 mod requests;
 pub(crate) mod settings;
 pub(crate) mod signatures;
+pub(crate) mod watch;
 
 pub use error::{DaemonError, StartError};
 use event_loop::{EventLoop, Inboxes};
@@ -177,7 +179,7 @@ impl Node {
             made,
             patience,
             log_limit,
-            work: event_loop::Work::default(),
+            work: event_loop::Work::new(image.incarnation, image.last_index()),
         };
         let (handle, broken) =
             (Handle { control, applied: event_loop.applied.subscribe() }, event_loop.broken.subscribe());

@@ -10,6 +10,7 @@ use quorumscope_core::protocols::hybrid::threat::Level;
 use quorumscope_core::record::{Detail, NodeStatus, Recordable, Role};
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
+use crate::node::watch::{Loss, Watch};
 use crate::storage::disk::Disk;
 
 /// A node's state at one moment.
@@ -19,7 +20,7 @@ pub struct Observed {
     pub status: NodeStatus,
     /// The last index of its log.
     pub last_index: LogIndex,
-    /// The commit index of the first leader that it heard, if it has not applied that yet. Raft only.
+    /// The commit index that it must still apply to have caught up. Its applied index while it knows no such goal.
     pub catching_up_to: Option<LogIndex>,
     /// The members as of its applied index.
     pub members: Membership,
@@ -35,13 +36,16 @@ pub struct Observed {
     pub broken: Option<String>,
     /// Totals since the node started.
     pub counters: Counters,
+    /// The index that each peer has last acknowledged to it.
+    pub(crate) acknowledged: Vec<(NodeId, LogIndex)>,
+    /// The peers that have held less than they acknowledged.
+    pub(crate) losses: Vec<Loss>,
 }
 
 impl Observed {
-    /// `target` is the first commit index that the node heard from a leader.
     pub(crate) fn of<P: Recordable, M, H>(
         node: &Durable<P, M, H>,
-        target: Option<LogIndex>,
+        watch: &Watch,
         pending: usize,
         disk_wait: Duration,
         counters: Counters,
@@ -49,7 +53,7 @@ impl Observed {
         Self {
             status: node.protocol().node_status(),
             last_index: node.log().last_index(),
-            catching_up_to: target.filter(|target| *target > node.applied()),
+            catching_up_to: watch.catching_up_to(node.applied()),
             members: node.members().clone(),
             snapshot_index: node.snapshot().map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index),
             snapshot_bytes: node.snapshot().map_or(0, |snapshot| snapshot.data.len() as u64),
@@ -57,6 +61,8 @@ impl Observed {
             disk_wait,
             broken: node.broken().map(str::to_owned),
             counters,
+            acknowledged: watch.acknowledged(),
+            losses: watch.losses(),
         }
     }
 

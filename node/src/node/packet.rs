@@ -12,6 +12,7 @@ use quorumscope_core::types::{Mono, NodeId, RecordId};
 use serde::{Deserialize, Serialize};
 
 use super::event_loop::EventLoop;
+use super::reports::Report;
 use crate::node::protocols::Native;
 
 /// An image travels in parts of this size.
@@ -28,6 +29,8 @@ pub(crate) enum Packet<M> {
     Fetch(u64),
     /// A part of the sender's encoded image. `made` tells its images apart.
     Part { made: Mono, offset: u64, total: u64, data: Bytes },
+    /// A Byzantine replica's progress.
+    Progress(Report),
 }
 
 impl<M: Serialize> Packet<M> {
@@ -42,9 +45,12 @@ impl<P: Native> EventLoop<P> {
         match postcard::from_bytes(packet) {
             _ if self.is_leaving() => {}
             Ok(Packet::Message(sequence, message)) => {
-                self.work.target = self.work.target.or_else(|| P::leader_commit(&message));
+                let sign = P::sign(&message);
                 self.executor.on_message(from, RecordId { origin: from, sequence }, message);
+                sign.and_then(|sign| self.work.watch.on_sign(from, sign, &self.executor))
+                    .inspect(|loss| loss.log(None));
             }
+            Ok(Packet::Progress(report)) => self.on_report(from, report),
             Ok(Packet::Requests(bundle)) => self.executor.on_bundle(from, bundle),
             Ok(Packet::Fetch(offset)) => self.send_part(from, offset),
             Ok(Packet::Part { .. }) => {}

@@ -6,6 +6,8 @@ use quorumscope_core::record::{AnyMessage, Recordable};
 use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_core::types::LogIndex;
 
+use super::watch::{Moment, Sign};
+
 /// A protocol that the native node runs.
 pub(crate) trait Native:
     Recordable<Message: Send, Hard: Send + Sync, Event: Send, Config: Send> + Send + 'static
@@ -13,8 +15,14 @@ pub(crate) trait Native:
     /// Whether every node needs each request at once, because any of them may lead next.
     const LEADERS_ROTATE: bool = false;
 
-    /// The index that a leader's message says is committed.
-    fn leader_commit(_message: &Self::Message) -> Option<LogIndex> {
+    /// Whether replicas may lie. They then report their progress to each other.
+    const IS_BYZANTINE: bool = false;
+
+    /// Whether a new leader knows the commit index only once an entry of its own term has committed.
+    const COMMITS_IN_OWN_TERM: bool = false;
+
+    /// The message's evidence of progress.
+    fn sign(_message: &Self::Message) -> Option<Sign> {
         None
     }
 
@@ -25,11 +33,27 @@ pub(crate) trait Native:
 }
 
 impl Native for Raft<AllOn> {
-    fn leader_commit(message: &raft::Message) -> Option<LogIndex> {
-        if let raft::Message::InstallSnapshot(part) = message {
-            return Some(part.meta.index);
+    const COMMITS_IN_OWN_TERM: bool = true;
+
+    fn sign(message: &raft::Message) -> Option<Sign> {
+        let commit = |append: &raft::AppendEntries| Some(Sign::Commit(append.leader_commit, Some(append.term)));
+        match message {
+            raft::Message::AppendEntries(append) => commit(append),
+            raft::Message::Relayed(relayed) => commit(&relayed.append),
+            raft::Message::InstallSnapshot(part) => Some(Sign::AtLeast(part.meta.index)),
+            raft::Message::AppendEntriesReply(reply) => {
+                let at = Moment { term: reply.term, round: reply.round };
+                match reply.outcome {
+                    raft::AppendOutcome::Matched(index) => Some(Sign::Holds(at, index)),
+                    raft::AppendOutcome::Conflict { refused, term, first } => {
+                        let missing = if term.is_some() { refused } else { first };
+                        Some(Sign::HoldsAtMost(at, LogIndex(missing.0.saturating_sub(1))))
+                    }
+                    raft::AppendOutcome::StaleTerm | raft::AppendOutcome::OtherSubscription => None,
+                }
+            }
+            _ => None,
         }
-        if let raft::Message::AppendEntries(append) = message { Some(append.leader_commit) } else { None }
     }
 
     fn own(message: AnyMessage) -> Option<raft::Message> {
@@ -37,12 +61,30 @@ impl Native for Raft<AllOn> {
     }
 }
 
-impl Native for paxos::Paxos<AllOn> {}
+impl Native for paxos::Paxos<AllOn> {
+    fn sign(message: &paxos::Message) -> Option<Sign> {
+        match message.body {
+            paxos::Body::Heartbeat(_) | paxos::Body::Chosen => Some(Sign::Commit(message.chosen, None)),
+            paxos::Body::Promise(_) | paxos::Body::Values(_) | paxos::Body::Chunk { .. } => {
+                Some(Sign::AtLeast(message.chosen))
+            }
+            paxos::Body::HeartbeatReply { beat, durable } => {
+                Some(Sign::HoldsExactly(Moment { term: message.ballot.round, round: beat }, durable))
+            }
+            _ => None,
+        }
+    }
+}
 
-impl Native for Epochs<pbft::Pbft<AllOn>> {}
+impl Native for Epochs<pbft::Pbft<AllOn>> {
+    const IS_BYZANTINE: bool = true;
+}
 
-impl Native for Epochs<hybrid::Hybrid<AllOn>> {}
+impl Native for Epochs<hybrid::Hybrid<AllOn>> {
+    const IS_BYZANTINE: bool = true;
+}
 
 impl Native for Epochs<hotstuff::HotStuff<AllOn>> {
+    const IS_BYZANTINE: bool = true;
     const LEADERS_ROTATE: bool = true;
 }

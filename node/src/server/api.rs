@@ -15,6 +15,7 @@ mod endpoint;
 pub(crate) mod federation;
 mod health;
 mod kv;
+mod losses;
 mod metrics;
 mod otlp;
 mod problem;

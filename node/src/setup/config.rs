@@ -1,10 +1,12 @@
 //! What do `node.toml` and `client.toml` hold?
 //!
 //! The structs mirror the files. `config/read` parses a file and applies the environment; `config/check` refuses
-//! settings that contradict each other. `docs/node-configuration.md` lists every key.
+//! settings that contradict each other, and `config/ignored` those without effect.
+//! `docs/node-configuration.md` lists every key.
 
 mod check;
 mod genesis;
+mod ignored;
 mod read;
 mod regions;
 #[cfg(test)]

@@ -127,6 +127,23 @@ impl Plan {
         regions.iter().map(|region| (Some(region.clone()), Role::Voter)).chain(nodes).collect()
     }
 
+    /// The ports on which the nodes listen.
+    #[must_use]
+    pub fn ports(&self) -> Vec<u16> {
+        let offsets = (1..PEER_PORT_OFFSET).take(self.places().len()).flat_map(|node| [node, node + PEER_PORT_OFFSET]);
+        offsets.filter_map(|offset| self.port.checked_add(offset)).collect()
+    }
+
+    /// A warning if the voters cannot lose one of them. A single Raft or Paxos node needs none.
+    #[must_use]
+    pub fn warning(&self) -> Option<String> {
+        let (Self { nodes, protocol, .. }, least) = (self, if self.protocol.is_byzantine() { 4 } else { 3 });
+        let is_meant = *nodes == 1 && !protocol.is_byzantine();
+        let text =
+            format!("{protocol} with --nodes {nodes} tolerates no fault; it needs --nodes {least} to tolerate one");
+        (*nodes < least && !is_meant).then_some(text)
+    }
+
     fn check(&self) -> Result<(), KeysError> {
         let is_plain = self.agents.is_none() && self.backup.is_none() && self.observers == 0;
         crate::setup::config::shards_fit(self.shards, self.protocol, is_plain).map_err(KeysError::Input)?;

@@ -90,7 +90,7 @@ impl Drop for Stop<'_> {
 /// makes no progress although a quorum is healthy.
 pub fn run(settings: &Settings<'_>) -> Report {
     let plan = Plan::new(settings.binary, settings.protocol)
-        .with("CONSENSUS_SNAPSHOT_THRESHOLD", SNAPSHOT_THRESHOLD)
+        .with_snapshots_every(SNAPSHOT_THRESHOLD)
         .with("NODE_MAX_FORMAT", 1);
     let mut cluster = Cluster::launch(plan);
     let mut draw = Draw::new(settings.seed);

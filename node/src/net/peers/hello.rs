@@ -40,6 +40,9 @@ pub(super) struct Hello {
     pub max_format: Option<u8>,
     pub api: Option<String>,
     pub zone: Option<String>,
+    /// Whether its release sends and reads reports of progress.
+    #[serde(default)]
+    pub reports_progress: bool,
 }
 
 /// What TLS established.
@@ -107,6 +110,7 @@ impl Hello {
             max_format: Some(config.offered_format()),
             api: own.map(|own| own.api.clone()),
             zone: own.and_then(|own| own.zone.clone()),
+            reports_progress: true,
         })
     }
 

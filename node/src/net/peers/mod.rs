@@ -72,6 +72,10 @@ pub struct PeerInfo {
     pub send_failures: u64,
     /// The last refusal, by either end, since a link last opened.
     pub refusal: Option<String>,
+    /// Whether its last hello was refused for an incarnation that is not new.
+    pub is_old_copy: bool,
+    /// Whether its release sends and reads reports of progress, from its last hello.
+    pub reports_progress: bool,
 }
 
 /// Why the links cannot start.

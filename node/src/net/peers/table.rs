@@ -85,12 +85,18 @@ impl Table {
     pub(super) fn admit(&mut self, hello: &Hello, version: u8) -> Result<(), Refusal> {
         let peer = self.peers.entry(hello.node).or_default();
         let has = hello.incarnation;
-        match peer.highest {
-            _ if has == Incarnation(0) => {}
-            Some((seen, _)) if has < seen => return Err(Refusal::OldIncarnation { has, seen }),
-            Some((seen, process)) if has == seen && process != hello.process => return Err(Refusal::ClaimedTwice(has)),
-            Some(_) | None => peer.highest = Some((has, hello.process)),
-        }
+        let refusal = match peer.highest {
+            _ if has == Incarnation(0) => None,
+            Some((seen, _)) if has < seen => Some(Refusal::OldIncarnation { has, seen }),
+            Some((seen, process)) if has == seen && process != hello.process => Some(Refusal::ClaimedTwice(has)),
+            Some(_) | None => {
+                peer.highest = Some((has, hello.process));
+                None
+            }
+        };
+        peer.info.is_old_copy = refusal.is_some();
+        refusal.map_or(Ok(()), Err)?;
+        peer.info.reports_progress = hello.reports_progress;
         if peer.process != hello.process {
             peer.process = hello.process;
             peer.links.iter_mut().filter_map(Option::take).for_each(|link| link.close());

@@ -222,10 +222,12 @@ impl Client {
             let mut connection = Connection::open(endpoint, self.tls.as_ref()).await?;
             connection.send(Request::get("/raft/status"), Bytes::new(), MAX_ANSWER_BYTES).await
         };
-        let answer =
-            timeout(CONNECT_TIMEOUT, ask).await.map_err(|_| "no answer in time")?.map_err(|e| e.to_string())?;
+        let answer = timeout(CONNECT_TIMEOUT.min(self.patience), ask)
+            .await
+            .map_err(|_| "no answer in time")?
+            .map_err(|e| e.to_string())?;
         if answer.status() == StatusCode::NOT_FOUND {
-            return Err("it is no ordinary node: try `federation status` or `shards show`".into());
+            return Err("it has no /raft/status; upgrade it, or try `federation status` or `shards show`".into());
         }
         let status = serde_json::from_slice(answer.body()).ok().filter(|_| answer.status().is_success());
         status.ok_or_else(|| format!("it answered {}", answer.status()))
@@ -267,6 +269,12 @@ impl Client {
                     }
                     let Problem { code, detail, leader_api } = problem;
                     match status.as_u16() {
+                        // The node's text speaks of a command, and this request changes nothing.
+                        504 if matches!(call.kind, Kind::Read | Kind::Backup) => {
+                            let detail = format!("{} got no answer from a quorum in time", self.target);
+                            told = Some(detail.clone());
+                            (false, detail, None)
+                        }
                         307 | 408 | 429 | 500.. => {
                             told = leader_api.is_none().then(|| detail.clone());
                             (status.is_server_error() && status != StatusCode::SERVICE_UNAVAILABLE, detail, leader_api)

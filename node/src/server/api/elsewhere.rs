@@ -12,9 +12,9 @@ use super::{Store, federation, shards};
 /// Paths that serve one purpose on different sorts of cluster, each with its command if it has one.
 const ALIKE: [&[(&str, &str)]; 5] = [
     &[
-        ("/raft/status", "admin status"),
         ("/shards", "shards show"),
         ("/federation/status", "federation status"),
+        ("/raft/status", "admin status"),
         ("/bft/status", ""),
     ],
     &[("/watch", "kv watch"), ("/raft/commits", ""), ("/federation/mailboxes/{name}", "")],

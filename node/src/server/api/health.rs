@@ -17,7 +17,7 @@ use serde_json::json;
 
 use super::body::{self, Response};
 use super::problem::Problem;
-use super::status;
+use super::{losses, status};
 use crate::net::peers::Peers;
 use crate::node::observed::{Observed, Reading};
 use crate::setup::config::NodeConfig;
@@ -66,8 +66,9 @@ struct Row {
 #[rustfmt::skip]
 const CHECKS: &[Row] = &[
     Row { name: "consensus", check: |node, reading| consensus(node.config.node.id, &reading.now), gates_ready: true },
-    Row { name: "connectivity", check: |node, reading| connectivity(node.config, node.peers, &reading.now.members), gates_ready: true },
+    Row { name: "connectivity", check: reaches_quorum, gates_ready: true },
     Row { name: "replication", check: |_, reading| replication(&reading.now), gates_ready: false },
+    Row { name: "replication", check: losses::check, gates_ready: false },
     Row { name: "capacity", check: |_, reading| capacity(reading), gates_ready: false },
     Row { name: "capacity", check: |_, reading| disk_wait(reading.now.disk_wait), gates_ready: true },
 ];
@@ -155,6 +156,24 @@ fn consensus(own: NodeId, now: &Observed) -> Check {
     }
 }
 
+/// A follower that refuses all entries is connected, and still cannot help to commit.
+fn reaches_quorum(node: &Node<'_>, reading: &Reading) -> Check {
+    let (members, findings) = (&reading.now.members, losses::findings(node, reading));
+    let check = connectivity(node.config, node.peers, members);
+    let Some(first) = findings.iter().find(|it| it.stalls).filter(|_| check.status < Health::Critical) else {
+        return check;
+    };
+    let peers = node.peers.list();
+    let helps = |voter: &&NodeId| {
+        let is_connected = **voter == node.config.node.id || peers.iter().any(|it| it.node == **voter && it.connected);
+        is_connected && !findings.iter().any(|it| it.stalls && it.node == **voter)
+    };
+    match members.voters.iter().filter(helps).count() as u32 >= quorum::majority(members.voters.len() as u32) {
+        true => check,
+        false => Health::Critical.because(format!("the node reaches no quorum that takes entries: {}", first.detail)),
+    }
+}
+
 pub(super) fn connectivity(config: &NodeConfig, peers: &Peers, members: &Membership) -> Check {
     let peers = peers.list();
     let reaches =
@@ -198,7 +217,9 @@ fn replication(now: &Observed) -> Check {
     let uncommitted = now.last_index.0.saturating_sub(status.commit.0);
     let lags =
         status.progress.iter().map(|follower| (status.commit.0.saturating_sub(follower.matched.0), follower.node));
-    if uncommitted > MAX_LAG {
+    if now.catching_up_to == Some(status.applied) {
+        Health::Warning.because("the node is catching up, and waits for the cluster's commit index").blocking()
+    } else if uncommitted > MAX_LAG && now.catching_up_to.is_none() {
         Health::Critical.because(format!("{uncommitted} entries are not committed"))
     } else if let Some(target) = now.catching_up_to {
         Health::Warning.because(format!("the node is catching up, at index {} of {target}", status.applied)).blocking()

@@ -9,12 +9,11 @@ use super::body::Response;
 use super::connections::Activity;
 use super::endpoint::{Endpoint, op};
 pub(super) use super::endpoint::{header, parameter};
-use super::health::Checks;
 use super::problem::Problem;
 use super::shell::Routes;
 use super::{Api, Store};
+use crate::node::observed::Reading;
 use crate::server::telemetry::metrics::Metric;
-use crate::storage::disk::Disk;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Route {
@@ -24,7 +23,6 @@ pub(super) enum Route {
     Propose,
     OpenSession,
     Commits,
-    Status,
     BftStatus,
     Admin(Admin),
 }
@@ -53,7 +51,6 @@ const OPERATIONS: &[Endpoint<Route>] = &[
         .body(),
     op("POST", "/sessions", Route::OpenSession).headers(&["signed-by", "signed-at"]),
     op("GET", "/raft/commits", Route::Commits).query(&["after"]).headers(&["last-event-id"]),
-    op("GET", "/raft/status", Route::Status),
     op("GET", "/bft/status", Route::BftStatus),
     op("POST", "/raft/members", Route::Admin(Admin::Members)).body(),
     op("POST", "/raft/transfer", Route::Admin(Admin::Transfer)).body(),
@@ -90,22 +87,17 @@ impl Routes for Store {
             Route::Propose => Box::pin(api.propose(activity, head, body)).await,
             Route::OpenSession => Box::pin(api.open_session(activity, head)).await,
             Route::Commits => Box::pin(api.commits(capability()?, head)).await,
-            Route::Status => Box::pin(api.status()).await,
             Route::BftStatus => Box::pin(api.bft_status()).await,
             Route::Admin(route) => Box::pin(api.administer(&*capability()?, route, body)).await,
         }
     }
 
-    async fn checks(api: &Api) -> Result<Checks, Problem> {
-        Ok(Checks::of(&api.config, &api.peers, &[api.context.reading(api.observe().await?)]))
+    async fn readings(api: &Api) -> Result<Vec<Reading>, Problem> {
+        Ok(vec![api.context.reading(api.observe().await?)])
     }
 
     async fn measure(api: &Api) -> Result<Vec<Metric>, Problem> {
         let reading = api.context.reading(api.observe().await?);
         Ok(api.metrics.meter.read(&api.peers, reading))
-    }
-
-    async fn disks(api: &Api) -> Result<Vec<Disk>, Problem> {
-        Ok(vec![api.context.disk.clone()])
     }
 }

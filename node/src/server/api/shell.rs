@@ -22,9 +22,9 @@ use super::endpoint::{self, Endpoint, op};
 use super::health::{self, Checks};
 use super::metrics::Metrics;
 use super::problem::Problem;
-use super::{Limits, admin, auth, elsewhere, otlp};
+use super::{Limits, admin, auth, elsewhere, otlp, status};
 use crate::net::peers::Peers;
-use crate::node::observed::Span;
+use crate::node::observed::{Reading, Span};
 use crate::server::telemetry::metrics::Metric;
 use crate::setup::config::NodeConfig;
 use crate::setup::token::{Capability, Operation};
@@ -36,6 +36,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The routes of every node.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Common {
+    Status,
     Health,
     Ready,
     Metrics,
@@ -44,6 +45,7 @@ pub(super) enum Common {
 }
 
 pub(super) const COMMON: &[Endpoint<Common>] = &[
+    op("GET", "/raft/status", Common::Status),
     op("GET", "/health", Common::Health),
     op("GET", "/ready", Common::Ready),
     op("GET", "/metrics", Common::Metrics),
@@ -73,12 +75,19 @@ pub(super) trait Routes: Sized + Send + Sync + 'static {
         body: Incoming,
     ) -> Result<Response, Problem>;
 
-    async fn checks(api: &Api<Self>) -> Result<Checks, Problem>;
+    /// The node's replicas. The first one stands for the node in its status.
+    async fn readings(api: &Api<Self>) -> Result<Vec<Reading>, Problem>;
+
+    async fn checks(api: &Api<Self>) -> Result<Checks, Problem> {
+        Ok(Checks::of(&api.config, &api.peers, &Self::readings(api).await?))
+    }
 
     async fn measure(api: &Api<Self>) -> Result<Vec<Metric>, Problem>;
 
     /// The disks that an injected fault hits.
-    async fn disks(api: &Api<Self>) -> Result<Vec<Disk>, Problem>;
+    async fn disks(api: &Api<Self>) -> Result<Vec<Disk>, Problem> {
+        Ok(Self::readings(api).await?.into_iter().map(|reading| reading.disk).collect())
+    }
 }
 
 /// The state that all requests share. It dereferences to its service.
@@ -185,6 +194,7 @@ impl<S: Routes> Api<S> {
         body: Incoming,
     ) -> Result<Response, Problem> {
         match route {
+            Common::Status => Ok(status::page(&self.config, &self.peers, &S::readings(self).await?)),
             Common::Health => Ok(health::page(S::checks(self).await.ok())),
             Common::Ready => S::checks(self).await?.ready(),
             Common::Metrics => Ok(self.metrics.page(S::measure(self).await?)),

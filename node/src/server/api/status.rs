@@ -1,4 +1,8 @@
 //! `/raft/status` and `/bft/status`: this node's own view, without a round to the others.
+//!
+//! A node of many groups shows its first group, and the losses in all of them.
+
+use std::collections::BTreeMap;
 
 use hyper::StatusCode;
 use quorumscope_core::membership::Membership;
@@ -7,46 +11,69 @@ use quorumscope_core::record::Detail;
 use quorumscope_core::types::NodeId;
 use serde_json::{Value, json};
 
-use super::Api;
 use super::body::{self, Response};
+use super::health::Node;
 use super::problem::Problem;
+use super::{Api, losses};
+use crate::net::peers::Peers;
+use crate::node::observed::Reading;
+use crate::setup::config::NodeConfig;
+
+/// The answer to `GET /raft/status`. A federation's node without a vote has no replica.
+pub(super) fn page(config: &NodeConfig, links: &Peers, readings: &[Reading]) -> Response {
+    let mut page = match readings.first() {
+        Some(reading) => replica(links, reading),
+        None => json!({ "role": "host" }),
+    };
+    let mut lost = BTreeMap::new();
+    for reading in readings {
+        for finding in losses::findings(&Node { config, peers: links }, reading) {
+            let group = reading.group.as_ref().map(|group| format!("{group}: ")).unwrap_or_default();
+            let entry = json!({ "node": finding.node.to_string(), "detail": group + &finding.detail });
+            lost.entry(finding.node).or_insert(entry);
+        }
+    }
+    page["node"] = config.node.id.to_string().into();
+    page["cluster"] = format!("{:016x}", config.cluster.id).into();
+    page["protocol"] = config.cluster.protocol.name().into();
+    page["max_format"] = config.offered_format().into();
+    page["lost"] = lost.into_values().collect();
+    body::json(&page)
+}
+
+fn replica(links: &Peers, Reading { now, disk, .. }: &Reading) -> Value {
+    let status = &now.status;
+    let peers = links.list().into_iter().map(|peer| {
+        let progress = status.progress.iter().find(|progress| progress.node == peer.node);
+        json!({
+            "node": peer.node.to_string(),
+            "api": peer.api,
+            "connected": peer.connected,
+            "max_format": peer.max_format,
+            "matched": progress.map(|progress| progress.matched),
+            "acknowledged": now.acknowledged.iter().find(|(node, _)| *node == peer.node).map(|(_, index)| index),
+        })
+    });
+    let Membership { voters, learners, observers, .. } = &now.members;
+    json!({
+        "role": status.role.name(),
+        "term": status.term,
+        "leader": status.leader.map(|leader| leader.to_string()),
+        "leader_api": status.leader.and_then(|leader| links.api_of(leader)),
+        "commit": status.commit,
+        "applied": status.applied,
+        "durable": status.durable,
+        "caught_up": now.catching_up_to.is_none(),
+        "snapshot_index": now.snapshot_index,
+        "format": disk.usage().format,
+        "voters": names(voters),
+        "learners": names(learners),
+        "observers": names(observers),
+        "peers": peers.collect::<Vec<_>>(),
+    })
+}
 
 impl Api {
-    pub(super) async fn status(&self) -> Result<Response, Problem> {
-        let (now, config) = (self.observe().await?, &self.context.config);
-        let status = &now.status;
-        let peers = self.context.peers.list().into_iter().map(|peer| {
-            let progress = status.progress.iter().find(|progress| progress.node == peer.node);
-            json!({
-                "node": peer.node.to_string(),
-                "api": peer.api,
-                "connected": peer.connected,
-                "max_format": peer.max_format,
-                "matched": progress.map(|progress| progress.matched),
-            })
-        });
-        let Membership { voters, learners, observers, .. } = &now.members;
-        Ok(body::json(&json!({
-            "node": config.node.id.to_string(),
-            "cluster": format!("{:016x}", config.cluster.id),
-            "protocol": config.cluster.protocol.name(),
-            "role": status.role.name(),
-            "term": status.term,
-            "leader": status.leader.map(|leader| leader.to_string()),
-            "leader_api": status.leader.and_then(|leader| self.context.peers.api_of(leader)),
-            "commit": status.commit,
-            "applied": status.applied,
-            "durable": status.durable,
-            "snapshot_index": now.snapshot_index,
-            "format": self.context.disk.usage().format,
-            "max_format": config.offered_format(),
-            "voters": names(voters),
-            "learners": names(learners),
-            "observers": names(observers),
-            "peers": peers.collect::<Vec<_>>(),
-        })))
-    }
-
     pub(super) async fn bft_status(&self) -> Result<Response, Problem> {
         let config = &self.context.config;
         if !config.cluster.protocol.is_byzantine() {

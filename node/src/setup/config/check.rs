@@ -25,9 +25,10 @@ pub(super) fn all(config: &NodeConfig) -> Result<(), Mistake> {
     let all_vote = cluster.members.iter().all(|member| member.role == Role::Voter);
     shards_fit(cluster.shards, cluster.protocol, is_plain && all_vote).map_err(|why| ("cluster.shards".into(), why))?;
     regions(config)?;
+    numbers(config)?;
+    super::ignored::first(config).map_or(Ok(()), Err)?;
     let paired = config.relay.url.is_some() == config.relay.token_file.is_some();
-    require(paired, "relay", "[relay] needs both url and token_file; set both or neither")?;
-    numbers(config)
+    require(paired, "relay", "[relay] needs both url and token_file; set both or neither")
 }
 
 /// `is_plain` says that the cluster has only voters, no agents and no backup.

@@ -35,6 +35,7 @@ fn the_environment_overrides_the_file_and_other_variables_are_ignored() {
         ("CONSENSUS_HEARTBEAT", "20ms"),
         ("FEDERATION_TLS_API", "true"),
         ("TELEMETRY_SAMPLE_ONE_IN", "7"),
+        ("TELEMETRY_OTLP_ENDPOINT", "http://a:1"),
         ("BIN", "x"),
         ("CLIENT", "y"),
     ];

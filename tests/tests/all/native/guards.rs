@@ -29,7 +29,7 @@ fn assert_tokens_are_checked(cluster: &Cluster, open: &[&str], any: &[&str], nam
                 Some(reply.unwrap().status).filter(|status| matches!(status, 401 | 403))
             });
             let expected = match request.as_str() {
-                "GET /health" | "GET /ready" | "GET /metrics" | "GET /openapi.json" => [None; 3],
+                "GET /raft/status" | "GET /health" | "GET /ready" | "GET /metrics" | "GET /openapi.json" => [None; 3],
                 request if open.contains(&request) => [None; 3],
                 request if any.contains(&request) => [Some(401), None, None],
                 request if named.contains(&request) => [Some(401), Some(403), None],

@@ -6,7 +6,7 @@ use quorumscope_tests::eventually;
 use super::{binary, fill, raft, session};
 
 fn survives_sigkill_of_one_and_of_all(protocol: &str) {
-    let mut cluster = Cluster::launch(Plan::new(&binary(), protocol).with("CONSENSUS_SNAPSHOT_THRESHOLD", 8));
+    let mut cluster = Cluster::launch(Plan::new(&binary(), protocol).with_snapshots_every(8));
     let mut pairs = Vec::new();
     fill(&cluster, "first", 10, &mut pairs);
     let leader = cluster.leader();

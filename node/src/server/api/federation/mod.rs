@@ -35,7 +35,7 @@ use super::{Limits, auth};
 use crate::groups::GroupId;
 use crate::groups::federation::{CLUSTER, EventLoop, Handle};
 use crate::net::peers::Peers;
-use crate::node::observed::Counters;
+use crate::node::observed::{Counters, Reading};
 use crate::node::propose::ProposeError;
 use crate::server::telemetry::metrics::Metric;
 use crate::setup::config::NodeConfig;
@@ -153,6 +153,10 @@ impl Routes for Agents {
             Route::Admin(route) => api.administer(&*capability()?, route, id, body).await,
         };
         answer.map_err(|problem| api.or_global(route, id, problem))
+    }
+
+    async fn readings(api: &Api) -> Result<Vec<Reading>, Problem> {
+        api.with(|event_loop| event_loop.figures().readings).await
     }
 
     async fn checks(api: &Api) -> Result<Checks, Problem> {

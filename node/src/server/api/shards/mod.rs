@@ -19,18 +19,17 @@ use tokio::time::{Instant, timeout_at};
 use super::body::{self, Response};
 use super::connections::{Activity, Service};
 use super::endpoint::{Endpoint, op};
-use super::health::Checks;
 use super::problem::Problem;
 use super::route::{self, SESSION};
 use super::shell::{self, Routes};
 use super::{Limits, auth};
 use crate::groups::shards::{Failed, Handle, Status};
 use crate::net::peers::Peers;
+use crate::node::observed::Reading;
 use crate::node::propose::ProposeError;
 use crate::server::telemetry::metrics::{Metric, gauge};
 use crate::setup::config::NodeConfig;
 use crate::setup::token::Operation;
-use crate::storage::disk::Disk;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Route {
@@ -70,7 +69,7 @@ static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
     for path in &KEYS[1..] {
         document["paths"][path] = document["paths"][KEYS[0]].clone();
     }
-    for path in ["/health", "/ready", "/metrics", "/openapi.json", "/faults"] {
+    for path in ["/raft/status", "/health", "/ready", "/metrics", "/openapi.json", "/faults"] {
         document["paths"][path] = shared["paths"][path].take();
     }
     for name in ["Changed", "Shards"] {
@@ -143,17 +142,12 @@ impl Routes for Shards {
         }
     }
 
-    async fn checks(api: &Api) -> Result<Checks, Problem> {
-        let readings = Vec::from_iter(api.node.status().await?.into_iter().map(|group| group.reading));
-        Ok(Checks::of(&api.config, &api.peers, &readings))
+    async fn readings(api: &Api) -> Result<Vec<Reading>, Problem> {
+        Ok(api.node.status().await?.into_iter().map(|group| group.reading).collect())
     }
 
     async fn measure(api: &Api) -> Result<Vec<Metric>, Problem> {
         api.metrics().await
-    }
-
-    async fn disks(api: &Api) -> Result<Vec<Disk>, Problem> {
-        Ok(api.node.status().await?.into_iter().map(|group| group.reading.disk).collect())
     }
 }
 

@@ -7,6 +7,7 @@ mod recovery;
 mod refusals;
 mod sorts;
 mod telemetry;
+mod truth;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU16, Ordering::Relaxed};

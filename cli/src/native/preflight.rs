@@ -1,0 +1,52 @@
+//! The checks of `quorumscope cluster` before it writes or starts anything.
+
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+
+use quorumscope_node::config::{NodeConfig, Role};
+use quorumscope_node::keys::Plan;
+
+use super::keys::Shape;
+use crate::failure::Failure;
+
+/// A cluster keeps its ports, so they must be free before its folder exists.
+pub fn ports_are_free(plan: &Plan) -> Result<(), Failure> {
+    for port in plan.ports() {
+        TcpListener::bind(("127.0.0.1", port)).map_err(|error| {
+            let fix = "stop the process that uses it, or choose another --port";
+            Failure::environment(format!("the cluster cannot listen on port {port}: {error}; {fix}"))
+        })?;
+    }
+    Ok(())
+}
+
+/// An existing cluster keeps its shape. So each given option must describe it, as the command that made it does.
+pub fn options_fit(shape: &Shape, dir: &Path, files: &[PathBuf]) -> Result<(), Failure> {
+    let Some(file) = files.first() else { return Ok(()) };
+    let config = NodeConfig::load_with(file, []).map_err(|error| Failure::input(error.to_string()))?;
+    let (cluster, regions) = (&config.cluster, &config.cluster.regions);
+    let mut founders = Vec::from_iter(cluster.members.iter().chain(&cluster.others));
+    founders.retain(|member| member.role != Role::Joining && !regions.is_gateway(member.id));
+    founders.sort_by_key(|member| member.id);
+    // All regions have one shape, and their nodes take the ids in turn.
+    let founders = Vec::from_iter(founders.into_iter().step_by(regions.0.len().max(1)));
+    let count = |role| founders.iter().filter(|member| member.role == role).count();
+    let port = u32::from(config.node.listen_api.port()).checked_sub(config.node.id.0);
+    let mut zones = shape.zones.iter().cycle().zip(&founders);
+    let options = [
+        ("--nodes", shape.nodes.is_none_or(|nodes| usize::from(nodes) == count(Role::Voter))),
+        ("--observers", shape.observers.is_none_or(|nodes| usize::from(nodes) == count(Role::Observer))),
+        ("--zones", zones.all(|(zone, member)| member.zone.as_ref() == Some(zone))),
+        ("--latency", shape.latency.is_none() || shape.latency == config.node.emulated_latency),
+        ("--protocol", shape.protocol.is_none_or(|protocol| protocol == cluster.protocol)),
+        ("--port", shape.port.is_none_or(|base| Some(base.into()) == port)),
+        ("--shards", shape.shards.is_none() || shape.shards == cluster.shards),
+        ("--federation", !shape.federation || cluster.agents.is_some()),
+        ("--regions", shape.regions.is_empty() || shape.regions == regions.0),
+        ("--cpu-milli", shape.cpu_milli.is_none() || shape.cpu_milli == cluster.agents.map(|it| it.cpu_milli)),
+        ("--memory-mib", shape.memory_mib.is_none() || shape.memory_mib == cluster.agents.map(|it| it.memory_mib)),
+    ];
+    let Some((option, _)) = options.into_iter().find(|(_, fits)| !fits) else { return Ok(()) };
+    let fix = "leave the option out, or choose a new --dir";
+    Err(Failure::input(format!("{} holds a cluster that {option} cannot change; {fix}", dir.display())))
+}

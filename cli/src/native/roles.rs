@@ -1,0 +1,47 @@
+//! The part of a node in its cluster now. Its configuration and its own view may both be out of date.
+
+use std::time::Duration;
+
+use quorumscope_node::api::client::Client;
+use quorumscope_node::config::{ClientConfig, NodeConfig, Role};
+use serde_json::Value;
+
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// Each list of members in a status, with the role of its nodes.
+const LISTS: [(&str, &str); 3] = [("voters", "voter"), ("learners", "learner"), ("observers", "observer")];
+
+/// The role of `node` according to `status`, if it is a member.
+pub fn member(status: &Value, node: &Value) -> Option<&'static str> {
+    LISTS.iter().find(|(list, _)| status[list].as_array().is_some_and(|all| all.contains(node))).map(|(_, role)| *role)
+}
+
+/// The role of a node that is no member, from its own status. A federation's hosts need no membership.
+pub fn outsider(own: &Value) -> &'static str {
+    match own["applied"].as_u64() {
+        None => "host",
+        Some(0) if member(own, &own["node"]).is_none() => "joining",
+        Some(_) => "removed",
+    }
+}
+
+/// The role of a running node. Waits until a node of its own cluster or region has caught up.
+pub async fn current(config: &NodeConfig) -> Option<&'static str> {
+    let endpoints = config.cluster.members.iter().map(|member| member.api.clone()).collect();
+    let target = ClientConfig { endpoints, token_file: None, ca: Some(config.federation.tls.ca.clone()) };
+    let (client, own) = (Client::new(&target, Duration::MAX).ok()?, config.cluster.member(config.node.id)?);
+    loop {
+        for endpoint in client.endpoints() {
+            let Ok(status) = client.status_of(endpoint).await else { continue };
+            if status["caught_up"] != true || !status["leader"].is_string() {
+                continue;
+            }
+            return match member(&status, &own.id.to_string().into()) {
+                None if config.cluster.agents.is_some() => Some(Role::Observer.name()),
+                None => client.status_of(&own.api).await.ok().as_ref().map(outsider),
+                role => role,
+            };
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}

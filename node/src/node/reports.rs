@@ -1,0 +1,111 @@
+//! How do Byzantine replicas learn each other's progress?
+//!
+//! No single message of these protocols proves a commit index, and none acknowledges a durable log. So replicas report
+//! both to each other. A replica has caught up if a quorum of voters is not ahead of it. Liars cannot delay that, and a
+//! report can accuse only its sender.
+
+use std::collections::BTreeMap;
+
+use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::quorum;
+use quorumscope_core::types::{Incarnation, LogIndex, Mono, NodeId, Span};
+use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
+
+use super::event_loop::EventLoop;
+use super::handle::{Control, FORMAT_KEY};
+use super::packet::Packet;
+use super::protocols::Native;
+use super::watch::Moment;
+
+/// The interval between two reports. A replica is behind if it lacks what a quorum had one interval ago.
+const REPORT_EVERY: Span = Span::from_millis(300);
+
+/// An idle `HotStuff` cluster sends nothing, so a replica that is behind asks for an ordered read this often.
+const ASK_EVERY: Span = Span::from_secs(2);
+
+/// A replica's progress.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Report {
+    incarnation: Incarnation,
+    /// The last index that its data folder held at this start.
+    began: LogIndex,
+    commit: LogIndex,
+    durable: LogIndex,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Reports {
+    start: (Incarnation, LogIndex),
+    /// The last reported commit index of each certified peer.
+    commits: BTreeMap<NodeId, LogIndex>,
+    /// The commit index of a quorum, and that of this replica, one interval ago.
+    earlier: (Option<LogIndex>, LogIndex),
+    next_report: Mono,
+    next_ask: Mono,
+}
+
+impl Reports {
+    pub(super) fn new(incarnation: Incarnation, last_index: LogIndex) -> Self {
+        Self { start: (incarnation, last_index), ..Self::default() }
+    }
+}
+
+impl<P: Native> EventLoop<P> {
+    pub(super) fn on_report(&mut self, from: NodeId, report: Report) {
+        let (at, watch) = (Moment { round: report.incarnation.0.into(), ..Moment::default() }, &mut self.work.watch);
+        if P::IS_BYZANTINE {
+            watch.on_holds_at_most(from, at, report.began).inspect(|loss| loss.log(None));
+            watch.on_holds(from, at, report.durable.min(report.commit));
+            self.work.reports.commits.insert(from, report.commit);
+        }
+    }
+
+    pub(super) fn report_if_due(&mut self, now: Mono) {
+        let is_due = P::IS_BYZANTINE && now >= self.work.reports.next_report;
+        let Some(peers) = self.peers.as_ref().filter(|_| is_due) else { return };
+        let (status, reports) = (&self.monitor.status, &mut self.work.reports);
+        let ((incarnation, began), commit) = (reports.start, status.commit);
+        let report = Report { incarnation, began, commit, durable: status.durable };
+        let packet = Packet::<P::Message>::Progress(report).encode();
+        reports.next_report = now + REPORT_EVERY;
+        reports.commits.insert(self.node, LogIndex::ZERO);
+        for peer in peers.list().into_iter().filter(|peer| peer.connected) {
+            if peer.reports_progress {
+                peers.send(peer.node, packet.clone());
+            } else {
+                // An older release must not hold up a rolling upgrade.
+                reports.commits.insert(peer.node, LogIndex::ZERO);
+            }
+        }
+        let reached = reached_by_quorum(&self.executor.members().voters, &reports.commits);
+        let (goal, own) = std::mem::replace(&mut reports.earlier, (reached, commit));
+        let Some(goal) = goal.or(reached) else { return };
+        self.work.watch.on_commit(goal.max(commit), true, commit);
+        if P::LEADERS_ROTATE && goal > commit && commit == own && now >= reports.next_ask {
+            reports.next_ask = now + ASK_EVERY;
+            self.on_control(Control::Read(FORMAT_KEY.into(), ReadHow::Index, oneshot::channel().0));
+        }
+    }
+}
+
+/// The lowest index that a quorum of the voters has not passed. `None` until a quorum has reported.
+fn reached_by_quorum(voters: &[NodeId], commits: &BTreeMap<NodeId, LogIndex>) -> Option<LogIndex> {
+    let mut known: Vec<_> = voters.iter().filter_map(|voter| commits.get(voter).copied()).collect();
+    known.sort_unstable();
+    known.get((quorum::byzantine_quorum(voters.len() as u32) as usize).checked_sub(1)?).copied()
+}
+
+#[cfg(test)]
+#[test]
+fn one_liar_of_four_can_neither_raise_nor_lower_the_goal() {
+    let goal = |commits: &[u64]| {
+        let commits = (1..).map(NodeId).zip(commits.iter().copied().map(LogIndex)).collect();
+        reached_by_quorum(&[1, 2, 3, 4].map(NodeId), &commits).map(|index| index.0)
+    };
+    assert_eq!(
+        [goal(&[0, 372]), goal(&[0, 0, 372, 372]), goal(&[0, u64::MAX, 372, 372])],
+        [None, Some(372), Some(372)]
+    );
+    assert_eq!(goal(&[0, 372, 372, 372, 0, 0]), Some(372), "only voters count");
+}

@@ -1,0 +1,151 @@
+//! Has this replica caught up, and has a peer lost entries that it acknowledged?
+//!
+//! [`Watch`] reads both from the messages of Raft and Paxos, and from the `reports` of Byzantine replicas. Health checks
+//! use the answers. The protocols do not, so a wrong answer cannot harm safety.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use quorumscope_core::executor::Durable;
+use quorumscope_core::record::Role;
+use quorumscope_core::types::{LogIndex, NodeId, Term};
+
+use super::protocols::Native;
+
+/// A message's evidence of progress.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Sign {
+    /// A leader's commit index. A new Raft leader's is too low until its entry is of the leader's term (§5.4.2).
+    Commit(LogIndex, Option<Term>),
+    /// This index is committed, and later ones may be too.
+    AtLeast(LogIndex),
+    /// The sender's disk holds the log up to this index.
+    Holds(Moment, LogIndex),
+    /// The sender holds the log no further than this index.
+    HoldsAtMost(Moment, LogIndex),
+    /// Both.
+    HoldsExactly(Moment, LogIndex),
+}
+
+/// Orders one peer's answers, because links may reorder them. A later term may replace acknowledged entries.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Moment {
+    pub(crate) term: Term,
+    pub(crate) round: u64,
+}
+
+/// A peer that has held less than it had acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Loss {
+    pub(crate) node: NodeId,
+    pub(crate) acknowledged: LogIndex,
+    pub(crate) held: LogIndex,
+    /// Whether the entries are still missing. A peer that has them again has still forgotten its votes.
+    pub(crate) lacks: bool,
+}
+
+#[derive(Debug, Default)]
+struct Peer {
+    at: Moment,
+    acknowledged: LogIndex,
+    loss: Option<Loss>,
+}
+
+/// One replica's view of its own progress and of its peers' disks.
+#[derive(Debug, Default)]
+pub(crate) struct Watch {
+    /// The replica has caught up once it has applied this index, and is settled.
+    goal: LogIndex,
+    /// Whether its log has reached the cluster's commit index since it last fell behind.
+    is_settled: bool,
+    /// Only certified nodes get an entry.
+    peers: BTreeMap<NodeId, Peer>,
+}
+
+impl Watch {
+    /// Takes a message's sign after the replica has handled the message. Returns a loss if it is new.
+    pub(crate) fn on_sign<P: Native, M, H>(
+        &mut self,
+        from: NodeId,
+        sign: Sign,
+        node: &Durable<P, M, H>,
+    ) -> Option<Loss> {
+        let log = node.log();
+        match sign {
+            Sign::Commit(index, term) => {
+                let is_current = self.is_settled || term.is_none_or(|term| log.term_at(index) == Some(term));
+                self.on_commit(index, is_current, log.last_index());
+            }
+            Sign::AtLeast(index) => self.on_commit(index, false, log.last_index()),
+            Sign::Holds(at, index) => self.on_holds(from, at, index),
+            Sign::HoldsAtMost(at, index) => return self.on_holds_at_most(from, at, index),
+            Sign::HoldsExactly(at, index) => {
+                let loss = self.on_holds_at_most(from, at, index);
+                self.on_holds(from, at, index);
+                return loss;
+            }
+        }
+        None
+    }
+
+    /// A leader settles by its own commit index.
+    pub(crate) fn on_turn<P: Native, M, H>(&mut self, node: &Durable<P, M, H>) {
+        if self.is_settled || P::IS_BYZANTINE {
+            return;
+        }
+        let status = node.protocol().node_status();
+        if status.role == Role::Leader {
+            let term = P::COMMITS_IN_OWN_TERM.then_some(status.term);
+            self.on_sign(NodeId::default(), Sign::Commit(status.commit, term), node);
+        }
+    }
+
+    /// The goal rises only while the log is behind. Otherwise a busy replica would never reach it.
+    pub(super) fn on_commit(&mut self, index: LogIndex, is_current: bool, last: LogIndex) {
+        if !self.is_settled || index > last {
+            self.goal = self.goal.max(index);
+            self.is_settled = is_current && index <= last;
+        }
+    }
+
+    pub(super) fn on_holds(&mut self, node: NodeId, at: Moment, index: LogIndex) {
+        let peer = self.peers.entry(node).or_default();
+        if at.term > peer.at.term {
+            (peer.at, peer.acknowledged) = (at, index);
+        } else if at.term == peer.at.term {
+            (peer.at.round, peer.acknowledged) = (peer.at.round.max(at.round), peer.acknowledged.max(index));
+        }
+        if let Some(loss) = &mut peer.loss {
+            loss.lacks &= index < loss.acknowledged;
+        }
+    }
+
+    pub(super) fn on_holds_at_most(&mut self, node: NodeId, at: Moment, held: LogIndex) -> Option<Loss> {
+        let peer = self.peers.get_mut(&node).filter(|peer| at.term == peer.at.term && at.round > peer.at.round)?;
+        let is_news = held < peer.acknowledged && peer.loss.is_none_or(|loss| !loss.lacks);
+        is_news.then(|| *peer.loss.insert(Loss { node, acknowledged: peer.acknowledged, held, lacks: true }))
+    }
+
+    /// The index that the replica must still reach. It may equal `applied` while the commit index is unknown.
+    pub(crate) fn catching_up_to(&self, applied: LogIndex) -> Option<LogIndex> {
+        (!self.is_settled || applied < self.goal).then_some(self.goal.max(applied))
+    }
+
+    /// The index that each peer has last acknowledged to this replica.
+    pub(crate) fn acknowledged(&self) -> Vec<(NodeId, LogIndex)> {
+        self.peers.iter().map(|(node, peer)| (*node, peer.acknowledged)).collect()
+    }
+
+    pub(crate) fn losses(&self) -> Vec<Loss> {
+        self.peers.values().filter_map(|peer| peer.loss).collect()
+    }
+}
+
+impl Loss {
+    pub(crate) fn log(self, group: Option<u32>) {
+        let (acknowledged, held) = (self.acknowledged.0, self.held.0);
+        tracing::error!(peer = %self.node, group, acknowledged, held, "a peer has lost entries that it acknowledged");
+    }
+}

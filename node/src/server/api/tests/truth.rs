@@ -1,0 +1,159 @@
+//! `/ready`, `/health` and the status tell the truth on every sort of cluster.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde_json::{Value, json};
+
+use super::sorts::{Nodes, federated, ordinary, sharded};
+use super::until;
+use crate::setup::config::ProtocolKind;
+use crate::setup::keys::Plan;
+
+impl Nodes {
+    async fn status(&self, node: usize) -> Value {
+        self.ask(node, "GET /raft/status", "").await.json
+    }
+
+    /// Commits an entry in the first group, through any running node. Returns that node's commit index.
+    async fn commit(&self) -> u64 {
+        let cluster = &self.configs[0].cluster;
+        until(async || {
+            let name = format!("x{}", crate::random_seed().unwrap());
+            let (line, body) = match (cluster.shards, cluster.agents) {
+                (Some(_), _) => ("PUT /global/x", name),
+                (_, Some(_)) => ("POST /federation/agents", json!({ "name": name, "program": "counter" }).to_string()),
+                _ => ("PUT /kv/x", name),
+            };
+            for node in (0..self.configs.len()).filter(|node| self.running[*node].is_some()) {
+                if self.ask(node, line, &body).await.status == 200 {
+                    return self.status(node).await["commit"].as_u64();
+                }
+            }
+            None
+        })
+        .await
+    }
+
+    /// A running node that does not lead.
+    async fn follower(&self) -> usize {
+        if self.status(2).await["role"] == "leader" { 1 } else { 2 }
+    }
+}
+
+/// The files below a folder. The caller blocks the event loops, so the writers soon rest and two readings agree.
+fn files_at_rest(folder: &Path) -> Vec<(PathBuf, Vec<u8>)> {
+    fn read(path: PathBuf) -> Vec<(PathBuf, Vec<u8>)> {
+        match fs::read_dir(&path) {
+            Ok(entries) => entries.flat_map(|entry| read(entry.unwrap().path())).collect(),
+            Err(_) if path.ends_with("reserve") => Vec::new(),
+            Err(_) => fs::read(&path).map(|bytes| (path, bytes)).into_iter().collect(),
+        }
+    }
+    std::iter::repeat_with(|| read(folder.into())).find(|files| *files == read(folder.into())).unwrap()
+}
+
+/// The follower first hears the others, and can neither ask for entries nor store them.
+async fn is_ready_only_with_all_commits(plan: Plan) {
+    let mut nodes = Nodes::start(plan, |_| {}).await;
+    let follower = nodes.follower().await;
+    nodes.running[follower] = None;
+    let goal = nodes.commit().await;
+    nodes.resume(follower).await;
+    let others = Vec::from_iter(nodes.configs.iter().map(|config| config.node.id.to_string()));
+    let hangs = json!({ "cut": others, "disk_hangs": true }).to_string();
+    assert_eq!(nodes.ask(follower, "PUT /faults", &hangs).await.status, 200);
+    until(async || {
+        let before = nodes.status(follower).await;
+        let is_ready = nodes.ask(follower, "GET /ready", "").await.status == 200;
+        let applied = nodes.status(follower).await["applied"].as_u64();
+        assert!(!is_ready || applied >= Some(goal), "ready at {applied:?} of {goal}: {before}");
+        let is_connected = before["peers"].as_array().unwrap().iter().all(|peer| peer["connected"] == true);
+        (is_connected && before["leader"].is_string()).then_some(())
+    })
+    .await;
+    assert_eq!(nodes.ask(follower, "PUT /faults", "{}").await.status, 200);
+    nodes.ready(follower).await;
+    assert!(nodes.status(follower).await["applied"].as_u64() >= Some(goal));
+    for node in 0..nodes.configs.len() {
+        assert_eq!(nodes.status(node).await["lost"], json!([]), "a restart loses nothing");
+    }
+}
+
+#[tokio::test]
+async fn a_returning_node_of_each_sort_is_ready_only_with_all_commits() {
+    let plans = ProtocolKind::ALL.map(|protocol| ordinary(if protocol.is_byzantine() { 4 } else { 3 }, protocol));
+    let all = plans.into_iter().chain([sharded(3), federated(3)]).map(is_ready_only_with_all_commits);
+    futures_util::future::join_all(all).await;
+}
+
+/// `restarts`: the node starts once more after the copy, so the copy's incarnation is not new.
+///
+/// After an election the leader knows nothing of the follower, which then catches up unseen. The test tries again.
+async fn names_an_old_copy(plan: Plan, restarts: bool) {
+    let is_byzantine = plan.protocol.is_byzantine();
+    let mut nodes = Nodes::start(plan, |_| {}).await;
+    for attempt in 0..10 {
+        let follower = nodes.follower().await;
+        let (name, data) = (nodes.configs[follower].node.id.to_string(), nodes.configs[follower].node.data.clone());
+        let (old, others) = (data.with_file_name(format!("old{attempt}")), [0, 3 - follower]);
+        for (path, bytes) in files_at_rest(&data) {
+            let path = old.join(path.strip_prefix(&data).unwrap());
+            fs::create_dir_all(path.parent().unwrap()).and_then(|()| fs::write(path, bytes)).unwrap();
+        }
+        if restarts {
+            nodes.running[follower] = None;
+            nodes.resume(follower).await;
+        }
+        let goal = nodes.commit().await;
+        let listed = |list: &Value| list.as_array().unwrap().iter().find(|it| it["node"] == name).cloned();
+        for other in others {
+            let has = |status: &Value| listed(&status["peers"]).unwrap()["acknowledged"].as_u64() >= Some(goal);
+            let is_told = |status: &Value| has(status) || !is_byzantine && status["role"] == "follower";
+            until(async || Some(nodes.status(other).await).filter(is_told)).await;
+        }
+        (nodes.running[follower], nodes.configs[follower].node.data) = (None, old);
+        nodes.resume(follower).await;
+        let witness = until(async || {
+            let is_unseen = !is_byzantine && nodes.status(follower).await["caught_up"] == true;
+            for other in others {
+                if listed(&nodes.status(other).await["lost"]).is_some() {
+                    return Some(Some(other));
+                }
+            }
+            is_unseen.then_some(None)
+        });
+        if let Some(witness) = witness.await {
+            let check = nodes.ask(witness, "GET /health", "").await.json["checks"]["replication"].clone();
+            return assert_ne!(check["status"], "healthy");
+        }
+    }
+    panic!("no {} node names the old copy", nodes.configs[0].cluster.protocol);
+}
+
+#[tokio::test]
+async fn each_sort_names_a_node_that_returns_from_an_old_copy() {
+    let plans = ProtocolKind::ALL.map(|protocol| ordinary(if protocol.is_byzantine() { 4 } else { 3 }, protocol));
+    let all = plans.into_iter().chain([sharded(3), federated(3)]).map(|plan| (plan, false));
+    let all = all.chain([(ordinary(3, ProtocolKind::Raft), true)]);
+    futures_util::future::join_all(all.map(|(plan, restarts)| names_an_old_copy(plan, restarts))).await;
+}
+
+#[tokio::test]
+async fn a_hanging_disk_fails_readiness() {
+    let hangs = async |plan: Plan| {
+        let nodes = Nodes::start(plan, |_| {}).await;
+        assert_eq!(nodes.ask(2, "PUT /faults", r#"{"disk_hangs":true}"#).await.status, 200);
+        let fails = until(async || {
+            let has_waited = nodes.ask(2, "GET /health", "").await.json["checks"]["capacity"]["status"] == "critical";
+            Some(nodes.ask(2, "GET /ready", "").await.status).filter(|_| has_waited)
+        });
+        let writes = async {
+            nodes.commit().await;
+            std::future::pending().await
+        };
+        assert_eq!(tokio::select! { status = fails => status, status = writes => status }, 503);
+        nodes.ask(2, "PUT /faults", "{}").await;
+    };
+    tokio::join!(hangs(ordinary(4, ProtocolKind::Pbft)), hangs(sharded(3)));
+}

@@ -1,0 +1,87 @@
+//! Which settings would have no effect on this node?
+//!
+//! An operator who sets a key expects its effect, so such a key is an error.
+
+use super::{NodeConfig, ProtocolKind};
+
+/// The first such key, and the text of its error.
+pub(super) fn first(config: &NodeConfig) -> Option<(String, String)> {
+    let NodeConfig { cluster, node, consensus, telemetry, relay, .. } = config;
+    let (protocol, has_groups) = (cluster.protocol, cluster.shards.is_some() || cluster.agents.is_some());
+    let sort = match (cluster.shards, cluster.agents) {
+        (Some(_), _) => "a sharded node".into(),
+        (None, Some(_)) => "a federation's node".into(),
+        (None, None) => format!("a {protocol} node"),
+    };
+    let (signs, samples) = (!config.federation.security.signers.is_empty(), telemetry.sample_one_in.is_some());
+    let has_place = !cluster.regions.0.is_empty() || cluster.member(node.id).is_some_and(|own| own.zone.is_some());
+    let checkpoints = "takes its snapshots at fixed checkpoints";
+    let all = [
+        ("relay.url", has_groups && relay.url.is_some(), "does not report to a relay"),
+        ("relay.token_file", has_groups && relay.token_file.is_some(), "does not report to a relay"),
+        ("federation.security.signers", has_groups && signs, "takes tokens and no signed proposals"),
+        ("telemetry.sample_one_in", has_groups && samples, "exports metrics and no spans"),
+        (
+            "telemetry.sample_one_in",
+            samples && telemetry.otlp_endpoint.is_none(),
+            "makes no spans without otlp_endpoint",
+        ),
+        (
+            "consensus.snapshot_threshold",
+            protocol.is_byzantine() && consensus.snapshot_threshold.is_some(),
+            checkpoints,
+        ),
+        ("consensus.snapshot_bytes", protocol.is_byzantine() && consensus.snapshot_bytes.is_some(), checkpoints),
+        (
+            "consensus.heartbeat",
+            protocol == ProtocolKind::HotStuff && consensus.heartbeat.is_some(),
+            "sends no heartbeats",
+        ),
+        ("node.emulated_latency", node.emulated_latency.is_some() && !has_place, "delays nothing without a zone"),
+    ];
+    let (key, _, why) = all.into_iter().find(|(_, is_ignored, _)| *is_ignored)?;
+    Some((key.into(), format!("{key} has no effect: {sort} {why}; remove it")))
+}
+
+#[cfg(test)]
+#[test]
+fn each_sort_refuses_exactly_the_settings_that_it_would_ignore() {
+    use crate::setup::keys::{self, Plan};
+
+    let agents = Some(super::Capacity { cpu_milli: 1, memory_mib: 1 });
+    let of = |protocol| Plan { protocol, ..Plan::default() };
+    let groups: &[&str] = &["relay.url", "sample_one_in", "signers"];
+    let sorts: [(Plan, &[&str]); 7] = [
+        (of(ProtocolKind::Raft), &[]),
+        (of(ProtocolKind::Paxos), &[]),
+        (of(ProtocolKind::Pbft), &["snapshot_threshold", "snapshot_bytes"]),
+        (of(ProtocolKind::Hybrid), &["snapshot_threshold", "snapshot_bytes"]),
+        (of(ProtocolKind::HotStuff), &["snapshot_threshold", "snapshot_bytes", "heartbeat"]),
+        (Plan { shards: Some(2), ..Plan::default() }, groups),
+        (Plan { agents, ..Plan::default() }, groups),
+    ];
+    let settings: [(&str, &[(&str, &str)]); 8] = [
+        ("relay.url", &[("RELAY_URL", "ws://a:1"), ("RELAY_TOKEN_FILE", "token")]),
+        ("sample_one_in", &[("TELEMETRY_SAMPLE_ONE_IN", "5"), ("TELEMETRY_OTLP_ENDPOINT", "http://a:1")]),
+        ("otlp_endpoint", &[("TELEMETRY_OTLP_ENDPOINT", "http://a:1")]),
+        ("snapshot_threshold", &[("CONSENSUS_SNAPSHOT_THRESHOLD", "5")]),
+        ("snapshot_bytes", &[("CONSENSUS_SNAPSHOT_BYTES", "5")]),
+        ("heartbeat", &[("CONSENSUS_HEARTBEAT", "5ms")]),
+        ("emulated_latency", &[("NODE_EMULATED_LATENCY", "5ms")]),
+        ("without otlp_endpoint", &[("TELEMETRY_SAMPLE_ONE_IN", "5")]),
+    ];
+    for (plan, ignored) in sorts {
+        let dir = tempfile::tempdir().unwrap();
+        let path = keys::generate(dir.path(), &Plan { nodes: 1, ..plan }).unwrap().remove(0);
+        for (at, (key, variables)) in settings.into_iter().enumerate() {
+            let named = variables.iter().map(|(name, value)| (format!("QUORUMSCOPE_{name}"), (*value).to_owned()));
+            let error = NodeConfig::load_with(&path, named).err();
+            assert_eq!(error.is_some(), at >= 6 || ignored.contains(&key), "{key}: {error:?}");
+            assert!(error.is_none_or(|it| it.place.ends_with(variables[0].0) && it.problem.contains("has no effect")));
+        }
+        let signers =
+            format!("signers = [{{ subject = 'b', key = '{}', allow = [], prefixes = [] }}]", "ab".repeat(32));
+        std::fs::write(&path, std::fs::read_to_string(&path).unwrap() + &signers).unwrap();
+        assert_eq!(NodeConfig::load_with(&path, []).is_err(), ignored.contains(&"signers"));
+    }
+}
