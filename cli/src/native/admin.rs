@@ -12,6 +12,7 @@ use quorumscope_node::{NEWEST_FORMAT, backup};
 use serde_json::{Value, json};
 
 use super::kv::Target;
+use super::members::{items, text};
 use super::roles;
 use crate::failure::Failure;
 use crate::report;
@@ -175,12 +176,13 @@ async fn status(client: &Client, as_json: bool) -> Result<ExitCode, Failure> {
         rows.push(Row { endpoint: endpoint.unwrap_or("-").into(), status });
     }
     let mut rows: Vec<_> = rows.into_iter().map(Row::into_json).collect();
-    let lost = Vec::from_iter(rows.iter().filter_map(|row| row["lost"].as_array()).flatten().cloned());
+    let told = |row: &Value| Vec::from_iter(items(&row["lost"]).map(|loss| (text(&row["node"]), loss.clone())));
+    let lost = Vec::from_iter(rows.iter().flat_map(told));
     for row in rows.iter_mut().filter(|row| row["node"].is_string()) {
         if roles::member(&newest, &row["node"]).is_none() {
             row["role"] = roles::outsider(row).into();
-        } else if let Some(loss) = lost.iter().find(|loss| loss["node"] == row["node"]) {
-            (complete, row["error"]) = (false, loss["detail"].clone());
+        } else if let Some((witness, loss)) = lost.iter().find(|(_, loss)| loss["node"] == row["node"]) {
+            (complete, row["error"]) = (false, format!("{witness} reports: {}", text(&loss["detail"])).into());
         }
     }
     rows.sort_by_key(|row| row["node"].as_str().and_then(|node| node.parse().ok()).unwrap_or(NodeId(u32::MAX)));

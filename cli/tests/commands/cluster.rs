@@ -14,6 +14,7 @@ struct Cluster {
     child: Child,
     output: BufReader<ChildStdout>,
     nodes: Vec<Pid>,
+    announcement: String,
 }
 
 impl Cluster {
@@ -22,10 +23,11 @@ impl Cluster {
         command.args(["cluster", "--dir", dir, "--port", &port.to_string()]).stdout(Stdio::piped());
         let mut child = command.env("QUORUMSCOPE_NODE_SEGMENT_BYTES", "65536").spawn().expect("the binary starts");
         let output = BufReader::new(child.stdout.take().expect("a pipe"));
-        let mut cluster = Self { child, output, nodes: Vec::new() };
+        let mut cluster = Self { child, output, nodes: Vec::new(), announcement: String::new() };
         let pid = |line: &str| Pid::from_raw(line.split_once(" pid ")?.1.split(' ').next()?.parse().ok()?);
-        cluster.nodes = cluster.read_until("Ctrl-C").lines().filter_map(pid).collect();
-        assert_eq!(cluster.nodes.len(), 3);
+        cluster.announcement = cluster.read_until("Ctrl-C");
+        cluster.nodes = cluster.announcement.lines().filter_map(pid).collect();
+        assert!(cluster.nodes.len() >= 3, "{}", cluster.announcement);
         cluster
     }
 
@@ -45,7 +47,7 @@ impl Drop for Cluster {
 }
 
 fn ports(base: u16) -> impl Iterator<Item = (&'static str, u16)> {
-    [1, 2, 3, 101, 102, 103].into_iter().map(move |offset| ("127.0.0.1", base + offset))
+    [1, 2, 3, 4, 101, 102, 103, 104].into_iter().map(move |offset| ("127.0.0.1", base + offset))
 }
 
 /// The range lies below the ports that the kernel hands out, and no other test uses it.
@@ -74,10 +76,42 @@ fn a_cluster_keeps_its_data_outlives_a_node_and_leaves_no_process() {
     eventually("a write succeeds", || quorumscope(&["kv", "set", "x", "kept", "--config", &client]).status.success());
     let second = quorumscope(&["cluster", "--dir", &dir]);
     assert!(second.status.code() == Some(3) && text(&second.stderr).contains("n1 cannot listen"), "{second:?}");
+    let other = folder("second").join("cluster");
+    let second = quorumscope(&["cluster", "--dir", &other.display().to_string(), "--port", &port.to_string()]);
+    assert!(second.status.code() == Some(3) && !other.exists(), "{second:?}");
+    for option in [["--port", "7400"], ["--nodes", "5"], ["--protocol", "paxos"], ["--shards", "2"], ["--zones", "a"]] {
+        assert!(refused(&["cluster", "--dir", &dir, option[0], option[1]]).contains(option[0]));
+    }
+    assert!(quorumscope(&["keys", "add", "--dir", &dir]).status.success());
+    let mut init = Command::new(env!("CARGO_BIN_EXE_quorumscope"));
+    init.args(["node", "--config", &format!("{dir}/n4/node.toml"), "--init"]);
+    assert!(init.env("QUORUMSCOPE_NODE_SEGMENT_BYTES", "65536").output().expect("it runs").status.success());
     kill_process(Pid::from_child(&cluster.child), Signal::INT).expect("it runs");
     assert!(cluster.child.wait().expect("it ends").success() && stopped());
 
+    let has =
+        |table: &str, node: &str, role: &str| table.lines().any(|line| line.starts_with(node) && line.contains(role));
+    let admin = |words: &[&str]| text(&quorumscope(&[&["admin"], words, &["--config", &client]].concat()).stdout);
     let mut cluster = Cluster::start(&dir, port);
+    let lists = |list: &str, node: &str| {
+        let rows: serde_json::Value = serde_json::from_str(&admin(&["status", "--json"])).unwrap_or_default();
+        rows[0][list].as_array().is_some_and(|nodes| nodes.contains(&node.into()))
+    };
+    let change = |words: [&str; 2], is_done: &dyn Fn() -> bool| {
+        eventually(words[0], || !admin(&words).is_empty() || is_done());
+    };
+    change(["add", "n4"], &|| lists("learners", "n4"));
+    change(["promote", "n4"], &|| lists("voters", "n4"));
+    change(["remove", "n3"], &|| has(&admin(&["status"]), "n3", "removed"));
+    eventually("the status calls n3 removed", || has(&admin(&["status"]), "n3", "removed"));
+    kill_process(Pid::from_child(&cluster.child), Signal::INT).expect("it runs");
+    assert!(cluster.child.wait().expect("it ends").success());
+
+    let mut cluster = Cluster::start(&dir, port);
+    let told = &cluster.announcement;
+    // On a starved machine the command stops waiting for a leader.
+    assert!(has(told, "n4", "voter") && has(told, "n3", "removed") || told.contains("unknown"), "{told}");
+    eventually("n3 is still removed", || has(&admin(&["status"]), "n3", "removed"));
     kill_process(cluster.nodes[0], Signal::KILL).expect("it runs");
     cluster.read_until("n1 stopped");
     eventually("two nodes answer", || {
@@ -95,7 +129,11 @@ fn keys_refuses_bad_input_in_one_line_and_prints_only_the_token() {
     assert!(refused(&["keys", "generate", "--dir", &dir, "--hosts", "a,b"]).contains("2 hosts do not fit 3 nodes"));
     assert!(refused(&["cluster", "--dir", &dir, "--latency", "40ms"]).contains("add --zones"));
 
-    assert!(quorumscope(&["keys", "generate", "--dir", &dir, "--protocol", "pbft"]).status.success());
+    let weak = folder("weak").display().to_string();
+    let warned = quorumscope(&["keys", "generate", "--dir", &weak, "--protocol", "pbft", "--nodes", "3"]);
+    assert!(warned.status.success() && text(&warned.stderr).contains("tolerates no fault"), "{warned:?}");
+    let generated = quorumscope(&["keys", "generate", "--dir", &dir, "--protocol", "pbft"]);
+    assert!(generated.status.success() && generated.stderr.is_empty(), "{generated:?}");
     assert!(refused(&["keys", "generate", "--dir", &dir]).contains("never overwritten"));
     assert!(text(&quorumscope(&["keys", "add", "--dir", &dir]).stdout).contains("admin add n5"));
     assert!(refused(&[&token[..], &["read"]].concat()).contains("write get, set, delete or admin"));

@@ -15,7 +15,7 @@ use super::{Event, GroupId};
 use crate::node::StartError;
 use crate::node::observed::Observed;
 use crate::node::protocols::Native;
-use crate::node::watch::Watch;
+use crate::node::tracker::Tracker;
 use crate::storage::disk::Disk;
 use crate::storage::store::Store;
 use crate::storage::writer::{Writer, Written, make_snapshot};
@@ -39,7 +39,7 @@ pub struct Group<M> {
     snapshot: Option<oneshot::Receiver<Result<Taken, String>>>,
     work: Arc<Notify>,
     told_broken: bool,
-    watch: Watch,
+    tracker: Tracker,
 }
 
 impl<M: Machine + Clone + Send + 'static> Group<M> {
@@ -97,7 +97,7 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
             snapshot: None,
             work,
             told_broken: false,
-            watch: Watch::default(),
+            tracker: Tracker::default(),
         })
     }
 
@@ -110,7 +110,7 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
     pub(super) fn observe(&self, now: Mono) -> Observed {
         let Tally { counters, pending, .. } = &self.executor.hook;
         let observed =
-            Observed::of(&self.executor, &self.watch, pending.len(), self.writer.wait(now), counters.clone());
+            Observed::of(&self.executor, &self.tracker, pending.len(), self.writer.wait(now), counters.clone());
         Observed { members: self.raft().membership().clone(), ..observed }
     }
 
@@ -148,7 +148,7 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
         if let Err(fact) = self.writer.write(now.mono, &mut self.executor.outbox.writes) {
             self.executor.halt(fact);
         }
-        self.watch.on_turn(&self.executor);
+        self.tracker.on_turn(&self.executor);
         self.begin_snapshot();
         if let Some(fact) = self.executor.broken().filter(|_| !self.told_broken) {
             self.told_broken = true;
@@ -163,7 +163,7 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
             _ => None,
         };
         self.executor.step(now, input);
-        if let Some(loss) = sign.and_then(|(from, sign)| self.watch.on_sign(from, sign, &self.executor)) {
+        if let Some(loss) = sign.and_then(|(from, sign)| self.tracker.on_sign(from, sign, &self.executor)) {
             loss.log(Some(self.id.0));
         }
         let (role, term, leader) = (self.raft().role(), self.raft().current_term(), self.raft().leader());

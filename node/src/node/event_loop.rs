@@ -29,7 +29,7 @@ use crate::node::monitor::Monitor;
 use crate::node::propose::ProposeError;
 use crate::node::protocols::Native;
 use crate::node::reports::Reports;
-use crate::node::watch::Watch;
+use crate::node::tracker::Tracker;
 use crate::os::clock::Clock;
 use crate::storage::disk::Disk;
 use crate::storage::store::StoreError;
@@ -83,7 +83,7 @@ pub(super) struct Work {
     pub(super) image: Option<(Mono, Arc<OnceLock<Bytes>>)>,
     /// Whether a thread is making a snapshot.
     pub(super) snapshotting: bool,
-    pub(super) watch: Watch,
+    pub(super) tracker: Tracker,
     pub(super) reports: Reports,
     /// When a full disk may cause the next snapshot.
     pub(super) next_relief: Mono,
@@ -236,7 +236,7 @@ impl<P: Native> EventLoop<P> {
         self.publish();
         self.send_messages();
         self.monitor.look(now, self.executor.status());
-        self.work.watch.on_turn(&self.executor);
+        self.work.tracker.on_turn(&self.executor);
         self.answer(now);
         self.publish();
         self.report_progress();

@@ -36,7 +36,7 @@ mod reports;
 mod requests;
 pub(crate) mod settings;
 pub(crate) mod signatures;
-pub(crate) mod watch;
+pub(crate) mod tracker;
 
 pub use error::{DaemonError, StartError};
 use event_loop::{EventLoop, Inboxes};

@@ -10,7 +10,7 @@ use quorumscope_core::protocols::hybrid::threat::Level;
 use quorumscope_core::record::{Detail, NodeStatus, Recordable, Role};
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
-use crate::node::watch::{Loss, Watch};
+use crate::node::tracker::{Loss, Tracker};
 use crate::storage::disk::Disk;
 
 /// A node's state at one moment.
@@ -45,7 +45,7 @@ pub struct Observed {
 impl Observed {
     pub(crate) fn of<P: Recordable, M, H>(
         node: &Durable<P, M, H>,
-        watch: &Watch,
+        tracker: &Tracker,
         pending: usize,
         disk_wait: Duration,
         counters: Counters,
@@ -53,7 +53,7 @@ impl Observed {
         Self {
             status: node.protocol().node_status(),
             last_index: node.log().last_index(),
-            catching_up_to: watch.catching_up_to(node.applied()),
+            catching_up_to: tracker.catching_up_to(node.applied()),
             members: node.members().clone(),
             snapshot_index: node.snapshot().map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index),
             snapshot_bytes: node.snapshot().map_or(0, |snapshot| snapshot.data.len() as u64),
@@ -61,8 +61,8 @@ impl Observed {
             disk_wait,
             broken: node.broken().map(str::to_owned),
             counters,
-            acknowledged: watch.acknowledged(),
-            losses: watch.losses(),
+            acknowledged: tracker.acknowledged(),
+            losses: tracker.losses(),
         }
     }
 

@@ -47,7 +47,7 @@ impl<P: Native> EventLoop<P> {
             Ok(Packet::Message(sequence, message)) => {
                 let sign = P::sign(&message);
                 self.executor.on_message(from, RecordId { origin: from, sequence }, message);
-                sign.and_then(|sign| self.work.watch.on_sign(from, sign, &self.executor))
+                sign.and_then(|sign| self.work.tracker.on_sign(from, sign, &self.executor))
                     .inspect(|loss| loss.log(None));
             }
             Ok(Packet::Progress(report)) => self.on_report(from, report),

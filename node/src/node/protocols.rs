@@ -6,7 +6,7 @@ use quorumscope_core::record::{AnyMessage, Recordable};
 use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_core::types::LogIndex;
 
-use super::watch::{Moment, Sign};
+use super::tracker::{Moment, Sign};
 
 /// A protocol that the native node runs.
 pub(crate) trait Native:

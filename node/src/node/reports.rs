@@ -16,7 +16,7 @@ use super::event_loop::EventLoop;
 use super::handle::{Control, FORMAT_KEY};
 use super::packet::Packet;
 use super::protocols::Native;
-use super::watch::Moment;
+use super::tracker::Moment;
 
 /// The interval between two reports. A replica is behind if it lacks what a quorum had one interval ago.
 const REPORT_EVERY: Span = Span::from_millis(300);
@@ -53,10 +53,11 @@ impl Reports {
 
 impl<P: Native> EventLoop<P> {
     pub(super) fn on_report(&mut self, from: NodeId, report: Report) {
-        let (at, watch) = (Moment { round: report.incarnation.0.into(), ..Moment::default() }, &mut self.work.watch);
+        let (at, tracker) =
+            (Moment { round: report.incarnation.0.into(), ..Moment::default() }, &mut self.work.tracker);
         if P::IS_BYZANTINE {
-            watch.on_holds_at_most(from, at, report.began).inspect(|loss| loss.log(None));
-            watch.on_holds(from, at, report.durable.min(report.commit));
+            tracker.on_holds_at_most(from, at, report.began).inspect(|loss| loss.log(None));
+            tracker.on_holds(from, at, report.durable.min(report.commit));
             self.work.reports.commits.insert(from, report.commit);
         }
     }
@@ -81,7 +82,7 @@ impl<P: Native> EventLoop<P> {
         let reached = reached_by_quorum(&self.executor.members().voters, &reports.commits);
         let (goal, own) = std::mem::replace(&mut reports.earlier, (reached, commit));
         let Some(goal) = goal.or(reached) else { return };
-        self.work.watch.on_commit(goal.max(commit), true, commit);
+        self.work.tracker.on_commit(goal.max(commit), true, commit);
         if P::LEADERS_ROTATE && goal > commit && commit == own && now >= reports.next_ask {
             reports.next_ask = now + ASK_EVERY;
             self.on_control(Control::Read(FORMAT_KEY.into(), ReadHow::Index, oneshot::channel().0));

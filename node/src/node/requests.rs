@@ -238,7 +238,7 @@ impl<P: Native> EventLoop<P> {
 
     fn observe(&self, now: Mono) -> Observed {
         let counters = Counters { forged: self.executor.forged(), ..self.monitor.counters.clone() };
-        Observed::of(&self.executor, &self.work.watch, self.gateway.len(), self.writer.wait(now), counters)
+        Observed::of(&self.executor, &self.work.tracker, self.gateway.len(), self.writer.wait(now), counters)
     }
 }
 

@@ -8,7 +8,7 @@ use quorumscope_core::types::NodeId;
 
 use super::health::{Check, Health, Node};
 use crate::node::observed::Reading;
-use crate::node::watch::Loss;
+use crate::node::tracker::Loss;
 
 pub(super) struct Finding {
     pub(super) node: NodeId,

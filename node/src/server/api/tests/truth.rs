@@ -2,12 +2,15 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use quorumscope_core::protocol::ReadHow;
 use serde_json::{Value, json};
 
 use super::sorts::{Nodes, federated, ordinary, sharded};
 use super::until;
-use crate::setup::config::ProtocolKind;
+use crate::server::api::client::{Client, ClientError};
+use crate::setup::config::{ClientConfig, NodeConfig, ProtocolKind};
 use crate::setup::keys::Plan;
 
 impl Nodes {
@@ -156,4 +159,23 @@ async fn a_hanging_disk_fails_readiness() {
         nodes.ask(2, "PUT /faults", "{}").await;
     };
     tokio::join!(hangs(ordinary(4, ProtocolKind::Pbft)), hangs(sharded(3)));
+}
+
+/// Each Byzantine replica takes the read, and answers 504 if no quorum orders it.
+#[tokio::test]
+async fn a_failed_read_never_says_that_it_may_still_happen() {
+    let hurried = |config: &mut NodeConfig| config.consensus.request_timeout = Some(Duration::from_millis(100));
+    let mut nodes = Nodes::start(ordinary(2, ProtocolKind::Pbft), hurried).await;
+    nodes.running[1] = None;
+    let token_file = Some(nodes.configs[0].node.data.join("../../admin.token"));
+    let config = ClientConfig { endpoints: vec![nodes.url(0).into()], token_file, ca: None };
+    let mut client = Client::new(&config, Duration::from_millis(300)).unwrap();
+    until(async || match client.get("x", ReadHow::Index).await {
+        Err(ClientError::Unavailable(reason)) => {
+            assert!(!reason.contains("may still"), "{reason}");
+            reason.contains("no answer from a quorum").then_some(())
+        }
+        other => panic!("{other:?}"),
+    })
+    .await;
 }

@@ -1,6 +1,6 @@
 //! Has this replica caught up, and has a peer lost entries that it acknowledged?
 //!
-//! [`Watch`] reads both from the messages of Raft and Paxos, and from the `reports` of Byzantine replicas. Health checks
+//! [`Tracker`] reads both from the messages of Raft and Paxos, and from the `reports` of Byzantine replicas. Health checks
 //! use the answers. The protocols do not, so a wrong answer cannot harm safety.
 
 #[cfg(test)]
@@ -55,7 +55,7 @@ struct Peer {
 
 /// One replica's view of its own progress and of its peers' disks.
 #[derive(Debug, Default)]
-pub(crate) struct Watch {
+pub(crate) struct Tracker {
     /// The replica has caught up once it has applied this index, and is settled.
     goal: LogIndex,
     /// Whether its log has reached the cluster's commit index since it last fell behind.
@@ -64,7 +64,7 @@ pub(crate) struct Watch {
     peers: BTreeMap<NodeId, Peer>,
 }
 
-impl Watch {
+impl Tracker {
     /// Takes a message's sign after the replica has handled the message. Returns a loss if it is new.
     pub(crate) fn on_sign<P: Native, M, H>(
         &mut self,

@@ -1,0 +1,56 @@
+//! The evidence that makes a replica ready, and the evidence that names a peer.
+
+use super::*;
+
+const PEER: NodeId = NodeId(2);
+
+fn at(term: u64, round: u64) -> Moment {
+    Moment { term: Term(term), round }
+}
+
+#[test]
+fn a_snapshot_is_no_goal_and_the_goal_rises_until_the_log_has_caught_up() {
+    let mut tracker = Tracker::default();
+    assert_eq!(tracker.catching_up_to(LogIndex(7)), Some(LogIndex(7)));
+    tracker.on_commit(LogIndex(136), false, LogIndex(136));
+    assert!(tracker.catching_up_to(LogIndex(136)).is_some());
+    tracker.on_commit(LogIndex(242), true, LogIndex(140));
+    tracker.on_commit(LogIndex(250), true, LogIndex(250));
+    assert_eq!(tracker.catching_up_to(LogIndex(242)), Some(LogIndex(250)));
+    tracker.on_commit(LogIndex(260), true, LogIndex(261));
+    assert_eq!(tracker.catching_up_to(LogIndex(250)), None, "a busy replica applies a little later");
+}
+
+#[test]
+fn a_running_replica_that_falls_behind_must_catch_up_again() {
+    let mut tracker = Tracker::default();
+    tracker.on_commit(LogIndex(5), true, LogIndex(5));
+    assert_eq!(tracker.catching_up_to(LogIndex(5)), None);
+    tracker.on_commit(LogIndex(90), true, LogIndex(5));
+    assert_eq!(tracker.catching_up_to(LogIndex(5)), Some(LogIndex(90)));
+}
+
+#[test]
+fn a_late_refusal_and_one_of_another_term_name_nobody() {
+    let mut tracker = Tracker::default();
+    assert_eq!(tracker.on_holds_at_most(PEER, at(1, 9), LogIndex(0)), None);
+    tracker.on_holds(PEER, at(2, 5), LogIndex(37));
+    for (moment, held) in [(at(2, 5), 3), (at(2, 4), 3), (at(1, 9), 3), (at(3, 9), 3), (at(2, 6), 37)] {
+        assert_eq!(tracker.on_holds_at_most(PEER, moment, LogIndex(held)), None, "{moment:?}");
+    }
+    tracker.on_holds(PEER, at(3, 1), LogIndex(30));
+    assert_eq!(tracker.on_holds_at_most(PEER, at(3, 2), LogIndex(30)), None, "a later term replaced the entries");
+}
+
+#[test]
+fn a_loss_is_told_once_and_remembered_after_the_peer_has_caught_up() {
+    let mut tracker = Tracker::default();
+    tracker.on_holds(PEER, at(2, 5), LogIndex(37));
+    let loss = Loss { node: PEER, acknowledged: LogIndex(37), held: LogIndex(3), lacks: true };
+    assert_eq!(tracker.on_holds_at_most(PEER, at(2, 6), LogIndex(3)), Some(loss));
+    assert_eq!(tracker.on_holds_at_most(PEER, at(2, 7), LogIndex(3)), None);
+    tracker.on_holds(PEER, at(2, 8), LogIndex(36));
+    assert_eq!(tracker.losses(), [loss]);
+    tracker.on_holds(PEER, at(2, 9), LogIndex(37));
+    assert_eq!(tracker.losses(), [Loss { lacks: false, ..loss }]);
+}
