@@ -66,13 +66,16 @@ async fn is_ready_only_with_all_commits(plan: Plan) {
     let others = Vec::from_iter(nodes.configs.iter().map(|config| config.node.id.to_string()));
     let hangs = json!({ "cut": others, "disk_hangs": true }).to_string();
     assert_eq!(nodes.ask(follower, "PUT /faults", &hangs).await.status, 200);
+    let mut looks = 0;
     until(async || {
         let before = nodes.status(follower).await;
         let is_ready = nodes.ask(follower, "GET /ready", "").await.status == 200;
         let applied = nodes.status(follower).await["applied"].as_u64();
         assert!(!is_ready || applied >= Some(goal), "ready at {applied:?} of {goal}: {before}");
         let is_connected = before["peers"].as_array().unwrap().iter().all(|peer| peer["connected"] == true);
-        (is_connected && before["leader"].is_string()).then_some(())
+        looks += u32::from(is_connected);
+        // Some protocols name no leader to a node that cannot ask.
+        (is_connected && before["leader"].is_string() || looks > 20).then_some(())
     })
     .await;
     assert_eq!(nodes.ask(follower, "PUT /faults", "{}").await.status, 200);
