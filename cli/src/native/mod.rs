@@ -10,6 +10,7 @@ mod node;
 mod preflight;
 mod roles;
 mod shards;
+mod voters;
 
 use std::process::ExitCode;
 

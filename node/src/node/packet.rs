@@ -29,6 +29,12 @@ pub(crate) enum Packet<M> {
     Fetch(u64),
     /// A part of the sender's encoded image. `made` tells its images apart.
     Part { made: Mono, offset: u64, total: u64, data: Bytes },
+    /// Keys and signatures of Byzantine replicas.
+    Replica(super::replica::Notice),
+    /// Whether the sender's disk has room. It comes while the disk has none, and once afterwards.
+    Room(bool),
+    /// The sender leads without room, and asks the receiver to campaign.
+    TakeOver,
     /// A Byzantine replica's progress.
     Progress(Report),
 }
@@ -43,7 +49,9 @@ impl<M: Serialize> Packet<M> {
 impl<P: Native> EventLoop<P> {
     pub(super) fn on_packet(&mut self, from: NodeId, packet: &[u8]) {
         match postcard::from_bytes(packet) {
-            _ if self.is_leaving() => {}
+            Ok(Packet::Room(has_room)) => self.on_room(from, has_room),
+            _ if self.is_leaving() || self.is_stalled() => {}
+            Ok(Packet::TakeOver) => self.on_take_over(from),
             Ok(Packet::Message(sequence, message)) => {
                 let sign = P::sign(&message);
                 self.executor.on_message(from, RecordId { origin: from, sequence }, message);
@@ -51,6 +59,8 @@ impl<P: Native> EventLoop<P> {
                     .inspect(|loss| loss.log(None));
             }
             Ok(Packet::Progress(report)) => self.on_report(from, report),
+            Ok(Packet::Replica(notice)) => self.on_notice(from, notice),
+            Ok(Packet::Requests(_)) if self.is_outsider(from) => {}
             Ok(Packet::Requests(bundle)) => self.executor.on_bundle(from, bundle),
             Ok(Packet::Fetch(offset)) => self.send_part(from, offset),
             Ok(Packet::Part { .. }) => {}
@@ -80,7 +90,7 @@ impl<P: Native> EventLoop<P> {
     pub(super) fn send_to_voters(&self, bundle: &Arc<Bundle>) {
         let Some(peers) = &self.peers else { return };
         let packet = Packet::<P::Message>::Requests(Arc::clone(bundle)).encode();
-        for voter in self.executor.members().voters.iter().filter(|voter| **voter != self.node) {
+        for voter in self.members().voters.iter().filter(|voter| **voter != self.node) {
             peers.send(*voter, packet.clone());
         }
     }

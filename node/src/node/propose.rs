@@ -43,8 +43,8 @@ pub enum ProposeError {
     /// Refused: the same client has a request of the same number waiting here.
     #[error("a request of this client with this number waits already; take the next number")]
     Waits,
-    /// Refused: the disk is nearly full, or the state has reached its quota.
-    #[error("the disk is nearly full, or the state is over 1 GiB; free space, or delete keys")]
+    /// Refused: this node's disk or too many others are nearly full, or the state has reached its quota.
+    #[error("a disk is nearly full, or the state is over 1 GiB; free space, or delete keys")]
     DiskFull,
     /// Refused: the session has expired or never existed. An earlier attempt may have happened.
     #[error("the session is not open; open a new one")]
@@ -52,6 +52,9 @@ pub enum ProposeError {
     /// Refused: the client has acknowledged this number, so its result is gone.
     #[error("this request number is acknowledged or precedes the session; use a higher one")]
     Forgotten,
+    /// Refused: the session has used this number for another request.
+    #[error("the session has used this request number for another request; use a higher one")]
+    NumberReused,
     /// Refused: the session holds too many results.
     #[error("the session holds too many results; acknowledge some")]
     Unacknowledged,
@@ -75,6 +78,7 @@ impl ProposeError {
     pub fn is_refusal(&self) -> bool {
         match self {
             Self::NotLeader { .. } | Self::Overloaded | Self::TooLarge { .. } | Self::Waits => true,
+            Self::NumberReused => true,
             Self::DiskFull | Self::NoSession | Self::Forgotten | Self::Unacknowledged => true,
             Self::LeadershipLost | Self::TimedOut | Self::Storage(_) | Self::Stopped => false,
         }

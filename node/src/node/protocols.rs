@@ -1,10 +1,13 @@
 //! What the native node needs to know about each protocol.
 
+use std::sync::Arc;
+
+use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::{self, AllOn, Raft};
 use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft};
 use quorumscope_core::record::{AnyMessage, Recordable};
-use quorumscope_core::replica::epoch::Epochs;
-use quorumscope_core::types::LogIndex;
+use quorumscope_core::replica::epoch::{EpochProof, Epochs};
+use quorumscope_core::types::{LogIndex, NodeId};
 
 use super::tracker::{Moment, Sign};
 
@@ -26,6 +29,14 @@ pub(crate) trait Native:
         None
     }
 
+    /// The voters of the newest configuration that it knows.
+    fn latest_voters(&self) -> &[NodeId];
+
+    /// The proofs of all epochs so far, and the members of the current one. Only a Byzantine protocol has epochs.
+    fn epochs(&self) -> Option<(&[Arc<EpochProof>], &Membership)> {
+        None
+    }
+
     /// Unwraps a message that came through the relay. Only Raft nodes talk through it.
     fn own(_message: AnyMessage) -> Option<Self::Message> {
         None
@@ -34,6 +45,10 @@ pub(crate) trait Native:
 
 impl Native for Raft<AllOn> {
     const COMMITS_IN_OWN_TERM: bool = true;
+
+    fn latest_voters(&self) -> &[NodeId] {
+        &self.membership().voters
+    }
 
     fn sign(message: &raft::Message) -> Option<Sign> {
         let commit = |append: &raft::AppendEntries| Some(Sign::Commit(append.leader_commit, Some(append.term)));
@@ -62,6 +77,10 @@ impl Native for Raft<AllOn> {
 }
 
 impl Native for paxos::Paxos<AllOn> {
+    fn latest_voters(&self) -> &[NodeId] {
+        &self.membership().voters
+    }
+
     fn sign(message: &paxos::Message) -> Option<Sign> {
         match message.body {
             paxos::Body::Heartbeat(_) | paxos::Body::Chosen => Some(Sign::Commit(message.chosen, None)),
@@ -78,13 +97,37 @@ impl Native for paxos::Paxos<AllOn> {
 
 impl Native for Epochs<pbft::Pbft<AllOn>> {
     const IS_BYZANTINE: bool = true;
+
+    fn latest_voters(&self) -> &[NodeId] {
+        &self.members().voters
+    }
+
+    fn epochs(&self) -> Option<(&[Arc<EpochProof>], &Membership)> {
+        Some((self.proofs(), self.members()))
+    }
 }
 
 impl Native for Epochs<hybrid::Hybrid<AllOn>> {
     const IS_BYZANTINE: bool = true;
+
+    fn latest_voters(&self) -> &[NodeId] {
+        &self.members().voters
+    }
+
+    fn epochs(&self) -> Option<(&[Arc<EpochProof>], &Membership)> {
+        Some((self.proofs(), self.members()))
+    }
 }
 
 impl Native for Epochs<hotstuff::HotStuff<AllOn>> {
     const IS_BYZANTINE: bool = true;
     const LEADERS_ROTATE: bool = true;
+
+    fn latest_voters(&self) -> &[NodeId] {
+        &self.members().voters
+    }
+
+    fn epochs(&self) -> Option<(&[Arc<EpochProof>], &Membership)> {
+        Some((self.proofs(), self.members()))
+    }
 }

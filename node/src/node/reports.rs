@@ -79,7 +79,7 @@ impl<P: Native> EventLoop<P> {
                 reports.commits.insert(peer.node, LogIndex::ZERO);
             }
         }
-        let reached = reached_by_quorum(&self.executor.members().voters, &reports.commits);
+        let reached = reached_by_quorum(self.executor.protocol().latest_voters(), &reports.commits);
         let (goal, own) = std::mem::replace(&mut reports.earlier, (reached, commit));
         let Some(goal) = goal.or(reached) else { return };
         self.work.tracker.on_commit(goal.max(commit), true, commit);

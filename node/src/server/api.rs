@@ -7,7 +7,9 @@
 mod admin;
 mod auth;
 mod body;
+mod capacity;
 pub mod client;
+mod clock;
 mod commits;
 mod connections;
 mod elsewhere;
@@ -25,6 +27,7 @@ mod shell;
 mod status;
 #[cfg(test)]
 mod tests;
+mod voters;
 
 use std::io;
 use std::sync::Arc;

@@ -168,7 +168,7 @@ async fn greet(
     session: &Session,
     dialled: Option<NodeId>,
 ) -> Result<Hello, Failure> {
-    let own = &shared.hello;
+    let own = &Hello { clock: Some(shared.time.reading()), ..shared.hello.clone() };
     let theirs = exchange(socket, own.seal(shared.config.key(), &session.nonce)).await?;
     let opened = Hello::open(&theirs, session, own.cluster);
     let node = opened.as_ref().ok().map(|(hello, _)| hello.node);
@@ -182,7 +182,10 @@ async fn greet(
     })?;
     match serde_json::from_slice::<Option<Refusal>>(&answer?).unwrap_or(Some(Refusal::Unknown)) {
         Some(refusal) => Err(Failure::Refused(node, format!("{} refuses {}: {refusal}", hello.node, own.node))),
-        None => Ok(hello),
+        None => {
+            shared.table().certificates.insert(hello.node, Bytes::copy_from_slice(&session.certificate));
+            Ok(hello)
+        }
     }
 }
 
@@ -208,8 +211,9 @@ async fn serve(shared: Arc<Shared>, socket: Socket, hello: Hello, dialled: bool)
         _ => shared.hello.zone.as_ref().zip(hello.zone.as_ref()).is_some_and(|(own, theirs)| own != theirs),
     };
     let link = Arc::new(Link::new(shared.config.node.emulated_latency.filter(|_| far)));
+    shared.time.on_hello(hello.node, hello.clock);
     if shared.table().attach(&hello, dialled, &link) {
-        let reason = link.run(socket, hello.node, &shared.inbox).await;
+        let reason = link.run(socket, hello.node, &shared.inbox, &shared.time).await;
         shared.table().detach(hello.node, &link, &reason);
     }
 }

@@ -6,11 +6,13 @@
 //! - `connect` dials every member of the configuration and accepts any node that the cluster's authority certified.
 //! - `hello` decides whether the two ends belong together.
 //! - `link` moves the bytes.
+//! - `clocks` compares the nodes' wall clocks.
 //! - `table` holds what this node knows of each peer.
 //!
 //! Two nodes that list each other have two links. Both send over the one that the lower id dialled, so that TCP
 //! acknowledgements travel with the replies. The other link takes over when that one fails.
 
+mod clocks;
 mod connect;
 mod hello;
 mod link;
@@ -33,6 +35,7 @@ use crate::os::entropy::NoEntropy;
 use crate::os::lock;
 use crate::setup::config::NodeConfig;
 use crate::setup::tls::{self, TlsAcceptor, TlsConnector, TlsError};
+pub(crate) use clocks::{ClockReport, Finding};
 use hello::Hello;
 use table::Table;
 
@@ -68,6 +71,8 @@ pub struct PeerInfo {
     pub max_format: Option<u8>,
     /// The newest wire version that both ends speak, from its last hello.
     pub wire_version: Option<u8>,
+    /// Whether its release signs backups and takes the operator's changes of Byzantine voters, from its last hello.
+    pub knows_operator: bool,
     /// Payloads dropped for want of a link or of room in its queue. Cuts do not count.
     pub send_failures: u64,
     /// The last refusal, by either end, since a link last opened.
@@ -100,6 +105,7 @@ struct Shared {
     connector: TlsConnector,
     inbox: mpsc::Sender<(NodeId, Bytes)>,
     table: Mutex<Table>,
+    time: clocks::Time,
 }
 
 impl Peers {
@@ -146,7 +152,8 @@ impl Peers {
         let (acceptor, connector) = tls::peer_ends(config)?;
         let (inbox, receiver) = mpsc::channel(INBOX_PAYLOADS);
         let table = Mutex::new(Table::new(config));
-        let shared = Arc::new(Shared { config: config.clone(), hello, acceptor, connector, inbox, table });
+        let time = clocks::Time::new(config.node.id, config.cluster.protocol);
+        let shared = Arc::new(Shared { config: config.clone(), hello, acceptor, connector, inbox, table, time });
         let mut tasks = JoinSet::new();
         tasks.spawn(connect::accept(Arc::clone(&shared), listener));
         for member in config.cluster.dialled().filter(|member| member.id != config.node.id) {
@@ -172,6 +179,11 @@ impl Peers {
     #[must_use]
     pub fn list(&self) -> Vec<PeerInfo> {
         self.shared.table().list()
+    }
+
+    /// The certificates, as DER, that peers have shown since the last call.
+    pub(crate) fn certificates(&self) -> Vec<(NodeId, Bytes)> {
+        std::mem::take(&mut self.shared.table().certificates).into_iter().collect()
     }
 
     /// The base URL of a node's REST API. The node may be this one.

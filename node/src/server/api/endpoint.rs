@@ -29,6 +29,9 @@ const BINDING: [&str; 13] = [
     "x-http-method-override",
 ];
 
+/// These headers hold lists, which may come in several lines (RFC 9110 §5.3).
+pub(super) const LISTS: [&str; 2] = ["if-match", "if-none-match"];
+
 /// A longer name may be a misplaced token or value, which no error repeats.
 const MAX_NAME_BYTES: usize = 32;
 
@@ -98,7 +101,11 @@ impl<R: Copy> Endpoint<R> {
             if is_binding && !self.headers.contains(&text) {
                 return Err(self.refuses("header", text, self.headers));
             }
-            if has_repeats && (is_binding || name == AUTHORIZATION) && head.headers.get_all(name).iter().count() > 1 {
+            if has_repeats
+                && !LISTS.contains(&text)
+                && (is_binding || name == AUTHORIZATION)
+                && head.headers.get_all(name).iter().count() > 1
+            {
                 return Err(Problem::malformed(format!("the header {text} comes twice; send it once")));
             }
         }

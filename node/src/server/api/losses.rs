@@ -9,6 +9,7 @@ use quorumscope_core::types::NodeId;
 use super::health::{Check, Health, Node};
 use crate::node::observed::Reading;
 use crate::node::tracker::Loss;
+use crate::setup::advice;
 
 pub(super) struct Finding {
     pub(super) node: NodeId,
@@ -26,11 +27,8 @@ pub(super) fn findings(Node { config, peers }: &Node<'_>, Reading { now, .. }: &
         (node, format!("has lost entries: it acknowledged index {acknowledged}, and later held at most {held}"), lacks)
     });
     let finding = |(node, fact, lacks)| {
-        let remedy = match config.cluster.regions.is_gateway(node) {
-            true => "restore a backup into a new federation",
-            false => "replace it under a new id",
-        };
-        Finding { node, detail: format!("{node} {fact}; {remedy}"), stalls: leads && lacks }
+        let detail = format!("{node} {fact}; {}", advice::remedy(&config.cluster, node));
+        Finding { node, detail, stalls: leads && lacks }
     };
     refused.chain(lost).filter(|(node, ..)| now.members.contains(*node)).map(finding).collect()
 }

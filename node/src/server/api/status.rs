@@ -66,6 +66,7 @@ fn replica(links: &Peers, Reading { now, disk, .. }: &Reading) -> Value {
         "caught_up": now.catching_up_to.is_none(),
         "snapshot_index": now.snapshot_index,
         "format": disk.usage().format,
+        "epoch": now.epoch,
         "voters": names(voters),
         "learners": names(learners),
         "observers": names(observers),

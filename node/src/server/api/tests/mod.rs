@@ -1,10 +1,12 @@
 //! Tests of the API against real daemons in this process, and the cluster that they share.
 
 mod attempts;
+mod full;
 mod limits;
 mod operations;
 mod recovery;
 mod refusals;
+mod replacement;
 mod sorts;
 mod telemetry;
 mod truth;

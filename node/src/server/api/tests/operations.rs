@@ -146,11 +146,16 @@ async fn an_operator_moves_the_leader_and_changes_members_while_health_follows()
     let refusal = client.post("/raft/format", &upgrade).await.unwrap_err().to_string();
     assert_eq!(refusal, "n3 supports formats up to 1; upgrade it first");
 
-    assert_eq!(cluster.ask(0, "PUT /faults", r#"{"disk_full":true}"#).await.status, 200);
+    // With room on another node, n1 would hand over.
+    for node in [2, 1, 0] {
+        assert_eq!(cluster.ask(node, "PUT /faults", r#"{"disk_full":true}"#).await.status, 200);
+    }
     assert_eq!(health(&cluster, "capacity", "critical").await.status, 503);
     assert_eq!(cluster.ask(0, "PUT /kv/x", "1").await.problem(), (503, "disk-full"));
     assert_eq!(cluster.ask(0, "GET /ready", "").await.status, 200);
-    assert_eq!(cluster.ask(0, "PUT /faults", "{}").await.status, 200);
+    for node in 0..3 {
+        assert_eq!(cluster.ask(node, "PUT /faults", "{}").await.status, 200);
+    }
 
     cluster.stop(2).await;
     assert_eq!(health(&cluster, "connectivity", "warning").await.status, 200);
@@ -181,9 +186,7 @@ async fn every_pbft_replica_takes_requests_and_says_what_it_lacks() {
         [&status["threat_level"], &status["tolerates"], &status["convictions"]],
         [&json!("none"), &json!(1), &json!([])]
     );
-    for (line, body) in
-        [("GET /raft/backup", ""), ("POST /raft/snapshot", ""), ("POST /raft/transfer", r#"{"to":"n2"}"#)]
-    {
+    for (line, body) in [("POST /raft/snapshot", ""), ("POST /raft/transfer", r#"{"to":"n2"}"#)] {
         let answer = send(cluster.url(0), line, &[bearer(&cluster.admin)], body).await;
         assert_eq!(answer.problem(), (409, "unsupported"), "{line}");
     }
