@@ -1,5 +1,7 @@
 //! `quorumscope admin`: shows and changes a running cluster.
 
+mod groups;
+
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -9,6 +11,7 @@ use clap::{Args, Subcommand};
 use quorumscope_core::quorum;
 use quorumscope_core::types::NodeId;
 use quorumscope_node::api::client::Client;
+use quorumscope_node::backup::groups::Saved;
 use quorumscope_node::{NEWEST_FORMAT, Sort, backup};
 use serde_json::{Value, json};
 
@@ -75,6 +78,9 @@ enum Command {
     Backup {
         /// The file to write; it must not exist
         file: PathBuf,
+        /// In a federation with regions: leave out this region's own agents; may be repeated
+        #[arg(long, value_name = "REGION")]
+        skip_region: Vec<String>,
     },
     /// Raise the disk format, once all nodes run the new release. This cannot be undone
     Upgrade {
@@ -117,7 +123,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
                 let answer = client.post("/raft/snapshot", &json!({})).await?;
                 format!("snapshot at index {}, {} bytes", answer["index"], answer["bytes"])
             }
-            Command::Backup { file } => save(&mut client, file).await?,
+            Command::Backup { file, skip_region } => save(&mut client, file, skip_region).await?,
             Command::Upgrade { level } => {
                 let answer = client.post("/raft/format", &json!({ "level": level })).await?;
                 format!("disk format {level} from index {}", answer["index"])
@@ -152,7 +158,7 @@ async fn add_or_remove(
 }
 
 async fn change(client: &mut Client, how: &str, node: NodeId) -> Result<String, Failure> {
-    Ok(members(&client.post("/raft/members", &json!({ how: [node.to_string()] })).await?))
+    Ok(members(&groups::change(client, &json!({ how: [node.to_string()] })).await?))
 }
 
 fn members(answer: &Value) -> String {
@@ -167,15 +173,21 @@ fn names(list: &Value) -> impl Iterator<Item = &str> {
     list.as_array().into_iter().flatten().filter_map(Value::as_str)
 }
 
-async fn save(client: &mut Client, file: &Path) -> Result<String, Failure> {
+async fn save(client: &mut Client, file: &Path, skipped: &[String]) -> Result<String, Failure> {
     if file.exists() {
         return Err(Failure::input(format!("{} exists; choose another name", file.display())));
     }
     let bytes = client.backup().await?;
-    let (_, snapshot) = backup::decode(&bytes).map_err(|error| Failure::environment(error.to_string()))?;
+    let unusable = |error: backup::BackupError| Failure::environment(error.to_string());
+    let mut saved = Saved::decode(&bytes).map_err(unusable)?;
     verify(client, &bytes)?;
+    groups::complete(client, &mut saved, skipped).await?;
+    let (content, bytes) = match saved {
+        Some(saved) => (saved.to_string(), saved.encode()),
+        None => (format!("the state at index {}", backup::decode(&bytes).map_err(unusable)?.1.meta.index), bytes),
+    };
     write_durably(file, &bytes).map_err(|error| Failure::writing(file, &error))?;
-    Ok(format!("{}: the state at index {}, {} bytes", file.display(), snapshot.meta.index, bytes.len()))
+    Ok(format!("{}: {content}, {} bytes", file.display(), bytes.len()))
 }
 
 /// The replica that made a signed backup may lie. Say so now, and not on the day of the restore.

@@ -152,6 +152,22 @@ impl Client {
         self.ca.as_deref()
     }
 
+    /// A client with the same token and authority, for other nodes of the cluster. `None` if no endpoint is left: the
+    /// token never goes from TLS to plain HTTP.
+    #[must_use]
+    pub fn with_endpoints(&self, mut endpoints: Vec<String>) -> Option<Self> {
+        endpoints.retain(|url| url.starts_with("https:") || !self.target.starts_with("https:"));
+        let (target, authorization, tls) = (endpoints.first()?.clone(), self.authorization.clone(), self.tls.clone());
+        let (ca, patience) = (self.ca.clone(), self.patience);
+        Some(Self { endpoints, authorization, tls, ca, patience, target, turns: 0, connection: None, session: None })
+    }
+
+    /// How long it tries each request.
+    #[must_use]
+    pub fn patience(&self) -> Duration {
+        self.patience
+    }
+
     /// The configured base URLs.
     #[must_use]
     pub fn endpoints(&self) -> &[String] {

@@ -75,8 +75,13 @@ pub(super) trait Routes: Sized + Send + Sync + 'static {
         body: Incoming,
     ) -> Result<Response, Problem>;
 
-    /// The node's replicas. The first one stands for the node in its status.
+    /// The node's replicas.
     async fn readings(api: &Api<Self>) -> Result<Vec<Reading>, Problem>;
+
+    /// The replicas as the status shows them. The first one stands for the node.
+    async fn shown(api: &Api<Self>) -> Result<Vec<Reading>, Problem> {
+        Self::readings(api).await
+    }
 
     async fn checks(api: &Api<Self>) -> Result<Checks, Problem> {
         Ok(Checks::of(&api.config, &api.peers, &Self::readings(api).await?))
@@ -194,7 +199,7 @@ impl<S: Routes> Api<S> {
         body: Incoming,
     ) -> Result<Response, Problem> {
         match route {
-            Common::Status => Ok(status::page(&self.config, &self.peers, &S::readings(self).await?)),
+            Common::Status => Ok(status::page(&self.config, &self.peers, &S::shown(self).await?)),
             Common::Health => Ok(health::page(S::checks(self).await.ok())),
             Common::Ready => S::checks(self).await?.ready(),
             Common::Metrics => Ok(self.metrics.page(S::measure(self).await?)),

@@ -2,12 +2,18 @@
 //!
 //! An operator who sets a key expects its effect, so such a key is an error.
 
-use super::{NodeConfig, ProtocolKind};
+use super::{NodeConfig, ProtocolKind, Role};
 
 /// The first such key, and the text of its error.
 pub(super) fn first(config: &NodeConfig) -> Option<(String, String)> {
     let NodeConfig { cluster, node, consensus, telemetry, relay, .. } = config;
     let (protocol, has_groups) = (cluster.protocol, cluster.shards.is_some() || cluster.agents.is_some());
+    let observes = cluster.members.iter().position(|member| member.id == node.id && member.role == Role::Observer);
+    if let Some(at) = observes.filter(|_| protocol.is_byzantine()) {
+        let problem =
+            format!("the role observer has no effect: {protocol} sends nothing to observers; run voters only");
+        return Some((format!("cluster.member.{at}.role"), problem));
+    }
     let sort = match (cluster.shards, cluster.agents) {
         (Some(_), _) => "a sharded node".into(),
         (None, Some(_)) => "a federation's node".into(),
@@ -79,6 +85,8 @@ fn each_sort_refuses_exactly_the_settings_that_it_would_ignore() {
             assert_eq!(error.is_some(), at >= 6 || ignored.contains(&key), "{key}: {error:?}");
             assert!(error.is_none_or(|it| it.place.ends_with(variables[0].0) && it.problem.contains("has no effect")));
         }
+        let observer = Plan { observers: 1, protocol: plan.protocol, ..Plan::default() };
+        assert_eq!(keys::generate(&dir.path().join("more"), &observer).is_err(), plan.protocol.is_byzantine());
         let signers =
             format!("signers = [{{ subject = 'b', key = '{}', allow = [], prefixes = [] }}]", "ab".repeat(32));
         std::fs::write(&path, std::fs::read_to_string(&path).unwrap() + &signers).unwrap();

@@ -3,6 +3,7 @@
 //! Any node answers any request. `keys` serves the three kinds of keys, and this file the map. `openapi.json` in this
 //! folder describes both, with the components of an ordinary node's document.
 
+mod admin;
 mod keys;
 
 use std::io;
@@ -38,6 +39,8 @@ pub(super) enum Route {
     Split,
     Move,
     Map,
+    Members,
+    Backup,
 }
 
 /// The paths of sharded, global and local keys.
@@ -61,6 +64,8 @@ const OPERATIONS: &[Endpoint<Route>] = &[
     op("POST", "/shards/split", Route::Split).body(),
     op("POST", "/shards/move", Route::Move).body(),
     op("GET", "/shards", Route::Map),
+    op("POST", "/raft/members", Route::Members).body(),
+    op("GET", "/raft/backup", Route::Backup),
 ];
 
 static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
@@ -70,6 +75,9 @@ static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
         document["paths"][path] = document["paths"][KEYS[0]].clone();
     }
     for path in ["/raft/status", "/health", "/ready", "/metrics", "/openapi.json", "/faults"] {
+        document["paths"][path] = shared["paths"][path].take();
+    }
+    for path in ["/raft/members", "/raft/backup"] {
         document["paths"][path] = shared["paths"][path].take();
     }
     for name in ["Changed", "Shards"] {
@@ -139,11 +147,24 @@ impl Routes for Shards {
                 api.map().await
             }
             Route::Map => api.map().await,
+            Route::Members | Route::Backup => {
+                let by = capability()?;
+                auth::permit(&by, Operation::Admin, "")?;
+                let answer = match route {
+                    Route::Members => Box::pin(api.change(body)).await,
+                    _ => Box::pin(api.backup()).await,
+                };
+                shell::audit(&by, route, answer)
+            }
         }
     }
 
     async fn readings(api: &Api) -> Result<Vec<Reading>, Problem> {
         Ok(api.node.status().await?.into_iter().map(|group| group.reading).collect())
+    }
+
+    async fn shown(api: &Api) -> Result<Vec<Reading>, Problem> {
+        api.status().await
     }
 
     async fn measure(api: &Api) -> Result<Vec<Metric>, Problem> {
