@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::sorts::{Nodes, federated, ordinary, sharded};
 use super::{bearer, send};
 use crate::server::api::elsewhere::operations;
-use crate::server::api::endpoint::{Endpoint, LISTS, is_binding};
+use crate::server::api::endpoint::{Endpoint, is_binding};
 use crate::server::api::federation::Agents;
 use crate::server::api::shards::Shards;
 use crate::server::api::{Store, shell::Routes};
@@ -97,7 +97,7 @@ async fn refuses_what_it_would_ignore<S: Routes>(plan: Plan) {
         }
         for name in &headers {
             match operation.headers.contains(name) {
-                true if LISTS.contains(name) => {}
+                true if name.ends_with("-match") => refuses(&line, &[name], "", &format!("{name} takes *")).await,
                 true => refuses(&line, &[name, name], "", &format!("{name} comes twice")).await,
                 false => refuses(&line, &[name], "", &format!("take the header {name}")).await,
             }
