@@ -16,6 +16,8 @@ use quorumscope_node::{NEWEST_FORMAT, Sort, backup};
 use serde_json::{Value, json};
 
 use super::kv::Target;
+use super::members::{items, text};
+use super::roles;
 use super::voters;
 use crate::failure::Failure;
 use crate::report;
@@ -23,7 +25,7 @@ use crate::report;
 /// Show and change a running cluster
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Exit codes: 0 done, 1 a node or a leader is missing (status), 2 refused, 3 the cluster is unavailable."
+    after_help = "Exit codes: 0 done, 1 a node or a leader is missing or a node has lost entries (status), 2 refused, 3 the cluster is unavailable."
 )]
 pub struct Arguments {
     #[command(subcommand)]
@@ -238,7 +240,7 @@ async fn status(client: &Client, as_json: bool) -> Result<ExitCode, Failure> {
         let reasons = rows.iter().filter_map(|row| Some(format!("{}: {}", row.endpoint, row.status.as_ref().err()?)));
         return Err(Failure::environment(format!("no node answers ({})", reasons.collect::<Vec<_>>().join("; "))));
     };
-    let mut complete = answers().any(|status| status["leader"].is_string());
+    let mut complete = answers().any(|it| it["leader"].is_string() && roles::member(&newest, &it["node"]).is_some());
     for member in KINDS.iter().flat_map(|kind| names(&newest[kind])) {
         let is_member = |row: &Row| row.status.as_ref().is_ok_and(|status| status["node"] == member);
         if rows.iter().any(is_member) {
@@ -257,6 +259,15 @@ async fn status(client: &Client, as_json: bool) -> Result<ExitCode, Failure> {
         rows.push(Row { endpoint: endpoint.unwrap_or("-").into(), status });
     }
     let mut rows: Vec<_> = rows.into_iter().map(Row::into_json).collect();
+    let told = |row: &Value| Vec::from_iter(items(&row["lost"]).map(|loss| (text(&row["node"]), loss.clone())));
+    let lost = Vec::from_iter(rows.iter().flat_map(told));
+    for row in rows.iter_mut().filter(|row| row["node"].is_string()) {
+        if roles::member(&newest, &row["node"]).is_none() {
+            row["role"] = roles::outsider(row).into();
+        } else if let Some((witness, loss)) = lost.iter().find(|(_, loss)| loss["node"] == row["node"]) {
+            (complete, row["error"]) = (false, format!("{witness} reports: {}", text(&loss["detail"])).into());
+        }
+    }
     rows.sort_by_key(|row| row["node"].as_str().and_then(|node| node.parse().ok()).unwrap_or(NodeId(u32::MAX)));
     if as_json { report::print_json(&rows) } else { report::print(&table(&rows)) }?;
     Ok(if complete { ExitCode::SUCCESS } else { ExitCode::FAILURE })

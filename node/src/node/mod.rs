@@ -36,10 +36,12 @@ pub(crate) mod protocols;
 mod relay;
 pub(crate) mod relief;
 pub(crate) mod replica;
+mod reports;
 mod requests;
 pub(crate) mod room;
 pub(crate) mod settings;
 pub(crate) mod signatures;
+pub(crate) mod tracker;
 
 pub use error::{DaemonError, StartError};
 use event_loop::{EventLoop, Inboxes};
@@ -186,7 +188,7 @@ impl Node {
             made,
             patience,
             log_limit,
-            work: event_loop::Work::default(),
+            work: event_loop::Work::new(image.incarnation, image.last_index()),
         };
         event_loop.numbering.publish(event_loop.executor.values());
         let handle =

@@ -12,6 +12,7 @@ use quorumscope_core::types::{Mono, NodeId, RecordId};
 use serde::{Deserialize, Serialize};
 
 use super::event_loop::EventLoop;
+use super::reports::Report;
 use crate::node::protocols::Native;
 
 /// An image travels in parts of this size.
@@ -34,6 +35,8 @@ pub(crate) enum Packet<M> {
     Room(bool),
     /// The sender leads without room, and asks the receiver to campaign.
     TakeOver,
+    /// A Byzantine replica's progress.
+    Progress(Report),
 }
 
 impl<M: Serialize> Packet<M> {
@@ -50,9 +53,12 @@ impl<P: Native> EventLoop<P> {
             _ if self.is_leaving() || self.is_stalled() => {}
             Ok(Packet::TakeOver) => self.on_take_over(from),
             Ok(Packet::Message(sequence, message)) => {
-                self.work.target = self.work.target.or_else(|| P::leader_commit(&message));
+                let sign = P::sign(&message);
                 self.executor.on_message(from, RecordId { origin: from, sequence }, message);
+                sign.and_then(|sign| self.work.tracker.on_sign(from, sign, &self.executor))
+                    .inspect(|loss| loss.log(None));
             }
+            Ok(Packet::Progress(report)) => self.on_report(from, report),
             Ok(Packet::Replica(notice)) => self.on_notice(from, notice),
             Ok(Packet::Requests(_)) if self.is_outsider(from) => {}
             Ok(Packet::Requests(bundle)) => self.executor.on_bundle(from, bundle),

@@ -225,8 +225,9 @@ impl<P: Native> EventLoop<P> {
 
     fn observe(&self, now: Mono) -> Observed {
         let counters = Counters { forged: self.executor.forged(), ..self.monitor.counters.clone() };
-        let of = Observed::of(&self.executor, self.work.target, self.gateway.len(), self.writer.wait(now), counters);
-        Observed { members: self.members().clone(), full_peers: self.rooms.full_peers(), ..of }
+        let epoch = self.executor.protocol().epochs().map(|(proofs, _)| proofs.len() as u64);
+        let of = Observed::of(&self.executor, &self.work.tracker, self.gateway.len(), self.writer.wait(now), counters);
+        Observed { members: self.members().clone(), full_peers: self.rooms.full_peers(), epoch, ..of }
     }
 }
 

@@ -18,6 +18,7 @@ pub(crate) mod federation;
 mod health;
 mod keys;
 mod kv;
+mod losses;
 mod metrics;
 mod otlp;
 mod problem;

@@ -105,7 +105,7 @@ pub fn run(settings: &Settings<'_>) -> Report {
         SHARDS => Plan { shards: Some(3), ..Plan::new(settings.binary, "raft") },
         protocol => Plan::new(settings.binary, protocol).with("NODE_MAX_FORMAT", 1),
     };
-    let mut cluster = Cluster::launch(plan.with("CONSENSUS_SNAPSHOT_THRESHOLD", SNAPSHOT_THRESHOLD));
+    let mut cluster = Cluster::launch(plan.with_snapshots_every(SNAPSHOT_THRESHOLD));
     background::around(&mut cluster, settings.seed, settings.hold, |cluster| rounds(cluster, settings))
 }
 

@@ -45,6 +45,9 @@ pub(super) struct Hello {
     pub knows_operator: bool,
     /// Its clocks when it sent the hello. Earlier releases send none.
     pub clock: Option<Reading>,
+    /// Whether its release sends and reads reports of progress.
+    #[serde(default)]
+    pub reports_progress: bool,
 }
 
 /// What TLS established.
@@ -114,6 +117,7 @@ impl Hello {
             zone: own.and_then(|own| own.zone.clone()),
             knows_operator: true,
             clock: None,
+            reports_progress: true,
         })
     }
 

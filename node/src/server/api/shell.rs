@@ -23,9 +23,9 @@ use super::health::{self, Checks};
 use super::metrics::Metrics;
 use super::problem::Problem;
 use super::streams::Streams;
-use super::{Limits, admin, auth, elsewhere, otlp};
+use super::{Limits, admin, auth, elsewhere, otlp, status};
 use crate::net::peers::Peers;
-use crate::node::observed::Span;
+use crate::node::observed::{Reading, Span};
 use crate::server::telemetry::metrics::Metric;
 use crate::setup::config::NodeConfig;
 use crate::setup::token::{Capability, Operation};
@@ -37,6 +37,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The routes of every node.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Common {
+    Status,
     Health,
     Ready,
     Metrics,
@@ -45,6 +46,7 @@ pub(super) enum Common {
 }
 
 pub(super) const COMMON: &[Endpoint<Common>] = &[
+    op("GET", "/raft/status", Common::Status),
     op("GET", "/health", Common::Health),
     op("GET", "/ready", Common::Ready),
     op("GET", "/metrics", Common::Metrics),
@@ -74,12 +76,24 @@ pub(super) trait Routes: Sized + Send + Sync + 'static {
         body: Incoming,
     ) -> Result<Response, Problem>;
 
-    async fn checks(api: &Api<Self>) -> Result<Checks, Problem>;
+    /// The node's replicas.
+    async fn readings(api: &Api<Self>) -> Result<Vec<Reading>, Problem>;
+
+    /// The replicas as the status shows them. The first one stands for the node.
+    async fn shown(api: &Api<Self>) -> Result<Vec<Reading>, Problem> {
+        Self::readings(api).await
+    }
+
+    async fn checks(api: &Api<Self>) -> Result<Checks, Problem> {
+        Ok(Checks::of(&api.config, &api.peers, &Self::readings(api).await?))
+    }
 
     async fn measure(api: &Api<Self>) -> Result<Vec<Metric>, Problem>;
 
     /// The disks that an injected fault hits.
-    async fn disks(api: &Api<Self>) -> Result<Vec<Disk>, Problem>;
+    async fn disks(api: &Api<Self>) -> Result<Vec<Disk>, Problem> {
+        Ok(Self::readings(api).await?.into_iter().map(|reading| reading.disk).collect())
+    }
 }
 
 /// The state that all requests share. It dereferences to its service.
@@ -186,6 +200,7 @@ impl<S: Routes> Api<S> {
         body: Incoming,
     ) -> Result<Response, Problem> {
         match route {
+            Common::Status => Ok(status::page(&self.config, &self.peers, &S::shown(self).await?)),
             Common::Health => Ok(health::page(S::checks(self).await.ok())),
             Common::Ready => S::checks(self).await?.ready(),
             Common::Metrics => Ok(self.metrics.page(S::measure(self).await?)),

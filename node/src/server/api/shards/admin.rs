@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Api;
 use crate::groups::shards::{Failed, Progress};
+use crate::node::observed::Reading;
 use crate::server::api::admin::Named;
 use crate::server::api::body::{self, Response};
 use crate::server::api::problem::Problem;
@@ -32,8 +33,8 @@ struct Members {
 }
 
 impl Api {
-    /// The status of the global group. A node counts as a voter once it votes in all groups.
-    pub(super) async fn status(&self) -> Result<Response, Problem> {
+    /// The replicas for the status, with the global group first. A node counts as a voter once it votes in all groups.
+    pub(super) async fn status(&self) -> Result<Vec<Reading>, Problem> {
         let mut groups = self.node.status().await?;
         groups.retain(|group| !matches!(group.id, GroupId::Local(_)));
         let mut global = groups.first().ok_or_else(Problem::stopped)?.reading.clone();
@@ -43,7 +44,7 @@ impl Api {
         nodes.dedup();
         let (voters, learners) = nodes.into_iter().partition(|node| all().all(|members| members.is_voter(*node)));
         global.now.members = Membership { voters, learners, ..Membership::default() };
-        Ok(body::json(&status::of(&self.config, &self.peers, &global)))
+        Ok([global].into_iter().chain(groups.into_iter().skip(1).map(|group| group.reading)).collect())
     }
 
     /// Answers when all groups have changed. After the request timeout it names those that have not.

@@ -20,18 +20,17 @@ use tokio::time::{Instant, timeout_at};
 use super::body::{self, Response};
 use super::connections::{Activity, Service};
 use super::endpoint::{Endpoint, op};
-use super::health::Checks;
 use super::keys::Request;
 use super::problem::Problem;
 use super::shell::{self, Routes};
 use super::{Limits, auth, route};
 use crate::groups::shards::{Failed, Handle, Scope, Status};
 use crate::net::peers::Peers;
+use crate::node::observed::Reading;
 use crate::node::propose::ProposeError;
 use crate::server::telemetry::metrics::{Metric, gauge};
 use crate::setup::config::NodeConfig;
 use crate::setup::token::Operation;
-use crate::storage::disk::Disk;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Route {
@@ -41,7 +40,6 @@ pub(super) enum Route {
     Split,
     Move,
     Map,
-    Status,
     Members,
     Backup,
 }
@@ -74,7 +72,6 @@ const OPERATIONS: &[Endpoint<Route>] = &[
     op("POST", "/shards/split", Route::Split).body(),
     op("POST", "/shards/move", Route::Move).body(),
     op("GET", "/shards", Route::Map),
-    op("GET", "/raft/status", Route::Status),
     op("POST", "/raft/members", Route::Members).body(),
     op("GET", "/raft/backup", Route::Backup),
 ];
@@ -87,10 +84,10 @@ static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
             document["paths"][path.replace('%', scope)] = document["paths"][like].clone();
         }
     }
-    for path in ["/health", "/ready", "/metrics", "/openapi.json", "/faults"] {
+    for path in ["/raft/status", "/health", "/ready", "/metrics", "/openapi.json", "/faults"] {
         document["paths"][path] = shared["paths"][path].take();
     }
-    for path in ["/raft/status", "/raft/members", "/raft/backup", "/sessions/{id}"] {
+    for path in ["/raft/members", "/raft/backup", "/sessions/{id}"] {
         document["paths"][path] = shared["paths"][path].take();
     }
     for name in ["Changed", "Shards"] {
@@ -158,7 +155,6 @@ impl Routes for Shards {
                 api.map().await
             }
             Route::Map => api.map().await,
-            Route::Status => Box::pin(api.status()).await,
             Route::Members | Route::Backup => {
                 let by = capability()?;
                 auth::permit(&by, Operation::Admin, "")?;
@@ -171,17 +167,16 @@ impl Routes for Shards {
         }
     }
 
-    async fn checks(api: &Api) -> Result<Checks, Problem> {
-        let readings = Vec::from_iter(api.node.status().await?.into_iter().map(|group| group.reading));
-        Ok(Checks::of(&api.config, &api.peers, &readings))
+    async fn readings(api: &Api) -> Result<Vec<Reading>, Problem> {
+        Ok(api.node.status().await?.into_iter().map(|group| group.reading).collect())
+    }
+
+    async fn shown(api: &Api) -> Result<Vec<Reading>, Problem> {
+        api.status().await
     }
 
     async fn measure(api: &Api) -> Result<Vec<Metric>, Problem> {
         api.metrics().await
-    }
-
-    async fn disks(api: &Api) -> Result<Vec<Disk>, Problem> {
-        Ok(api.node.status().await?.into_iter().map(|group| group.reading.disk).collect())
     }
 }
 

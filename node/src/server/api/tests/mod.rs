@@ -12,6 +12,7 @@ mod sessions;
 mod sorts;
 mod streams;
 mod telemetry;
+mod truth;
 mod values;
 
 use std::net::SocketAddr;
