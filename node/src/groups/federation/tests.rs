@@ -4,7 +4,6 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::protocols::raft::{self, AppendEntries};
 use quorumscope_core::types::{Incarnation, LogIndex, NodeId, RequestNumber, Term};

@@ -55,8 +55,11 @@ pub(super) struct Signing {
     /// A thread shares it while it rebuilds a state for a peer.
     busy: Arc<()>,
     /// Its own question, the voters that have not answered, and the channel for their answers.
-    own: Option<(State, Vec<NodeId>, mpsc::Sender<(NodeId, Option<Signature>)>)>,
+    own: Option<(State, Vec<NodeId>, Answers)>,
 }
+
+/// Each voter with its signature, or with `None` if it refuses.
+type Answers = mpsc::Sender<(NodeId, Option<Signature>)>;
 
 /// All that another thread needs to rebuild a state and to sign it.
 #[derive(Debug)]

@@ -21,6 +21,9 @@ use crate::node::signatures::Members;
 use crate::setup::config::{NodeConfig, Role};
 use crate::setup::tls::Issuer;
 
+/// Each node with its certificate.
+type Certificates = Vec<(NodeId, Bytes)>;
+
 /// The file in the data folder. It holds the certificates in postcard.
 const FILE: &str = "certificates";
 
@@ -93,7 +96,7 @@ impl Keyring {
         &mut self,
         now: Mono,
         connected: impl FnOnce() -> Vec<NodeId>,
-    ) -> Option<(Vec<NodeId>, Vec<(NodeId, Bytes)>)> {
+    ) -> Option<(Vec<NodeId>, Certificates)> {
         if self.certificates.is_empty() {
             return None;
         }

@@ -22,20 +22,18 @@ pub(super) struct Problem {
     detail: Cow<'static, str>,
     /// The node to ask instead.
     leader: Option<NodeId>,
-    /// The methods to use instead.
-    allow: Option<HeaderValue>,
-    /// The entity tag of the key whose condition is false.
-    tag: Option<HeaderValue>,
+    /// The methods to use instead (405), or the entity tag of the key whose condition is false (412).
+    hint: Option<HeaderValue>,
 }
 
 impl Problem {
     /// `code` is for programs and stays stable. `detail` tells a person what to do.
     pub(super) fn new(status: StatusCode, code: &'static str, detail: impl Into<Cow<'static, str>>) -> Self {
-        Self { status, code, detail: detail.into(), leader: None, allow: None, tag: None }
+        Self { status, code, detail: detail.into(), leader: None, hint: None }
     }
 
     pub(super) fn with_tag(self, tag: Option<HeaderValue>) -> Self {
-        Self { tag, ..self }
+        Self { hint: tag, ..self }
     }
 
     pub(super) fn code(&self) -> &'static str {
@@ -49,7 +47,7 @@ impl Problem {
         }
         let methods = methods.join(", ").replace("GET", "GET, HEAD");
         let problem = Self::new(StatusCode::METHOD_NOT_ALLOWED, "no-method", format!("this path takes {methods}"));
-        Self { allow: methods.try_into().ok(), ..problem }
+        Self { hint: methods.try_into().ok(), ..problem }
     }
 
     pub(super) fn malformed(detail: impl Into<Cow<'static, str>>) -> Self {
@@ -108,8 +106,8 @@ impl Problem {
         *response.status_mut() = self.status;
         let extra = match self.status {
             StatusCode::UNAUTHORIZED => Some((header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"))),
-            StatusCode::METHOD_NOT_ALLOWED => self.allow.map(|methods| (header::ALLOW, methods)),
-            StatusCode::PRECONDITION_FAILED => self.tag.map(|tag| (header::ETAG, tag)),
+            StatusCode::METHOD_NOT_ALLOWED => self.hint.map(|methods| (header::ALLOW, methods)),
+            StatusCode::PRECONDITION_FAILED => self.hint.map(|tag| (header::ETAG, tag)),
             StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => {
                 Some((header::RETRY_AFTER, HeaderValue::from_static("1")))
             }

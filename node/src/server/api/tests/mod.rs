@@ -61,6 +61,11 @@ impl Cluster {
     }
 
     async fn start(nodes: u16, protocol: ProtocolKind, adjust: impl Fn(&mut NodeConfig)) -> Self {
+        Self::in_format(crate::NEWEST_FORMAT, nodes, protocol, adjust).await
+    }
+
+    /// The folders start in `format`, so that a test can raise it.
+    async fn in_format(format: u16, nodes: u16, protocol: ProtocolKind, adjust: impl Fn(&mut NodeConfig)) -> Self {
         let dir = TempDir::new().unwrap();
         let files = keys::generate(dir.path(), &Plan { nodes, protocol, port: free_base(), ..Plan::default() });
         let admin = std::fs::read_to_string(dir.path().join("admin.token")).unwrap().trim().to_owned();
@@ -72,9 +77,8 @@ impl Cluster {
             // A loaded machine must not depose a leader.
             config.consensus.election_timeout = Some(Duration::from_millis(if nodes == 1 { 150 } else { 1_500 }));
             adjust(&mut config);
-            // The folder starts in the oldest format, so that a test can raise it.
             let mut older = config.clone();
-            older.node.max_format = Some(1);
+            older.node.max_format = Some(format);
             Daemon::init(&older).unwrap();
             cluster.configs.push(config);
         }

@@ -83,7 +83,6 @@ async fn the_commit_stream_filters_by_prefix_and_resumes() {
     let cluster = Cluster::of(1).await;
     let (mut client, token) = (cluster.client(), cluster.sign(&cluster.capability(&[Operation::Get], "app/")));
     let first = client.set("app/a", "1\n", None).await.unwrap();
-    client.post("/raft/format", &json!({ "level": crate::NEWEST_FORMAT })).await.unwrap();
     client.set("web/a", "2", None).await.unwrap();
     let (seen, last) = tokio::join!(events(&cluster, &token, 0, 2), client.delete("app/a"));
     let set = json!({ "index": first.index, "term": first.term, "set": { "key": "app/a", "value": "1\n" } });
@@ -121,7 +120,7 @@ async fn a_snapshot_on_request_follows_one_that_is_under_way() {
 
 #[tokio::test]
 async fn an_operator_moves_the_leader_and_changes_members_while_health_follows() {
-    let mut cluster = Cluster::start(3, ProtocolKind::Raft, |config| {
+    let mut cluster = Cluster::in_format(1, 3, ProtocolKind::Raft, |config| {
         config.node.allow_faults = true;
         config.node.max_format = config.node.max_format.or((config.node.id.0 == 3).then_some(1));
     })
