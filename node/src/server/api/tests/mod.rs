@@ -65,7 +65,7 @@ impl Cluster {
     }
 
     /// The folders start in `format`, so that a test can raise it.
-    async fn in_format(format: u16, nodes: u16, protocol: ProtocolKind, adjust: impl Fn(&mut NodeConfig)) -> Self {
+    async fn in_format(format: u8, nodes: u16, protocol: ProtocolKind, adjust: impl Fn(&mut NodeConfig)) -> Self {
         let dir = TempDir::new().unwrap();
         let files = keys::generate(dir.path(), &Plan { nodes, protocol, port: free_base(), ..Plan::default() });
         let admin = std::fs::read_to_string(dir.path().join("admin.token")).unwrap().trim().to_owned();
