@@ -103,10 +103,18 @@ impl<P: Native> EventLoop<P> {
     /// A dropped sender tells the caller that the node cannot answer.
     pub(super) fn on_replica_request(&mut self, request: Request) {
         match request {
-            Request::Epoch(answer) => drop(self.epoch().map(|epoch| answer.send(epoch))),
+            Request::Epoch(answer) => {
+                if let Some(epoch) = self.epoch() {
+                    drop(answer.send(epoch));
+                }
+            }
             Request::Change(..) | Request::Backup(_) if self.work.paused => {}
             Request::Change(bundle, answer) => _ = answer.send(self.submit_change(bundle)),
-            Request::Backup(answer) => drop(self.begin_round().map(|round| answer.send(round))),
+            Request::Backup(answer) => {
+                if let Some(round) = self.begin_round() {
+                    drop(answer.send(round));
+                }
+            }
         }
     }
 
