@@ -1,7 +1,7 @@
 //! Validation of log time.
 //!
 //! A lying proposer could advance log time to end leases and expire values. A replica therefore accepts a stamp only if
-//! it is close to its own time, which a majority has confirmed ([`clocks`](crate::clocks)). While log time is ahead of
+//! it is close to its own time, which a majority has confirmed ([`clocks`]). While log time is ahead of
 //! that, only the previous stamp is valid, so honest nodes agree.
 
 use serde::{Deserialize, Serialize};
