@@ -138,9 +138,9 @@ fn the_target_runs_no_request_that_the_source_has_run_or_forgotten() {
 fn the_target_drops_its_own_receipt_of_a_session_that_the_source_has_forgotten() {
     let mut target = sessions::Sessions::default();
     let session = Session { opened: LogIndex(1), nonce: 0 };
-    target.remember(session, (RequestNumber(1), Written::Full), 8);
-    target.forget_through(session);
-    assert_eq!(target.recall(session, RequestNumber(2)), Some(Answer::NoSession));
+    target.remember(session, (RequestNumber(1), Written::Full), None, 8);
+    target.merge(session, Vec::new(), &sessions::Owned::default(), 8);
+    assert_eq!(target.recall(session, RequestNumber(2), None), Some(Answer::NoSession));
 }
 
 #[test]
