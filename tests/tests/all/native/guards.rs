@@ -58,9 +58,12 @@ fn each_route_of_a_federation_checks_the_token() {
 fn each_route_of_a_sharded_cluster_checks_the_token() {
     let cluster = launch(Plan { shards: Some(1), nodes: 1, ..raft() });
     let paths = ["kv", "global", "local"];
-    let keys = paths.map(|path| ["GET", "PUT", "DELETE"].map(|method| format!("{method} /{path}/own")));
+    let keys = paths.map(|path| ["GET", "PUT", "PATCH", "DELETE"].map(|method| format!("{method} /{path}/own")));
     let keys: Vec<_> = keys.iter().flatten().map(String::as_str).collect();
-    assert_tokens_are_checked(&cluster, &["GET /shards"], &["POST /sessions", "DELETE /sessions/own"], &keys);
+    // A list and a watch leave out the keys that the token may not get.
+    let filtered = ["GET /kv", "GET /global", "GET /local", "GET /watch", "GET /watch/global", "GET /watch/local"];
+    let any = [&filtered[..], &["POST /sessions", "DELETE /sessions/own"]].concat();
+    assert_tokens_are_checked(&cluster, &["GET /shards"], &any, &keys);
 }
 
 /// Each request is valid but for the one limit. JSON and WebAssembly text allow trailing spaces.
