@@ -185,8 +185,10 @@ impl Process {
         self.node.lead(cx.now, cx.platform.cluster().filter(|_| cx.leads(Group::Cluster)), &mut self.effects);
     }
 
+    /// An effect may add data, as a call does. Without room it waits in its mailbox.
     fn deliver(&mut self, cx: &Context) {
-        self.node.deliver(cx.now.mono, cx.platform.data().filter(|_| cx.leads(Group::Data)), &mut self.effects);
+        let data = cx.platform.data().filter(|_| cx.leads(Group::Data) && cx.platform.has_room());
+        self.node.deliver(cx.now.mono, data, &mut self.effects);
     }
 
     fn on_effect(&mut self, effect: Effect, cx: &mut Context) {

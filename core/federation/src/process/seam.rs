@@ -112,6 +112,9 @@ pub trait Platform {
     /// How long the oldest unfinished write of any replica has waited.
     fn disk_wait(&self) -> Span;
 
+    /// Whether this node and a quorum of the data group have room on their disks.
+    fn has_room(&self) -> bool;
+
     /// Whether it has a link to this peer.
     fn is_linked(&self, node: NodeId) -> bool;
 

@@ -61,6 +61,10 @@ impl Platform for Replicas {
         Span(0)
     }
 
+    fn has_room(&self) -> bool {
+        true
+    }
+
     fn is_linked(&self, _: NodeId) -> bool {
         true
     }

@@ -143,6 +143,10 @@ impl Platform for Site<'_> {
         self.machine().host.disk_wait(self.0.sim.now)
     }
 
+    fn has_room(&self) -> bool {
+        true
+    }
+
     /// A crash and a cut of zones end a link. Other faults only lose its packets.
     fn is_linked(&self, node: NodeId) -> bool {
         let runs = self.0.machines.get((node.0 as usize).wrapping_sub(1)).is_some_and(|it| it.process.is_some());

@@ -75,6 +75,14 @@ impl EventLoop {
         self.groups.admits(group, bytes)
     }
 
+    /// Nothing deletes a program. So all programs together may take no more than the room that they leave to the agents.
+    pub(crate) fn has_room_for_program(&self, name: &str, bytes: usize) -> bool {
+        let Some(group) = self.groups.get(super::PROGRAMS) else { return true };
+        let Replica::Programs(stored) = group.machine() else { return true };
+        let all = stored.0.values().map(|program| program.len()).sum::<usize>() + bytes;
+        stored.0.contains_key(name) || all as u64 <= group.disk().usage().room_bytes
+    }
+
     pub(crate) fn figures(&self) -> Figures {
         let now = self.clock.now().mono;
         let decided = self.groups.get(CLUSTER).filter(|_| self.votes()).and_then(|group| match group.machine() {

@@ -52,6 +52,10 @@ impl Platform for Native<'_> {
         Span(self.0.disk_wait().as_micros().try_into().unwrap_or(u64::MAX))
     }
 
+    fn has_room(&self) -> bool {
+        self.0.admits(DATA, 0)
+    }
+
     fn is_linked(&self, node: NodeId) -> bool {
         self.0.peers().is_linked(node)
     }

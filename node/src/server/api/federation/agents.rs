@@ -63,6 +63,11 @@ impl Api {
         let check = move || Wasm::empty().install("", &copy).map(|()| federation::program_name(&copy));
         let checked = tokio::task::spawn_blocking(check).await.map_err(|_| Problem::stopped())?;
         let name = checked.map_err(|error| Problem::malformed(error.to_string()))?;
+        let (new, bytes) = (name.clone(), program.len());
+        if !self.with(move |event_loop| event_loop.has_room_for_program(&new, bytes)).await? {
+            let detail = "a voter's disk has no room for a further program; free space, or use a stored program";
+            return Err(Problem::unavailable("disk-full", detail));
+        }
         self.require_room(PROGRAMS, program.len()).await?;
         if decode(&self.ask(PROGRAMS, Some(program)).await?) != Some(true) {
             let detail =
