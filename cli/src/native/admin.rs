@@ -144,7 +144,8 @@ async fn add_or_remove(
             ((Some(node), None), None) => change(client, "add", node).await,
             ((None, Some(node)), None) => change(client, "remove", node).await,
             _ => Err(Failure::input(
-                "--replaces and --key need a running voter of pbft, hotstuff or hybrid; none answers",
+                "--replaces and --key are for pbft, hotstuff and hybrid, and no such voter answers; \
+                 any other cluster takes `admin add` and `admin remove`",
             )),
         };
     };

@@ -242,7 +242,9 @@ async fn perform(client: &mut Client, command: &Command) -> Result<(), Failure> 
             match (show_revision, written.revision) {
                 (false, _) => format!("set at index {}", written.index),
                 (true, Some(revision)) => revision.to_string(),
-                (true, None) => return Err(Failure::environment("the key is set, but the node tells no revision")),
+                (true, None) => {
+                    return Err(Failure::input("the key is set, but it has no revision before `admin upgrade`"));
+                }
             }
         }
         Command::Get { key, consistency, show_revision, raw } => {

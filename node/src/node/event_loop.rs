@@ -178,7 +178,7 @@ impl<P: Native> EventLoop<P> {
         let now = self.clock.now().mono;
         if now >= self.work.next_sweep {
             let late = now - self.work.next_sweep;
-            if late > SWEEP_EVERY && self.monitor.status.role == Role::Leader {
+            if late > SWEEP_EVERY && self.work.next_sweep > Mono(0) && self.monitor.status.role == Role::Leader {
                 tracing::warn!(took = ?Duration::from_micros(late.0), "the leader stalled");
             }
             self.work.next_sweep = now + SWEEP_EVERY;

@@ -40,6 +40,8 @@ pub struct Observed {
     pub counters: Counters,
     /// The number of its epoch, under a Byzantine protocol.
     pub(crate) epoch: Option<u64>,
+    /// Whether a quorum of other Byzantine replicas has a leader.
+    pub(crate) others_are_led: bool,
     /// The index that each peer has last acknowledged to it.
     pub(crate) acknowledged: Vec<(NodeId, LogIndex)>,
     /// The peers that have held less than they acknowledged.
@@ -67,6 +69,7 @@ impl Observed {
             broken: node.broken().map(str::to_owned),
             counters,
             epoch: None,
+            others_are_led: false,
             acknowledged: tracker.acknowledged(),
             losses: tracker.losses(),
         }

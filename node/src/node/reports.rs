@@ -21,6 +21,9 @@ use super::tracker::Moment;
 /// The interval between two reports. A replica is behind if it lacks what a quorum had one interval ago.
 const REPORT_EVERY: Span = Span::from_millis(300);
 
+/// A peer's word that it knows a leader counts for this long.
+const REPORT_LASTS: Span = Span::from_secs(2);
+
 /// An idle `HotStuff` cluster sends nothing, so a replica that is behind asks for an ordered read this often.
 const ASK_EVERY: Span = Span::from_secs(2);
 
@@ -32,6 +35,8 @@ pub(crate) struct Report {
     began: LogIndex,
     commit: LogIndex,
     durable: LogIndex,
+    /// Whether it knows a leader.
+    is_led: bool,
 }
 
 #[derive(Debug, Default)]
@@ -39,6 +44,8 @@ pub(super) struct Reports {
     start: (Incarnation, LogIndex),
     /// The last reported commit index of each certified peer.
     commits: BTreeMap<NodeId, LogIndex>,
+    /// When each peer last said that it knows a leader, unless it has denied that since.
+    led: BTreeMap<NodeId, Mono>,
     /// The commit index of a quorum, and that of this replica, one interval ago.
     earlier: (Option<LogIndex>, LogIndex),
     next_report: Mono,
@@ -48,6 +55,12 @@ pub(super) struct Reports {
 impl Reports {
     pub(super) fn new(incarnation: Incarnation, last_index: LogIndex) -> Self {
         Self { start: (incarnation, last_index), ..Self::default() }
+    }
+
+    /// Whether the other voters alone are a quorum that has a leader.
+    pub(super) fn others_are_led(&self, now: Mono, voters: &[NodeId]) -> bool {
+        let led = voters.iter().filter(|voter| self.led.get(voter).is_some_and(|said| now - *said < REPORT_LASTS));
+        !self.led.is_empty() && led.count() as u32 >= quorum::byzantine_quorum(voters.len() as u32)
     }
 }
 
@@ -59,6 +72,8 @@ impl<P: Native> EventLoop<P> {
             tracker.on_holds_at_most(from, at, report.began).inspect(|loss| loss.log(None));
             tracker.on_holds(from, at, report.durable.min(report.commit));
             self.work.reports.commits.insert(from, report.commit);
+            self.work.reports.led.remove(&from);
+            self.work.reports.led.extend(report.is_led.then(|| (from, self.clock.now().mono)));
         }
     }
 
@@ -67,7 +82,7 @@ impl<P: Native> EventLoop<P> {
         let Some(peers) = self.peers.as_ref().filter(|_| is_due) else { return };
         let (status, reports) = (&self.monitor.status, &mut self.work.reports);
         let ((incarnation, began), commit) = (reports.start, status.commit);
-        let report = Report { incarnation, began, commit, durable: status.durable };
+        let report = Report { incarnation, began, commit, durable: status.durable, is_led: status.leader.is_some() };
         let packet = Packet::<P::Message>::Progress(report).encode();
         reports.next_report = now + REPORT_EVERY;
         reports.commits.insert(self.node, LogIndex::ZERO);

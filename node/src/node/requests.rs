@@ -227,7 +227,8 @@ impl<P: Native> EventLoop<P> {
         let counters = Counters { forged: self.executor.forged(), ..self.monitor.counters.clone() };
         let epoch = self.executor.protocol().epochs().map(|(proofs, _)| proofs.len() as u64);
         let of = Observed::of(&self.executor, &self.work.tracker, self.gateway.len(), self.writer.wait(now), counters);
-        Observed { members: self.members().clone(), full_peers: self.rooms.full_peers(), epoch, ..of }
+        let others_are_led = self.work.reports.others_are_led(now, &self.members().voters);
+        Observed { members: self.members().clone(), full_peers: self.rooms.full_peers(), epoch, others_are_led, ..of }
     }
 }
 

@@ -3,8 +3,8 @@
 //! An update goes to the group that serves its key. Lists and watches read this node's own replicas, after a barrier in
 //! each group has made them fresh.
 //!
-//! Older releases cannot apply an update. Older data folders therefore get the plain writes, until a request needs more
-//! and all members offer the newer format. The first such request raises the format.
+//! Older releases cannot apply an update. Older data folders therefore get the plain writes, until the operator raises
+//! the format. A group follows at its first request that needs that.
 
 use core::fmt;
 use std::sync::atomic::AtomicBool;
@@ -77,7 +77,7 @@ impl Handle {
                 Command::Write(Write { key: update.key, value: Some(value), request })
             }
             Action::Delete if is_plain => Command::Write(Write { key: update.key, value: None, request }),
-            _ if self.may_upgrade() => Command::Update(Box::new(update), request),
+            _ if self.is_upgraded() => Command::Update(Box::new(update), request),
             _ => return Err(Failed::OldFormat),
         };
         self.ask(route, Question::Command(command), deadline).await
@@ -85,7 +85,7 @@ impl Handle {
 
     /// Ends a session in the global group and in each shard group, and for this node's local keys.
     pub(crate) async fn close(&self, session: Session, deadline: Instant) -> Result<(), Failed> {
-        if !self.may_upgrade() {
+        if !self.is_upgraded() {
             return Err(Failed::OldFormat);
         }
         let groups = [Scope::Sharded, Scope::Global, Scope::Local].into_iter().flat_map(|scope| self.groups(scope));
@@ -115,10 +115,7 @@ impl Handle {
     pub(crate) async fn cursor(&self, scope: Scope, deadline: Instant) -> Result<Cursor, Failed> {
         let upgraded = self.look(scope, |across| across.0.iter().map(|store| store.is_upgraded()).collect::<Vec<_>>());
         let upgraded = upgraded.await.ok_or(Failed::Stopped)?;
-        for (group, _) in self.groups(scope).into_iter().zip(upgraded).filter(|(_, is_upgraded)| !is_upgraded) {
-            if !self.may_upgrade() {
-                return Err(Failed::OldFormat);
-            }
+        for (group, _) in self.groups(scope).into_iter().zip(upgraded).filter(|(_, done)| !done && self.is_upgraded()) {
             // Nothing that a client asked for is in doubt.
             let refusal = |failed| if failed == Failed::Unknown { Failed::NoLeader } else { failed };
             self.ask(|_| group, Question::Command(Command::Upgrade), deadline).await.map_err(refusal)?;
@@ -152,8 +149,13 @@ impl Handle {
         self.shared.is_upgraded.load(Relaxed)
     }
 
-    fn may_upgrade(&self) -> bool {
-        self.is_upgraded() || self.shared.may_upgrade.load(Relaxed)
+    /// Raises the format for good. Returns false unless all members offer it.
+    pub(crate) async fn upgrade(&self, deadline: Instant) -> Result<bool, Failed> {
+        if !self.is_upgraded() && !self.shared.may_upgrade.load(Relaxed) {
+            return Ok(false);
+        }
+        self.ask(|_| GroupId::Global, Question::Command(Command::Upgrade), deadline).await?;
+        Ok(true)
     }
 
     fn groups(&self, scope: Scope) -> Vec<GroupId> {

@@ -193,8 +193,11 @@ impl Watch {
 /// Each possible finding with its size, and with its sentence if it is above half the tolerance.
 fn measure(survey: &Survey) -> Vec<(Finding, u64, Option<String>)> {
     let opposed_us = if survey.opposed_by.is_empty() { 0 } else { u64::MAX };
+    // While no majority agrees, the survey's time lies between the clocks. The nearest of them counts as right.
+    let right = survey.skews_us.iter().map(|(_, skew_us)| *skew_us).min_by_key(|skew_us| skew_us.unsigned_abs());
+    let right = right.unwrap_or_default();
     let skews =
-        survey.skews_us.iter().map(|(node, skew_us)| (Finding::Skew(*node), skew_us.unsigned_abs(), *skew_us < 0));
+        survey.skews_us.iter().map(|(node, skew_us)| (Finding::Skew(*node), skew_us.abs_diff(right), *skew_us < right));
     let all = [(Finding::Opposed, opposed_us, false), (Finding::Lead, survey.lead.0, false)].into_iter().chain(skews);
     let sentence = |finding, size_us, is_behind| match finding {
         Finding::Opposed => {
@@ -261,6 +264,14 @@ mod tests {
         }
         assert!(second(&mut watch, 4, [0; 3])[0].starts_with("log time is 3599.7 s ahead"));
         assert_eq!(watch.report.jumps, 2);
+    }
+
+    #[test]
+    fn a_right_clock_is_not_blamed_while_a_voter_is_down_and_another_is_behind() {
+        let skews_us = vec![(VOTERS[0], 2_200_000), (VOTERS[1], -3_597_800_000)];
+        let named: Vec<_> =
+            measure(&Survey { skews_us, ..Survey::default() }).into_iter().filter_map(|it| it.2).collect();
+        assert_eq!(named, ["the wall clock of n2 is 3600.0 s behind the majority's; set it right"]);
     }
 
     #[test]

@@ -57,8 +57,8 @@ struct Transfer {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Format {
-    level: u8,
+pub(super) struct Format {
+    pub(super) level: u8,
 }
 
 #[derive(Default, Deserialize)]

@@ -149,6 +149,8 @@ fn consensus(own: NodeId, now: &Observed) -> Check {
     match now.status.leader {
         _ if now.broken.is_some() => Health::Critical.because("the node has stopped; its log says why"),
         _ if !now.members.contains(own) => Health::Critical.because("the node is not a member of the cluster"),
+        None if now.others_are_led => Health::Warning
+            .because("the node has left its view alone; it executes, and votes again after the next view change"),
         None => Health::Critical.because("the node knows no leader"),
         Some(_) if now.threat() >= Level::Medium => Health::Warning.because("a replica misbehaves; see /bft/status"),
         Some(leader) => Health::Healthy.because(format!("{leader} leads")),

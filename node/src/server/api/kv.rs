@@ -20,6 +20,7 @@ use super::problem::Problem;
 use super::route::header;
 use super::{Api, Store};
 use crate::node::handle::{InSession, Session};
+use crate::node::observed::Observed;
 use crate::node::propose::ProposeError;
 use crate::setup::token::{Capability, Operation};
 
@@ -56,6 +57,9 @@ impl Backend for Store {
     }
 
     async fn begin(api: &Api, (): (), after: Option<Cursor>) -> Result<Cursor, Problem> {
+        if api.is_outsider(&api.observe().await?) {
+            return Err(ProposeError::NoVote.into());
+        }
         let after = match after {
             Some(after) => after,
             None => api.in_time(api.context.node.cursor()).await??,
@@ -69,11 +73,16 @@ impl Backend for Store {
     }
 
     async fn is_led(api: &Api, (): ()) -> bool {
-        api.context.node.observe().await.is_some_and(|now| now.status.leader.is_some())
+        api.context.node.observe().await.is_some_and(|now| now.status.leader.is_some() && !api.is_outsider(&now))
     }
 }
 
 impl Api {
+    /// A Byzantine replica without a vote hears of no change.
+    fn is_outsider(&self, now: &Observed) -> bool {
+        self.config.cluster.protocol.is_byzantine() && !now.members.is_voter(self.config.node.id)
+    }
+
     pub(super) async fn open_session(&self, activity: &Activity, head: &Parts) -> Result<Response, Problem> {
         let signed_at = header(head, "signed-at")?;
         let owner = match Signed::of(head, &self.context.config)? {
@@ -163,12 +172,17 @@ fn of(by: &Capability, place: InSession) -> InSession {
 }
 
 fn session_of(head: &Parts) -> Result<Option<InSession>, Problem> {
+    match request_of(head)? {
+        Some(request) if !request.session.is_valid() => Err(ProposeError::NoSession.into()),
+        request => Ok(request),
+    }
+}
+
+/// Reads the three headers of a request in a session.
+pub(super) fn request_of(head: &Parts) -> Result<Option<InSession>, Problem> {
     match (header(head, "session")?, header(head, "request-number")?, header::<u64>(head, "acknowledged")?) {
         (None, None, None) => Ok(None),
         (Some(Named(session)), Some(number @ 2..=MAX_NUMBER), acknowledged) if acknowledged < Some(number) => {
-            if !session.is_valid() {
-                return Err(ProposeError::NoSession.into());
-            }
             let (number, acknowledged) = (RequestNumber(number), RequestNumber(acknowledged.unwrap_or(0)));
             Ok(Some(InSession { session, number, acknowledged }))
         }

@@ -12,9 +12,10 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::Api;
+use crate::NEWEST_FORMAT;
 use crate::groups::shards::{Failed, Progress};
 use crate::node::observed::Reading;
-use crate::server::api::admin::Named;
+use crate::server::api::admin::{Format, Named};
 use crate::server::api::body::{self, Response};
 use crate::server::api::problem::Problem;
 use crate::server::api::status;
@@ -45,6 +46,25 @@ impl Api {
         let (voters, learners) = nodes.into_iter().partition(|node| all().all(|members| members.is_voter(*node)));
         global.now.members = Membership { voters, learners, ..Membership::default() };
         Ok([global].into_iter().chain(groups.into_iter().skip(1).map(|group| group.reading)).collect())
+    }
+
+    /// The index in the answer is one of the global group.
+    pub(super) async fn format(&self, body: Incoming) -> Result<Response, Problem> {
+        let Format { level } = self.read_json(body, r#"{"level":3}"#).await?;
+        if level != NEWEST_FORMAT {
+            return Err(Problem::conflict(
+                "refused",
+                format!("a sharded cluster rises only to format {NEWEST_FORMAT}"),
+            ));
+        }
+        if !self.node.upgrade(self.deadline()).await? {
+            let detail =
+                format!("a member does not offer format {level}; run this release on all, without `max_format`");
+            return Err(Problem::conflict("refused", detail));
+        }
+        self.node.catch_up(self.deadline()).await?;
+        let index = self.status().await?.first().map(|global| global.now.status.applied);
+        Ok(body::json(&json!({ "index": index, "level": level })))
     }
 
     /// Answers when all groups have changed. After the request timeout it names those that have not.

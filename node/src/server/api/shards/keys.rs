@@ -15,9 +15,8 @@ use crate::groups::shards::{Failed, Scope};
 use crate::node::propose::ProposeError;
 use crate::server::api::body::{self, Response};
 use crate::server::api::keys::{Backend, Found, Place, Updated};
-use crate::server::api::kv::{self, MAX_NUMBER, Named};
+use crate::server::api::kv::{self, Named};
 use crate::server::api::problem::Problem;
-use crate::server::api::route::header;
 use crate::setup::token::Capability;
 
 impl Backend for Shards {
@@ -54,6 +53,9 @@ impl Backend for Shards {
     }
 
     async fn begin(api: &Api, scope: Scope, after: Option<Cursor>) -> Result<Cursor, Problem> {
+        if !api.node.is_upgraded() {
+            return Err(Failed::OldFormat.into());
+        }
         let Some(after) = after else { return Ok(api.node.cursor(scope, api.deadline()).await?) };
         api.node.check_cursor(scope, &after).await.ok_or_else(Problem::stopped)??;
         Ok(after)
@@ -97,13 +99,9 @@ impl Api {
     }
 
     async fn request_of(&self, by: &Capability, head: &Parts) -> Result<Option<(Session, RequestNumber)>, Problem> {
-        match (header(head, "session")?, header(head, "request-number")?) {
-            (None, None) => Ok(None),
-            (Some(name), Some(number @ 2..=MAX_NUMBER)) => {
-                Ok(Some((self.session(by, name).await?, RequestNumber(number))))
-            }
-            _ => Err(Problem::malformed("send Session with a Request-Number from 2")),
-        }
+        // A group keeps only the last result, so each request acknowledges all before it.
+        let Some(request) = kv::request_of(head)? else { return Ok(None) };
+        Ok(Some((self.session(by, Named(request.session)).await?, request.number)))
     }
 
     /// A group forgets its oldest sessions first. So invented sessions from the future would push out all true ones.

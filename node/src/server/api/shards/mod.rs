@@ -41,6 +41,7 @@ pub(super) enum Route {
     Move,
     Map,
     Members,
+    Format,
     Backup,
 }
 
@@ -73,6 +74,7 @@ const OPERATIONS: &[Endpoint<Route>] = &[
     op("POST", "/shards/move", Route::Move).body(),
     op("GET", "/shards", Route::Map),
     op("POST", "/raft/members", Route::Members).body(),
+    op("POST", "/raft/format", Route::Format).body(),
     op("GET", "/raft/backup", Route::Backup),
 ];
 
@@ -87,7 +89,7 @@ static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
     for path in ["/raft/status", "/health", "/ready", "/metrics", "/openapi.json", "/faults"] {
         document["paths"][path] = shared["paths"][path].take();
     }
-    for path in ["/raft/members", "/raft/backup", "/sessions/{id}"] {
+    for path in ["/raft/members", "/raft/format", "/raft/backup", "/sessions/{id}"] {
         document["paths"][path] = shared["paths"][path].take();
     }
     for name in ["Changed", "Shards"] {
@@ -155,11 +157,12 @@ impl Routes for Shards {
                 api.map().await
             }
             Route::Map => api.map().await,
-            Route::Members | Route::Backup => {
+            Route::Members | Route::Format | Route::Backup => {
                 let by = capability()?;
                 auth::permit(&by, Operation::Admin, "")?;
                 let answer = match route {
                     Route::Members => Box::pin(api.change(body)).await,
+                    Route::Format => Box::pin(api.format(body)).await,
                     _ => Box::pin(api.backup()).await,
                 };
                 shell::audit(&by, route, answer)
@@ -275,7 +278,7 @@ impl From<Failed> for Problem {
             Failed::Stopped => Self::stopped(),
             Failed::Unknown => ProposeError::TimedOut.into(),
             Failed::OldFormat => {
-                let detail = "this request needs format 3; run this release on all nodes, without `max_format`";
+                let detail = "this request needs format 3; run `quorumscope admin upgrade`";
                 Self::conflict("old-format", detail)
             }
         }

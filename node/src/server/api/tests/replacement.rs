@@ -90,6 +90,20 @@ impl Cluster {
     }
 }
 
+#[tokio::test]
+async fn a_removed_replica_ends_its_watches_and_takes_no_new_one() {
+    let mut cluster = Cluster::start(4, ProtocolKind::Pbft, hurry).await;
+    let config = ClientConfig::load(cluster.dir.path().join("client.toml")).unwrap();
+    let endpoints = vec![cluster.url(3).into(), cluster.url(0).into()];
+    cluster.client().set("before", "1", None).await.unwrap();
+    let client = Client::new(&ClientConfig { endpoints, ..config }, PATIENCE).unwrap();
+    let mut watch = client.watch("after", None).await.unwrap();
+    cluster.launch_successor().await;
+    cluster.replace(0).await;
+    cluster.client_at(0).set("after", "2", None).await.unwrap();
+    assert_eq!(tokio::time::timeout(PATIENCE, watch.next()).await.unwrap().unwrap().key, "after");
+}
+
 /// n3 misses the change and never meets n5. So it needs n5's key from peers, which have restarted since.
 async fn is_replaced_backed_up_and_restored(protocol: ProtocolKind) {
     let mut old = Cluster::start(4, protocol, hurry).await;

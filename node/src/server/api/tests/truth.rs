@@ -182,3 +182,49 @@ async fn a_failed_read_never_says_that_it_may_still_happen() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_pbft_replica_that_has_left_its_view_alone_is_ready_while_the_others_go_on() {
+    let mut nodes = Nodes::start(ordinary(4, ProtocolKind::Pbft), |_| {}).await;
+    let consensus = async |nodes: &Nodes| nodes.ask(1, "GET /health", "").await.json["checks"]["consensus"].clone();
+    [0, 2, 3].into_iter().for_each(|node| nodes.running[node] = None);
+    let has_left = until(async || (consensus(&nodes).await["status"] != "healthy").then_some(()));
+    tokio::select! { () = has_left => {}, answer = nodes.ask(1, "PUT /kv/x", "1") => panic!("{answer:?}") }
+    // The restart drops the request, which would make the others change their view too.
+    nodes.running[1] = None;
+    for node in 0..4 {
+        nodes.resume(node).await;
+    }
+    nodes.ready(1).await;
+}
+
+/// The agent sends itself an effect for each one that it gets.
+#[tokio::test]
+async fn effects_wait_while_the_disk_is_full() {
+    let program = r#"(module (import "agent" "send" (func $send (param i32 i32 i32 i32)))
+        (memory (export "memory") 1) (data (i32.const 0) "echo")
+        (func (export "handle") (call $send (i32.const 0) (i32.const 4) (i32.const 0) (i32.const 1))))"#;
+    let nodes = Nodes::start(federated(1), |_| {}).await;
+    let insist = async |line, body: &str| {
+        until(async || Some(nodes.ask(0, line, body).await).filter(|it| it.status < 300)).await
+    };
+    let program = insist("POST /federation/programs", program).await.json["program"].clone();
+    insist("POST /federation/agents", &json!({ "name": "echo", "program": program }).to_string()).await;
+    insist("POST /federation/agents/echo/call", "{}").await;
+    let commit = async || {
+        let metrics = nodes.ask(0, "GET /metrics", "").await.text;
+        let is_of_data = |line: &&str| line.starts_with("consensus_commit_index") && line.contains("data");
+        metrics.lines().find(is_of_data).unwrap().rsplit(' ').next().unwrap().parse::<u64>().unwrap()
+    };
+    let first = commit().await;
+    until(async || (commit().await > first + 20).then_some(())).await;
+    insist("PUT /faults", r#"{"disk_full":true}"#).await;
+    let rests = async || {
+        let before = commit().await;
+        tokio::time::sleep(Duration::from_millis(700)).await;
+        Some(commit().await).filter(|after| *after == before)
+    };
+    let last = until(rests).await;
+    insist("PUT /faults", "{}").await;
+    until(async || (commit().await > last + 20).then_some(())).await;
+}

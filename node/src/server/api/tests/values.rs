@@ -222,3 +222,38 @@ async fn the_other_protocols_serve_the_same() {
         serves_the_client(&Nodes::start(ordinary(nodes, protocol), |_| {}).await).await;
     }
 }
+
+#[tokio::test]
+async fn shards_keep_an_old_format_until_the_operator_raises_it() {
+    let mut nodes = Nodes::start(sharded(1), |config| config.node.max_format = Some(2)).await;
+    let (upgrade, format) =
+        (r#"{"level":3}"#, async |nodes: &Nodes| nodes.ask(0, "GET /raft/status", "").await.json["format"].clone());
+    assert_eq!(nodes.ask(0, "POST /raft/format", upgrade).await.problem(), (409, "refused"));
+    (nodes.running[0], nodes.configs[0].node.max_format) = (None, None);
+    nodes.resume(0).await;
+    nodes.ready(0).await;
+
+    let mut client = nodes.client();
+    client.set("a", "1", None).await.unwrap();
+    client.close().await;
+    assert_eq!(keys(&nodes.ask(0, "GET /kv", "").await), ["a"]);
+    for line in ["GET /watch", "PATCH /kv/a?ttl_ms=60000"] {
+        assert_eq!(nodes.ask(0, line, "").await.problem(), (409, "old-format"), "{line}");
+    }
+    assert_eq!(format(&nodes).await, 2);
+
+    assert_eq!(nodes.ask(0, "POST /raft/format", upgrade).await.status, 200);
+    super::until(async || (format(&nodes).await == 3).then_some(())).await;
+    let mut watch = client.watch("", None).await.unwrap();
+    client.set_if("b", "2", None, Condition::Absent).await.unwrap();
+    assert_eq!(watch.next().await.unwrap().key, "b");
+}
+
+#[tokio::test]
+async fn an_acknowledgement_needs_a_session() {
+    on_both_sorts(async |nodes: &Nodes| {
+        let answer = ask(nodes, &nodes.admin, "PUT /kv/x", &[("acknowledged", "3")], "1").await;
+        assert_eq!(answer.problem(), (400, "malformed"));
+    })
+    .await;
+}

@@ -90,7 +90,7 @@ pub(super) fn clock_jump(sort: &'static str) -> Seen {
     let (nodes, victim) = (trial.cluster.nodes(), *trial.by_leads().last().unwrap());
     shift(&trial.cluster, victim, 3_600);
     trial.write(5);
-    let (status, (_, line)) = (trial.complaint(&nodes, "clock"), trial.logged(&[victim], "clock jumped"));
+    let (status, (_, line)) = (trial.complaint(&nodes, "clock"), trial.logged(&[victim], "jumped"));
     trial.write(5);
     shift(&trial.cluster, victim, 0);
     let mut client = "writes go on".to_owned();
