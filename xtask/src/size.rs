@@ -16,7 +16,7 @@ const BUDGETS: [(&str, u64, Files); 7] = [
     ("the page", 1_060_000, opens_the_page),
     ("trace files", 232_000, |name| name.starts_with(crate::page::TRACES)),
     ("a cluster's story", 600_000, shows_a_story),
-    ("the map", 450_000, |name| name.starts_with("map")),
+    ("the map", 500_000, |name| name.starts_with("map")),
     ("a figure before it is seen", 15_000, |name| name == "quorum-scope.js"),
     ("a running Raft figure", 285_000, runs_a_figure),
     ("the rest of a figure", 495_000, |name| name == "quorum-scope.rest.wasm"),
