@@ -88,7 +88,10 @@ fn the_page_has_each_cell_and_no_failure() {
     assert!(page.contains(&format!("| | {} |", FAULTS.map(|(fault, _)| fault).join(" | "))));
     for sort in SORTS {
         let row = page.lines().find(|line| line.starts_with(&format!("| {sort} |"))).expect(sort);
-        assert!(row.split('|').count() == FAULTS.len() + 3 && !row.contains("The test failed"), "{row}");
+        assert!(
+            row.split('|').count() == FAULTS.len() + 3 && row.matches("**Client:**").count() == FAULTS.len(),
+            "{row}"
+        );
     }
 }
 
