@@ -12,13 +12,13 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::Api;
-use crate::NEWEST_FORMAT;
 use crate::groups::shards::{Failed, Progress};
 use crate::node::observed::Reading;
 use crate::server::api::admin::{Format, Named};
 use crate::server::api::body::{self, Response};
 use crate::server::api::problem::Problem;
 use crate::server::api::status;
+use crate::storage::disk::NEWEST_FORMAT;
 
 /// How often a handler looks whether its change is complete.
 const POLL: Duration = Duration::from_millis(20);
