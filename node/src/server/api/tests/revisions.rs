@@ -84,7 +84,7 @@ async fn two_restores_of_one_backup_hand_out_rising_revisions() {
 }
 
 #[tokio::test]
-async fn an_older_sharded_folder_rises_on_demand_and_a_watcher_hears_an_expiry_after_a_move() {
+async fn an_older_sharded_folder_rises_on_request_and_a_watcher_hears_an_expiry_after_a_move() {
     let (config, _dir) = generate(Plan { shards: Some(2), ..Plan::default() });
     init_as(&config, 2);
     let launched = shards::start(&config, 2).await.unwrap();
@@ -95,6 +95,8 @@ async fn an_older_sharded_folder_rises_on_demand_and_a_watcher_hears_an_expiry_a
     };
     let (_, first) = write(Update::set("abc", "old")).await;
     assert!(!node.is_upgraded());
+    until(async || node.upgrade(deadline).await.unwrap().then_some(())).await;
+    until(async || node.is_upgraded().then_some(())).await;
     let mut cursor = node.cursor(Scope::Sharded, deadline).await.unwrap();
     let lease = Update {
         action: Action::Set { value: "new".into(), ttl: Some(Span::from_secs(900)) },
