@@ -24,8 +24,10 @@ fn assert_tokens_are_checked(cluster: &Cluster, open: &[&str], any: &[&str], nam
         let own: Vec<_> = path.split('/').map(|part| if part.starts_with('{') { "own" } else { part }).collect();
         for method in item.as_object().unwrap().keys().filter(|name| *name != "parameters") {
             let request = format!("{} {}", method.to_uppercase(), own.join("/"));
+            // A watch with a valid cursor would never end.
+            let line = format!("{request}{}", if path.starts_with("/watch") { "?after=none" } else { "" });
             let refusals = tokens.each_ref().map(|token| {
-                let reply = Connection::new(cluster.site.port + 1, token.trim(), PATIENCE).ask(&request, "{}");
+                let reply = Connection::new(cluster.site.port + 1, token.trim(), PATIENCE).ask(&line, "{}");
                 Some(reply.unwrap().status).filter(|status| matches!(status, 401 | 403))
             });
             let expected = match request.as_str() {
