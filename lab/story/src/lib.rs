@@ -12,6 +12,6 @@ pub mod watch;
 
 pub use logs::{Logs, is_log};
 pub use model::{
-    Arrow, At, Axis, Cause, Check, Ending, Lane, LaneId, LaneKind, Leadership, Line, LineId, Mark, MarkKind, Offset,
-    Span, SpanKind, Story, Value,
+    Arrow, At, Axis, Cause, Check, Ending, Fact, Lane, LaneId, LaneKind, Leaderless, Leadership, Line, LineId, Mark,
+    MarkKind, Offset, Span, SpanKind, Story, Value,
 };

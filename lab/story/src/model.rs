@@ -25,6 +25,9 @@ pub struct Story {
     pub lanes: Vec<Lane>,
     /// Leaders, in the order of their terms.
     pub leaders: Vec<Leadership>,
+    /// Why there is no leader, if the input ends without one.
+    #[serde(default)]
+    pub leaderless: Option<Leaderless>,
     /// States and operations that last, in the order of their starts.
     pub spans: Vec<Span>,
     /// Events, in order.
@@ -39,6 +42,9 @@ pub struct Story {
     pub missing: Vec<String>,
     /// The input's errors, one sentence each.
     pub problems: Vec<String>,
+    /// The one log or command that would settle what is open. Empty if nothing is.
+    #[serde(default)]
+    pub to_settle: String,
     /// The input lines that the story quotes.
     pub lines: Vec<Line>,
 }
@@ -141,6 +147,30 @@ pub struct Ending {
     /// The next thing to check.
     pub next: String,
     /// The lines that prove it.
+    pub lines: Vec<LineId>,
+}
+
+/// The answer to "Why is there no leader?". It holds for the members whose logs are in the input.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Leaderless {
+    /// The first time at which the lines show no leader. This lasts until [`Story::end`].
+    pub since: At,
+    /// The answer, in one to three sentences.
+    pub explanation: String,
+    /// Who campaigns, who refuses and why, whom each member cannot reach, and how many votes are missing.
+    pub facts: Vec<Fact>,
+    /// The next thing to do.
+    pub next: String,
+}
+
+/// One statement with its proof.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fact {
+    /// The member that it is about.
+    pub lane: LaneId,
+    /// One or two sentences.
+    pub text: String,
+    /// The lines that show it.
     pub lines: Vec<LineId>,
 }
 

@@ -63,6 +63,10 @@ fn absorb(whole: &mut Story, mut part: Story) {
     whole.formats.extend(part.formats);
     whole.files.extend(part.files);
     whole.leaders.extend(part.leaders);
+    whole.leaderless = whole.leaderless.take().or(part.leaderless);
+    if whole.to_settle.is_empty() {
+        whole.to_settle = part.to_settle;
+    }
     whole.spans.extend(part.spans);
     whole.marks.extend(part.marks);
     whole.arrows.extend(part.arrows);
@@ -100,6 +104,7 @@ pub(crate) fn sort(story: &mut Story) {
 
 pub(crate) fn each_lane(story: &mut Story, mut visit: impl FnMut(&mut LaneId)) {
     story.leaders.iter_mut().for_each(|leadership| visit(&mut leadership.leader));
+    story.leaderless.iter_mut().flat_map(|it| &mut it.facts).for_each(|fact| visit(&mut fact.lane));
     story.spans.iter_mut().for_each(|span| visit(&mut span.lane));
     story.marks.iter_mut().filter_map(|mark| mark.lane.as_mut()).for_each(&mut visit);
     story.arrows.iter_mut().flat_map(|arrow| [&mut arrow.from, &mut arrow.to]).for_each(&mut visit);
@@ -111,6 +116,7 @@ pub(crate) fn each_line(story: &mut Story, mut visit: impl FnMut(&mut LineId)) {
         let ending = leadership.ending.iter_mut().flat_map(|ending| &mut ending.lines);
         leadership.lines.iter_mut().chain(ending).for_each(&mut visit);
     }
+    story.leaderless.iter_mut().flat_map(|it| &mut it.facts).flat_map(|fact| &mut fact.lines).for_each(&mut visit);
     story.spans.iter_mut().flat_map(|span| &mut span.lines).for_each(&mut visit);
     story.marks.iter_mut().flat_map(|mark| &mut mark.lines).for_each(&mut visit);
     story.arrows.iter_mut().flat_map(|arrow| &mut arrow.lines).for_each(&mut visit);
@@ -121,6 +127,7 @@ pub(crate) fn each_time(story: &mut Story, mut visit: impl FnMut(&mut At)) {
     visit(&mut story.begin);
     visit(&mut story.end);
     story.leaders.iter_mut().flat_map(|it| it.until.iter_mut().chain([&mut it.from])).for_each(&mut visit);
+    story.leaderless.iter_mut().for_each(|leaderless| visit(&mut leaderless.since));
     story.spans.iter_mut().flat_map(|span| [&mut span.from, &mut span.until]).for_each(&mut visit);
     story.marks.iter_mut().for_each(|mark| visit(&mut mark.at));
     story.arrows.iter_mut().flat_map(|it| it.received.iter_mut().chain([&mut it.sent])).for_each(&mut visit);
