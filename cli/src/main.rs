@@ -20,7 +20,6 @@ mod run;
 mod serve;
 mod show;
 mod story;
-mod sweep;
 mod trace;
 
 use std::process::ExitCode;

@@ -39,9 +39,10 @@ const STEPS: [Step; 15] = [
 const QUICK: [&str; 3] = ["house", "format", "quick"];
 
 /// The tests that the quick tier leaves out: what they are, and the starts of their names.
-const SLOW: [(&str, &[&str]); 5] = [
+const SLOW: [(&str, &[&str]); 6] = [
     ("tests of the page in Chromium", &["browser::"]),
     ("tests of real processes", &["native::"]),
+    ("tests of `explore` with a NATS server", &["machines::nats::"]),
     ("tests of nodes behind the relay", &["live::"]),
     ("replays of the golden runs in the npm package", &["parity::the_shipped_package"]),
     (

@@ -18,7 +18,7 @@ fn json(story: &Story) -> Result<String, Failure> {
 }
 
 /// Runs a command's asynchronous part. It does not wait for name lookups that are still under way at the end.
-fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+pub fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::environment(format!("cannot start the event loop: {error}")))?;
     let result = runtime.block_on(work);

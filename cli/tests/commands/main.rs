@@ -11,6 +11,7 @@ mod clients;
 mod cluster;
 mod figures;
 mod install;
+mod machines;
 mod sought;
 mod stories;
 #[path = "../../../tests/sweep.rs"]

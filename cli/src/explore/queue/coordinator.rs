@@ -1,0 +1,131 @@
+//! The coordinator's I/O: it fills the queue and answers the workers.
+
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use async_nats::jetstream::stream::LastRawMessageErrorKind;
+use futures_util::StreamExt as _;
+use indicatif::ProgressBar;
+use tokio::time::{MissedTickBehavior, interval, timeout};
+
+use super::ledger::{Claim, Ledger, MAX_CLAIMS};
+use super::{Answer, COORDINATORS, JOBS, Job, Request, Server, encode};
+use crate::explore::search::{ENGINE, Plans};
+use crate::explore::sweep::{Swept, progress};
+use crate::failure::Failure;
+use crate::story::block_on;
+
+/// How often the coordinator looks whether the queue has lost its jobs.
+const CHECK_EVERY: Duration = Duration::from_secs(2);
+
+struct Coordinator<'a> {
+    server: Server,
+    plans: &'a Plans,
+    ledger: Ledger,
+    /// The subject of this sweep's jobs.
+    subject: String,
+    bar: ProgressBar,
+}
+
+/// Hands out all seeds, and waits for their results.
+pub(in crate::explore) fn coordinate(url: &str, plans: &Plans) -> Result<Swept, Failure> {
+    block_on(async {
+        let began = Instant::now();
+        let server = Server::connect(url).await?;
+        let queue = server.queue().await?;
+        let id: String = server.client.new_inbox().chars().filter(char::is_ascii_alphanumeric).collect();
+        let mut coordinator = Coordinator {
+            ledger: Ledger::new(plans.seeds.clone(), plans.search.keep_going),
+            subject: format!("{JOBS}{id}"),
+            bar: progress(plans.seeds.end - plans.seeds.start),
+            server,
+            plans,
+        };
+        let outcome = coordinator.serve(format!("{COORDINATORS}{id}")).await;
+        coordinator.bar.finish_and_clear();
+        // This only tidies up: workers drop the jobs of a coordinator that has ended.
+        let _ = timeout(CHECK_EVERY, queue.purge().filter(&coordinator.subject)).await;
+        outcome.map(|()| Swept { tally: coordinator.ledger.tally().clone(), failure: None, took: began.elapsed() })
+    })
+}
+
+impl Coordinator<'_> {
+    async fn serve(&mut self, address: String) -> Result<(), Failure> {
+        let mut requests = self.server.client.subscribe(address).await.map_err(|error| self.server.refused(&error))?;
+        // A server that refuses the first job will refuse the others too.
+        if let Some(seeds) = self.ledger.offer() {
+            self.publish(seeds).await?;
+        }
+        let name = &self.server.name;
+        self.note(&format!("waiting for workers; start `quorumscope explore --worker --nats {name}` on each machine"));
+        let mut checks = interval(CHECK_EVERY);
+        checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        while !self.ledger.is_finished() {
+            while let Some(seeds) = self.ledger.offer() {
+                // A later check offers the job again.
+                let _ = self.publish(seeds).await;
+            }
+            tokio::select! {
+                Some(message) = requests.next() => {
+                    let (Ok(request), Some(reply)) = (serde_json::from_slice(&message.payload), message.reply) else {
+                        self.note("a request cannot be read; build all workers from this commit");
+                        continue;
+                    };
+                    let answer = self.on_request(request)?;
+                    // Without an answer, the worker leaves the job in the queue.
+                    let _ = self.server.client.publish(reply, encode(&answer).into()).await;
+                }
+                _ = checks.tick() => self.offer_lost_jobs().await,
+            }
+        }
+        Ok(())
+    }
+
+    fn on_request(&mut self, request: Request) -> Result<Answer, Failure> {
+        match request {
+            Request::Claim(Job { engine, .. }) if engine != ENGINE => {
+                self.note(&format!("a worker of engine {} is turned away; this is {ENGINE}", engine.escape_debug()));
+                Ok(Answer::OtherEngine)
+            }
+            Request::Claim(Job { seeds, .. }) => match self.ledger.claim(&seeds) {
+                Claim::Granted => Ok(Answer::Run(Box::new(self.plans.search.clone()))),
+                Claim::Needless => Ok(Answer::Done),
+                Claim::TooOften => Err(Failure::environment(format!(
+                    "workers took the seeds {seeds:?} {MAX_CLAIMS} times and gave no result; \
+                     run --seeds {seeds:?} without --nats to see why"
+                ))),
+            },
+            Request::Result { seeds, tally, took } => {
+                self.ledger.count(&seeds, tally.map_err(Failure::input)?, took);
+                self.bar.set_position(self.ledger.tally().runs);
+                Ok(Answer::Done)
+            }
+        }
+    }
+
+    /// A job stays in the queue until its result is counted. So if the queue is empty, all open jobs are lost.
+    async fn offer_lost_jobs(&self) {
+        if !self.server.is_connected() {
+            return;
+        }
+        let Ok(queue) = self.server.queue().await else { return };
+        let last = queue.get_last_raw_message_by_subject(&self.subject).await;
+        if last.is_err_and(|error| error.kind() == LastRawMessageErrorKind::NoMessageFound) {
+            for seeds in self.ledger.open() {
+                if self.publish(seeds).await.is_err() {
+                    return;
+                }
+            }
+        }
+    }
+
+    async fn publish(&self, seeds: Range<u64>) -> Result<(), Failure> {
+        let job = encode(&Job { engine: ENGINE.into(), seeds });
+        let stored = async { self.server.jetstream.publish(self.subject.clone(), job.into()).await?.await };
+        stored.await.map(drop).map_err(|error| self.server.refused(&error))
+    }
+
+    fn note(&self, text: &str) {
+        self.bar.suspend(|| eprintln!("quorumscope: {text}"));
+    }
+}

@@ -1,0 +1,178 @@
+//! The coordinator's decisions: which range to offer, which result to count, and when the sweep is over.
+//!
+//! It does no I/O. The queue may lose a job or deliver it twice, so only this ledger tells what is done.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use crate::explore::tally::Tally;
+
+/// A job lasts about this long: a killed worker loses little, and the server has little to do.
+const JOB: Duration = Duration::from_secs(10);
+
+/// The size of a job before any worker has told its speed, and of the last jobs.
+const SMALL_JOB_SEEDS: u64 = 8;
+
+/// The jobs that wait for a worker. Each claim makes room for another, so any number of workers stays busy.
+const WAITING_JOBS: usize = 8;
+
+/// A range that this many workers took without a result probably ends each worker that runs it.
+pub(super) const MAX_CLAIMS: u32 = 10;
+
+/// The state of one sweep.
+pub(super) struct Ledger {
+    /// The seeds that no job has had yet.
+    fresh: Range<u64>,
+    keep_going: bool,
+    /// The jobs without a result, by their first seed.
+    open: BTreeMap<u64, Open>,
+    tally: Tally,
+    /// The time that the workers spent on the runs of the tally.
+    worked: Duration,
+}
+
+struct Open {
+    end: u64,
+    claims: u32,
+}
+
+/// The answer to a worker that has fetched a job.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Claim {
+    Granted,
+    /// The range has a result, or the sweep no longer needs one.
+    Needless,
+    /// See [`MAX_CLAIMS`].
+    TooOften,
+}
+
+impl Ledger {
+    pub(super) fn new(seeds: Range<u64>, keep_going: bool) -> Self {
+        Self { fresh: seeds, keep_going, open: BTreeMap::new(), tally: Tally::default(), worked: Duration::ZERO }
+    }
+
+    /// The next job for the queue, unless enough are waiting.
+    pub(super) fn offer(&mut self) -> Option<Range<u64>> {
+        if self.fresh.is_empty() || self.open.values().filter(|job| job.claims == 0).count() >= WAITING_JOBS {
+            return None;
+        }
+        let left = self.fresh.end - self.fresh.start;
+        let by_speed = match self.tally.runs {
+            0 => SMALL_JOB_SEEDS,
+            runs => (runs as f64 * JOB.div_duration_f64(self.worked)) as u64,
+        };
+        // Jobs shrink towards the end, so that the workers finish together.
+        let size = by_speed.min((left / (2 * WAITING_JOBS as u64)).max(SMALL_JOB_SEEDS)).clamp(1, left);
+        let job = self.fresh.start..self.fresh.start + size;
+        self.fresh.start = job.end;
+        self.open.insert(job.start, Open { end: job.end, claims: 0 });
+        Some(job)
+    }
+
+    /// A worker wants to run these seeds.
+    pub(super) fn claim(&mut self, seeds: &Range<u64>) -> Claim {
+        let Some(job) = self.job(seeds) else { return Claim::Needless };
+        job.claims += 1;
+        if job.claims > MAX_CLAIMS { Claim::TooOften } else { Claim::Granted }
+    }
+
+    /// Counts the first complete result of a job, and ignores all others.
+    pub(super) fn count(&mut self, seeds: &Range<u64>, tally: Tally, took: Duration) {
+        if self.job(seeds).is_none() || !tally.fits(seeds, self.keep_going) {
+            return;
+        }
+        self.open.remove(&seeds.start);
+        self.tally.add(tally);
+        self.worked = self.worked.saturating_add(took);
+        // Lower ranges stay open, because one of them may hold the first failure.
+        if let Some(failed) = self.tally.first_failed.filter(|_| !self.keep_going) {
+            self.fresh.end = self.fresh.start;
+            self.open.retain(|first, _| *first < failed);
+        }
+    }
+
+    /// The jobs without a result.
+    pub(super) fn open(&self) -> Vec<Range<u64>> {
+        self.open.iter().map(|(first, job)| *first..job.end).collect()
+    }
+
+    pub(super) fn is_finished(&self) -> bool {
+        self.fresh.is_empty() && self.open.is_empty()
+    }
+
+    pub(super) fn tally(&self) -> &Tally {
+        &self.tally
+    }
+
+    fn job(&mut self, seeds: &Range<u64>) -> Option<&mut Open> {
+        self.open.get_mut(&seeds.start).filter(|job| job.end == seeds.end)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_core::rng::Rng;
+
+    use super::*;
+
+    /// The result of a worker for which every 97th seed from 500 on fails.
+    fn result(seeds: &Range<u64>, keep_going: bool) -> Tally {
+        let mut tally = Tally::default();
+        for seed in seeds.clone() {
+            let failed = (seed >= 500 && seed % 97 == 0).then_some(seed);
+            let seeds_failed = failed.is_some().into();
+            tally.add(Tally { runs: 1, events: seed, seeds_failed, first_failed: failed, ..Tally::default() });
+            if failed.is_some() && !keep_going {
+                break;
+            }
+        }
+        tally
+    }
+
+    #[test]
+    fn results_that_come_twice_late_or_never_give_the_tally_of_one_machine() {
+        for (round, keep_going) in (0..100).zip([true, false].into_iter().cycle()) {
+            let (mut random, seeds) = (Rng::new(round, 1), 3..2_000);
+            let (mut ledger, mut queue) = (Ledger::new(seeds.clone(), keep_going), Vec::new());
+            while !ledger.is_finished() {
+                queue.extend(std::iter::from_fn(|| ledger.offer()));
+                if queue.is_empty() {
+                    queue = ledger.open();
+                }
+                let job = queue.swap_remove(random.below(queue.len() as u64) as usize);
+                ledger.claim(&job);
+                for _ in 0..random.below(3) {
+                    ledger.count(&job, result(&job, keep_going), Duration::from_millis(random.below(3_000)));
+                }
+            }
+            let alone = result(&seeds, keep_going);
+            assert_eq!(ledger.tally().first_failed, alone.first_failed);
+            assert!(!keep_going || *ledger.tally() == alone, "round {round}");
+        }
+    }
+
+    #[test]
+    fn jobs_take_ten_seconds_at_the_workers_speed() {
+        let mut ledger = Ledger::new(0..1_000_000, true);
+        let first = ledger.offer().unwrap();
+        ledger.count(&first, result(&first, true), Duration::from_millis(250));
+        assert_eq!(ledger.offer(), Some(8..8 + 320));
+    }
+
+    #[test]
+    fn a_result_that_lacks_runs_does_not_count() {
+        let mut ledger = Ledger::new(0..8, true);
+        let job = ledger.offer().unwrap();
+        ledger.count(&job, result(&(0..7), true), JOB);
+        assert_eq!(ledger.open(), [job]);
+    }
+
+    #[test]
+    fn a_range_that_ends_its_workers_is_given_up() {
+        let mut ledger = Ledger::new(0..8, true);
+        let job = ledger.offer().unwrap();
+        (0..MAX_CLAIMS).for_each(|_| assert_eq!(ledger.claim(&job), Claim::Granted));
+        assert_eq!(ledger.claim(&job), Claim::TooOften);
+    }
+}

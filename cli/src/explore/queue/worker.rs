@@ -1,0 +1,123 @@
+//! A worker: it runs one job at a time on all its threads.
+
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use async_nats::RequestErrorKind;
+use async_nats::jetstream::consumer::{PullConsumer, pull};
+use async_nats::jetstream::{AckKind, Message};
+use futures_util::StreamExt as _;
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout};
+
+use super::{Answer, COORDINATORS, JOBS, Job, Request, Server, encode};
+use crate::explore::search::{ENGINE, Search, understand};
+use crate::explore::sweep::sweep;
+use crate::explore::tally::Tally;
+use crate::failure::Failure;
+use crate::report;
+use crate::story::block_on;
+
+/// All workers share this consumer.
+const CONSUMER: &str = "workers";
+
+/// The server gives a job to another worker after this time without a sign of progress.
+const SILENCE: Duration = Duration::from_secs(10);
+
+/// Several signs fit into [`SILENCE`], so one may be lost.
+const PROGRESS_EVERY: Duration = Duration::from_secs(2);
+
+/// How long one fetch waits for a job, and the pause after one that failed.
+const FETCH: Duration = Duration::from_secs(1);
+
+/// Runs jobs until a signal ends the process, or until none has come for `idle`.
+pub(in crate::explore) fn work(url: &str, threads: usize, idle: Option<Duration>) -> Result<(), Failure> {
+    block_on(async {
+        let server = Server::connect(url).await?;
+        let mut jobs = Some(consumer(&server).await?);
+        report::print(&format!("waiting for jobs from {}, with engine {ENGINE}\n", server.name))?;
+        let mut last_job = Instant::now();
+        while idle.is_none_or(|idle| last_job.elapsed() < idle) {
+            if !server.is_connected() {
+                sleep(FETCH).await;
+                continue;
+            }
+            // Without a job, the server may have lost the consumer.
+            let known = if jobs.is_some() { jobs.take() } else { consumer(&server).await.ok() };
+            let pause = sleep(FETCH);
+            let Some(message) = fetch(known.as_ref()).await else {
+                pause.await;
+                continue;
+            };
+            run(&server, &message, threads).await?;
+            (jobs, last_job) = (known, Instant::now());
+        }
+        // The last acknowledgement may still be in the client.
+        let _ = timeout(FETCH, server.client.flush()).await;
+        Ok(())
+    })
+}
+
+async fn consumer(server: &Server) -> Result<PullConsumer, Failure> {
+    let config = pull::Config {
+        durable_name: Some(CONSUMER.into()),
+        ack_wait: SILENCE,
+        max_ack_pending: -1,
+        ..Default::default()
+    };
+    server.queue().await?.get_or_create_consumer(CONSUMER, config).await.map_err(|error| server.refused(&error))
+}
+
+/// Takes one job. A stream of messages would fetch ahead, and those jobs would time out while they wait here.
+async fn fetch(jobs: Option<&PullConsumer>) -> Option<Message> {
+    jobs?.batch().max_messages(1).expires(FETCH).messages().await.ok()?.next().await?.ok()
+}
+
+/// A job that is not acknowledged here comes back after [`SILENCE`], so a lost message needs no other care.
+async fn run(server: &Server, message: &Message, threads: usize) -> Result<(), Failure> {
+    let Ok(Job { engine, seeds }) = serde_json::from_slice(&message.payload) else {
+        eprintln!("quorumscope: a message on {} is no job, and is dropped", message.subject.escape_debug());
+        let _ = message.ack().await;
+        return Ok(());
+    };
+    let coordinator = message.subject.replacen(JOBS, COORDINATORS, 1);
+    let ask = async |request| match server.client.request(coordinator.clone(), encode(&request).into()).await {
+        Ok(answer) => serde_json::from_slice(&answer.payload).ok(),
+        // The coordinator has ended. If it has only lost its connection, it offers the job again.
+        Err(error) => (error.kind() == RequestErrorKind::NoResponders).then_some(Answer::Done),
+    };
+    let mut answer = ask(Request::Claim(Job { engine: ENGINE.into(), seeds: seeds.clone() })).await;
+    if let Some(Answer::Run(search)) = answer {
+        report::print(&format!("running seeds {seeds:?}\n"))?;
+        let (began, range) = (Instant::now(), seeds.clone());
+        let mut running = spawn_blocking(move || tally(&search, range, threads));
+        let tally = loop {
+            match timeout(PROGRESS_EVERY, &mut running).await {
+                Ok(ended) => break ended.map_err(|error| Failure::environment(format!("seeds {seeds:?}: {error}")))?,
+                Err(_) => drop(message.ack_with(AckKind::Progress).await),
+            }
+        };
+        answer = ask(Request::Result { seeds, tally, took: began.elapsed() }).await;
+    }
+    match answer {
+        Some(Answer::Done) => drop(message.ack().await),
+        Some(Answer::OtherEngine) => {
+            let _ = message.ack_with(AckKind::Nak(None)).await;
+            let _ = timeout(FETCH, server.client.flush()).await;
+            return Err(Failure::input(format!(
+                "the sweep needs engine {}, and this is {ENGINE}; build the worker from the coordinator's commit",
+                engine.escape_debug()
+            )));
+        }
+        Some(Answer::Run(_)) | None => {}
+    }
+    Ok(())
+}
+
+fn tally(search: &Search, seeds: Range<u64>, threads: usize) -> Result<Tally, String> {
+    let plans = understand(search)?;
+    if seeds.is_empty() || seeds.start < plans.seeds.start || seeds.end > plans.seeds.end {
+        return Err(format!("the seeds {seeds:?} are no part of the sweep"));
+    }
+    sweep(&plans, seeds, threads).map(|swept| swept.tally).map_err(|error| error.to_string())
+}

@@ -1,0 +1,241 @@
+//! The options that decide what each seed does and counts. All parts of a sweep must have the same ones.
+
+use std::fmt::Write as _;
+use std::ops::Range;
+
+use quorumscope_core::protocols::raft::{self, Rule};
+use quorumscope_core::types::Time;
+use quorumscope_lab::explore::{Outcome, hunt};
+use quorumscope_lab::keys::Scheme;
+use quorumscope_lab::scenario::profile::{Liars, Plan, Profile, SHORTEST_RUN, generate};
+use quorumscope_lab::scenario::{
+    MAX_NODES, ProtocolName, Scenario, properties_of, property, protocol, read_span, rule, slug, unknown,
+};
+use serde::{Deserialize, Serialize};
+
+use crate::number::whole;
+
+/// The version, and the digest that `build.rs` takes of the simulator's sources. Another engine may run a seed
+/// differently.
+pub(super) const ENGINE: &str = concat!(env!("CARGO_PKG_VERSION"), "+", env!("ENGINE_DIGEST"));
+
+// The options as they are written. Each field has the name of its option.
+#[derive(Clone, Debug, clap::Args, Serialize, Deserialize)]
+pub(super) struct Search {
+    #[arg(long, value_name = "P", help = format!("The protocol: {}", ProtocolName::ALL.map(ProtocolName::name).join(", ")))]
+    #[arg(required_unless_present_any = ["merge", "worker"])]
+    protocol: Option<String>,
+    /// Number of nodes
+    #[arg(long, value_name = "N", default_value_t = 5, value_parser = whole::<u32>(1..=u64::from(MAX_NODES)))]
+    pub(super) nodes: u32,
+    /// Range of seeds; the end is excluded
+    #[arg(long, allow_hyphen_values = true, value_name = "A..B", default_value = "0..100")]
+    seeds: String,
+    /// Faults to inject: none, light, heavy or byzantine [default: heavy; with --rule-off, faults that are likely to
+    /// expose the missing rule]
+    #[arg(long, value_name = "PROFILE")]
+    faults: Option<String>,
+    /// Number of lying nodes, with --faults byzantine [default: random, at most as many as the protocol tolerates]
+    #[arg(long, value_name = "K", value_parser = whole::<u32>(0..=u64::from(MAX_NODES)))]
+    pub(super) liars: Option<u32>,
+    /// Network profile for timeouts, windows and faults: lan, wan or throughput
+    #[arg(long, value_name = "PROFILE", default_value = "lan")]
+    profile: String,
+    /// How long each run lasts in virtual time, 30s to 3600s
+    #[arg(long, allow_hyphen_values = true, value_name = "SPAN", default_value = "30s")]
+    until: String,
+    /// Signature scheme of Byzantine protocols: real (Ed25519) or cheap (tags that no simulated node can forge)
+    #[arg(long, value_name = "SCHEME", default_value = "cheap")]
+    signer: String,
+    /// Switch a rule off; may be given several times
+    #[arg(long, value_name = "R")]
+    rule_off: Vec<String>,
+    /// Continue after a failure, and count the violations
+    #[arg(long)]
+    pub(super) keep_going: bool,
+    /// Look for violations of this property, such as agreement or liveness-after-calm; only count the others
+    #[arg(long, value_name = "PROPERTY")]
+    property: Option<String>,
+}
+
+/// The validated options.
+pub(super) struct Plans {
+    /// The options, with names in their standard spelling and with the default faults.
+    pub(super) search: Search,
+    pub(super) protocol: ProtocolName,
+    pub(super) seeds: Range<u64>,
+    pub(super) profile: Option<Profile>,
+    pub(super) settings: raft::Profile,
+    pub(super) plan: Plan,
+    until: Time,
+    pub(super) rules_off: Vec<Rule>,
+    pub(super) property: Option<&'static str>,
+}
+
+impl Plans {
+    /// The scenario of a seed.
+    pub(super) fn scenario(&self, seed: u64) -> Scenario {
+        generate(self.protocol, self.search.nodes, seed, &self.plan, self.until, &self.rules_off)
+    }
+
+    /// Whether a run is one of those that are looked for.
+    pub(super) fn is_failure(&self, outcome: &Outcome) -> bool {
+        self.property.map_or_else(|| outcome.failed(), |property| outcome.breaks(property))
+    }
+
+    /// The first option that differs, as each side has it.
+    pub(super) fn difference(&self, other: &Self) -> Option<(String, String)> {
+        self.options().into_iter().zip(other.options()).find(|(own, other)| own != other)
+    }
+
+    /// Every option in words that are equal if the meanings are.
+    fn options(&self) -> [String; 11] {
+        // Without `..`, a new option cannot be forgotten here.
+        let Search { protocol, nodes, seeds, faults, liars, profile, until: _, signer, rule_off, keep_going, property } =
+            &self.search;
+        let optional = |name: &str, value: Option<&str>| match value {
+            Some(value) => format!("--{name} {value}"),
+            None => format!("no --{name}"),
+        };
+        [
+            optional("protocol", protocol.as_deref()),
+            format!("--nodes {nodes}"),
+            format!("--seeds {seeds}"),
+            optional("rule-off", Some(rule_off.join(" --rule-off ").as_str()).filter(|rules| !rules.is_empty())),
+            optional("faults", faults.as_deref()),
+            optional("liars", liars.map(|liars| liars.to_string()).as_deref()),
+            format!("--profile {profile}"),
+            format!("--until {}s", self.until.0 as f64 / 1e6),
+            format!("--signer {signer}"),
+            optional("property", property.as_deref()),
+            if *keep_going { "--keep-going" } else { "no --keep-going" }.to_owned(),
+        ]
+    }
+}
+
+/// Validates the options. They come from the command line, from a report or from a coordinator.
+pub(super) fn understand(search: &Search) -> Result<Plans, String> {
+    let protocol = protocol(search.protocol.as_deref().unwrap_or_default())?;
+    if !(1..=MAX_NODES).contains(&search.nodes.into()) {
+        return Err(format!("--nodes {}: write a whole number from 1 to {MAX_NODES}", search.nodes));
+    }
+    let rules_off = search.rule_off.iter().map(|name| rule(name)).collect::<Result<Vec<_>, _>>()?;
+    let profile = search.faults.as_deref().map(faults).transpose()?;
+    let until = Time(read_span(&search.until).map_err(|error| format!("--until {error}"))?.0);
+    if until < SHORTEST_RUN || until > Time(3_600_000_000) {
+        return Err(format!("--until {}: a run lasts 30s to 3600s", search.until));
+    }
+    let profile = profile.or_else(|| rules_off.is_empty().then_some(Profile::Heavy));
+    let settings = settings(&search.profile)?;
+    let schemes = Scheme::ALL.map(Scheme::name);
+    let signer = Scheme::ALL.into_iter().find(|scheme| scheme.name() == search.signer);
+    let signer = signer.ok_or_else(|| unknown("signer", &search.signer, schemes))?;
+    if let Some(rule) = rules_off.iter().find(|rule| !protocol.has(**rule)) {
+        return Err(format!("--rule-off {}: a run of {} cannot switch it off", rule.name(), protocol.name()));
+    }
+    let property = search.property.as_deref().map(|word| sought(protocol, word)).transpose()?;
+    let plan = match profile {
+        Some(profile) => profile.plan().paced(settings),
+        None if settings == raft::Profile::Lan => hunt::plan_for(&rules_off),
+        None => return Err("--profile: a hunt brings its own settings; name the --faults too".into()),
+    };
+    let plan = Plan { signer, liars: liars(search, protocol, &plan)?, ..plan };
+    let seeds = seeds(&search.seeds)?;
+    let search = Search {
+        protocol: Some(protocol.name().into()),
+        seeds: format!("{seeds:?}"),
+        faults: profile.map(|profile| profile.name().into()),
+        rule_off: rules_off.iter().map(|rule| rule.name().into()).collect(),
+        property: property.map(slug),
+        ..search.clone()
+    };
+    Ok(Plans { search, protocol, seeds, profile, settings, plan, until, rules_off, property })
+}
+
+fn faults(name: &str) -> Result<Profile, String> {
+    let known = Profile::ALL.map(Profile::name);
+    Profile::ALL.into_iter().find(|profile| profile.name() == name).ok_or_else(|| unknown("faults", name, known))
+}
+
+/// The property that is looked for.
+fn sought(protocol: ProtocolName, word: &str) -> Result<&'static str, String> {
+    property(protocol, word).map_err(|_| {
+        let known: Vec<String> = properties_of(protocol).collect();
+        format!("--property {word}: {} has no such property; it has {}", protocol.name(), known.join(", "))
+    })
+}
+
+/// The number of liars.
+fn liars(search: &Search, protocol: ProtocolName, plan: &Plan) -> Result<Liars, String> {
+    if plan.liars != Liars::None && !protocol.signs() {
+        return Err(format!("--faults byzantine: nodes of {} believe each other, one liar breaks it", protocol.name()));
+    }
+    match search.liars {
+        Some(_) if plan.liars == Liars::None => Err("--liars needs --faults byzantine".into()),
+        Some(liars) if liars >= search.nodes => Err(format!("--liars {liars}: at least one node must be honest")),
+        Some(liars) => Ok(Liars::Exactly(liars)),
+        None => Ok(plan.liars),
+    }
+}
+
+/// The settings that go by this name.
+pub(crate) fn settings(name: &str) -> Result<raft::Profile, String> {
+    let known = raft::Profile::ALL.map(raft::Profile::name);
+    raft::Profile::ALL.into_iter().find(|profile| profile.name() == name).ok_or_else(|| unknown("profile", name, known))
+}
+
+/// Reads `A..B`.
+fn seeds(text: &str) -> Result<Range<u64>, String> {
+    let refuse = || format!("--seeds {text}: write a range as 0..100, with the seed after the last at its end");
+    let (first, end) = text.split_once("..").ok_or_else(refuse)?;
+    let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    if !digits(first) || !digits(end) {
+        return Err(refuse());
+    }
+    // Digits that overflow are too large for a seed.
+    let [first, end] = [first, end].map(|text| text.parse().unwrap_or(u64::MAX));
+    if first >= end {
+        return Err(format!("--seeds {text} is empty: the seed at its end is not part of it"));
+    }
+    if end > 1 << 53 {
+        return Err(format!("--seeds {text}: seeds are below 2^53"));
+    }
+    Ok(first..end)
+}
+
+/// The command that runs this seed alone, and shortens it if that was asked for.
+pub(super) fn command(plans: &Plans, seed: u64, shrink: bool) -> String {
+    let search = &plans.search;
+    let mut text = format!(
+        "quorumscope explore --protocol {} --nodes {} --seeds {seed}..{}",
+        plans.protocol.name(),
+        search.nodes,
+        seed + 1
+    );
+    // Writing to a string cannot fail.
+    if let Some(profile) = plans.profile {
+        let _ = write!(text, " --faults {}", profile.name());
+    }
+    if let Some(liars) = search.liars {
+        let _ = write!(text, " --liars {liars}");
+    }
+    if plans.settings != raft::Profile::Lan {
+        let _ = write!(text, " --profile {}", plans.settings.name());
+    }
+    if plans.until != SHORTEST_RUN {
+        let _ = write!(text, " --until {}", search.until);
+    }
+    if plans.plan.signer != Scheme::Cheap {
+        let _ = write!(text, " --signer {}", plans.plan.signer.name());
+    }
+    if let Some(property) = plans.property {
+        let _ = write!(text, " --property {}", slug(property));
+    }
+    for rule in &plans.rules_off {
+        let _ = write!(text, " --rule-off {}", rule.name());
+    }
+    if shrink {
+        text.push_str(" --shrink");
+    }
+    text
+}

@@ -1,0 +1,195 @@
+//! Cuts a sweep into shards, and joins their reports. It does no I/O.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Range;
+use std::str::FromStr;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::search::{ENGINE, Plans, Search, understand};
+use super::sweep::Swept;
+use super::tally::Tally;
+
+/// More shards than a batch system starts at once.
+const MAX_SHARDS: u64 = 1_000_000;
+
+/// An error names this many gaps, and counts the others.
+const MAX_NAMED: usize = 20;
+
+/// Part `index` of `count`, from 1.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+pub(super) struct Shard {
+    index: u64,
+    count: u64,
+}
+
+impl Shard {
+    /// This shard's seeds. The shards follow each other, and their sizes differ by one at most.
+    pub(super) fn of(self, seeds: &Range<u64>) -> Range<u64> {
+        let all = u128::from(seeds.end - seeds.start);
+        let border = |index: u64| seeds.start + (all * u128::from(index)).div_ceil(self.count.into()) as u64;
+        border(self.index - 1)..border(self.index)
+    }
+}
+
+/// The whole sweep.
+impl Default for Shard {
+    fn default() -> Self {
+        Self { index: 1, count: 1 }
+    }
+}
+
+impl FromStr for Shard {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let numbers = text.split_once('/').and_then(|(index, count)| Some((index.parse().ok()?, count.parse().ok()?)));
+        match numbers {
+            Some((index, count)) if (1..=count).contains(&index) && count <= MAX_SHARDS => Ok(Self { index, count }),
+            _ => Err(format!("write I/N, as 2/4, with I from 1 to N and N at most {MAX_SHARDS}")),
+        }
+    }
+}
+
+impl TryFrom<String> for Shard {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        text.parse()
+    }
+}
+
+impl fmt::Display for Shard {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{}/{}", self.index, self.count)
+    }
+}
+
+impl From<Shard> for String {
+    fn from(shard: Shard) -> Self {
+        shard.to_string()
+    }
+}
+
+/// The fields of a report that a merge reads.
+#[derive(Deserialize)]
+struct Part {
+    options: Search,
+    shard: Option<Shard>,
+    #[serde(flatten)]
+    tally: Tally,
+    events_per_second: u64,
+}
+
+/// The reports that have been read so far.
+#[derive(Default)]
+pub(super) struct Merge {
+    /// The first report's file, options and shard. All others must agree with it.
+    first: Option<(String, Plans, Shard)>,
+    /// The file of each shard.
+    files: BTreeMap<u64, String>,
+    swept: Swept,
+    was_shrunk: bool,
+}
+
+impl Merge {
+    /// Reads a file with one report or with several.
+    pub(super) fn add(&mut self, file: &str, bytes: &[u8]) -> Result<(), String> {
+        if bytes.trim_ascii().is_empty() {
+            return Err(format!("{file} is empty; run its shard again"));
+        }
+        for report in serde_json::Deserializer::from_slice(bytes).into_iter() {
+            let report = report.map_err(|error| match error.is_eof() {
+                true => format!("{file} is cut off; run its shard again"),
+                false => format!("{file} is not JSON ({error}); run the shards with --json"),
+            })?;
+            self.add_report(file, &report)?;
+        }
+        Ok(())
+    }
+
+    fn add_report(&mut self, file: &str, report: &Value) -> Result<(), String> {
+        let no_report = |why: &str| format!("{file} is no report of `explore --shard I/N --json`: {why}");
+        let engine = report["engine"].as_str().ok_or_else(|| no_report("it names no engine"))?;
+        if engine != ENGINE {
+            return Err(format!(
+                "{file} comes from engine {}, and this is {ENGINE}; build all shards and the merge from one commit",
+                engine.escape_debug()
+            ));
+        }
+        let part = Part::deserialize(report).map_err(|error| no_report(&error.to_string()))?;
+        let plans = understand(&part.options).map_err(|error| no_report(&error))?;
+        let shard = part.shard.unwrap_or_default();
+        let (first_file, first_plans, first_shard) = match &self.first {
+            Some((file, plans, shard)) => (file.as_str(), plans, *shard),
+            None => (file, &plans, shard),
+        };
+        if let Some((own, other)) = plans.difference(first_plans) {
+            return Err(format!("{file} has {own}, and {first_file} has {other}; give all shards the same options"));
+        }
+        if shard.count != first_shard.count {
+            return Err(format!(
+                "{file} is shard {shard}, and {first_file} is shard {first_shard}; give all shards the same N"
+            ));
+        }
+        if let Some(other) = self.files.insert(shard.index, file.to_owned()) {
+            return Err(format!("shard {shard} comes twice, in {other} and in {file}; name each shard once"));
+        }
+        let seeds = shard.of(&plans.seeds);
+        if !part.tally.fits(&seeds, plans.search.keep_going) {
+            return Err(format!("the counts in {file} do not fit its seeds {seeds:?}; run shard {shard} again"));
+        }
+        // Shards run side by side, so the sweep takes as long as the slowest.
+        let seconds = part.tally.events as f64 / part.events_per_second.max(1) as f64;
+        self.swept.took = self.swept.took.max(Duration::try_from_secs_f64(seconds).unwrap_or_default());
+        self.swept.tally.add(part.tally);
+        self.was_shrunk |= report["first_failure"]["shrunk"].is_string();
+        self.first.get_or_insert((file.to_owned(), plans, shard));
+        Ok(())
+    }
+
+    /// Whether a shard has shortened its failure.
+    pub(super) fn was_shrunk(&self) -> bool {
+        self.was_shrunk
+    }
+
+    /// The whole sweep, if no shard is missing.
+    pub(super) fn finish(self) -> Result<(Plans, Swept), String> {
+        let (_, plans, Shard { count, .. }) = self.first.ok_or("name the reports of the shards")?;
+        let missing = count - self.files.len() as u64;
+        let absent = (1..=count).filter(|index| !self.files.contains_key(index));
+        let named: Vec<String> = absent.take(MAX_NAMED).map(|index| Shard { index, count }.into()).collect();
+        let (list, others) = (named.join(", "), missing - named.len() as u64);
+        match (missing, others) {
+            (0, _) => Ok((plans, self.swept)),
+            (1, _) => Err(format!("shard {list} is missing; run it, and name its report too")),
+            (_, 0) => Err(format!("shards {list} are missing; run them, and name their reports too")),
+            _ => Err(format!("shards {list} and {others} more are missing; run them, and name their reports too")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shards_hold_each_seed_once_and_differ_by_one_seed_at_most() {
+        for seeds in [0..1, 7..10, 5..105, 3..1 << 53] {
+            for count in [1, 2, 3, 7, 1_000] {
+                let (mut next, least) = (seeds.start, (seeds.end - seeds.start) / count);
+                for index in 1..=count {
+                    let part = Shard { index, count }.of(&seeds);
+                    assert_eq!(part.start, next);
+                    assert!((least..=least + 1).contains(&(part.end - part.start)), "{index}/{count} of {seeds:?}");
+                    next = part.end;
+                }
+                assert_eq!(next, seeds.end);
+            }
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! The counts of some runs. Tallies of different seeds add up in any order.
+
+use std::collections::BTreeMap;
+
+use quorumscope_lab::explore::Outcome;
+use quorumscope_lab::scenario::slug;
+use serde::{Deserialize, Serialize};
+
+/// These fields are part of the JSON report.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Tally {
+    pub(super) runs: u64,
+    /// In how many runs a spare, which has no vote at first, stood beside the nodes.
+    pub(super) with_spare: u64,
+    pub(super) seeds_failed: u64,
+    /// The lowest seed that failed.
+    pub(super) first_failed: Option<u64>,
+    /// The properties that broke, in the order of their names. It includes those that were not looked for.
+    pub(super) broken: Vec<Broken>,
+    pub(super) events: u64,
+    pub(super) committed: u64,
+    pub(super) undecided: u64,
+    /// The lowest seed of a run whose linearizability is undecided.
+    pub(super) first_undecided: Option<u64>,
+    pub(super) coverage: BTreeMap<String, u64>,
+}
+
+/// How often a property broke.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Broken {
+    pub(super) property: String,
+    pub(super) runs: u64,
+    pub(super) first_seed: u64,
+}
+
+impl Tally {
+    /// The tally of one run.
+    pub(super) fn of(seed: u64, outcome: &Outcome, has_spare: bool, failed: bool) -> Self {
+        let mut properties: Vec<String> = outcome.violations.iter().map(|found| slug(&found.property)).collect();
+        properties.sort_unstable();
+        properties.dedup();
+        Self {
+            runs: 1,
+            with_spare: has_spare.into(),
+            seeds_failed: failed.into(),
+            first_failed: failed.then_some(seed),
+            broken: properties.into_iter().map(|property| Broken { property, runs: 1, first_seed: seed }).collect(),
+            events: outcome.events,
+            committed: outcome.committed,
+            undecided: outcome.undecided.into(),
+            first_undecided: outcome.undecided.then_some(seed),
+            coverage: outcome.coverage.iter().map(|(name, count)| (name.to_owned(), count)).collect(),
+        }
+    }
+
+    /// Adds the runs of other seeds. The numbers may come from a file, so no sum overflows.
+    pub(super) fn add(&mut self, other: Self) {
+        let add = |sum: &mut u64, more: u64| *sum = sum.saturating_add(more);
+        let lowest = |one: Option<u64>, other: Option<u64>| one.into_iter().chain(other).min();
+        add(&mut self.runs, other.runs);
+        add(&mut self.with_spare, other.with_spare);
+        add(&mut self.seeds_failed, other.seeds_failed);
+        add(&mut self.events, other.events);
+        add(&mut self.committed, other.committed);
+        add(&mut self.undecided, other.undecided);
+        self.first_failed = lowest(self.first_failed, other.first_failed);
+        self.first_undecided = lowest(self.first_undecided, other.first_undecided);
+        for (name, count) in other.coverage {
+            add(self.coverage.entry(name).or_default(), count);
+        }
+        for broken in other.broken {
+            match self.broken.binary_search_by(|own| own.property.cmp(&broken.property)) {
+                Ok(place) => {
+                    let own = &mut self.broken[place];
+                    add(&mut own.runs, broken.runs);
+                    own.first_seed = own.first_seed.min(broken.first_seed);
+                }
+                Err(place) => self.broken.insert(place, broken),
+            }
+        }
+    }
+
+    /// Whether a finished sweep of these seeds can have this tally.
+    pub(super) fn fits(&self, seeds: &std::ops::Range<u64>, keep_going: bool) -> bool {
+        let all = seeds.end - seeds.start;
+        match self.first_failed {
+            None => self.seeds_failed == 0 && self.runs == all,
+            Some(seed) if !seeds.contains(&seed) => false,
+            Some(seed) => {
+                let least = if keep_going { all } else { seed - seeds.start + 1 };
+                (least..=all).contains(&self.runs) && (1..=self.runs).contains(&self.seeds_failed)
+            }
+        }
+    }
+}

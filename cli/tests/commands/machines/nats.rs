@@ -1,0 +1,183 @@
+//! Workers behind a real `nats-server`. The quick tier leaves these tests out.
+
+use std::io::{BufRead as _, BufReader, Read, Write as _};
+use std::net::TcpStream;
+use std::process::{Child, Command, Output, Stdio};
+use std::sync::mpsc::{Receiver, channel};
+use std::thread;
+use std::time::Duration;
+
+use super::{LIARS, QUIET, folder, quorumscope, result, text, words};
+
+/// Only a test that hangs waits this long.
+const PATIENCE: Duration = Duration::from_secs(300);
+
+/// A process that is killed when the test ends.
+struct Process {
+    child: Child,
+    stdout: Receiver<String>,
+    stderr: Receiver<String>,
+}
+
+impl Process {
+    fn start(program: &str, arguments: &[&str]) -> std::io::Result<Self> {
+        fn lines(pipe: impl Read + Send + 'static) -> Receiver<String> {
+            let (sender, receiver) = channel();
+            thread::spawn(move || {
+                BufReader::new(pipe).lines().map_while(Result::ok).try_for_each(|it| sender.send(it))
+            });
+            receiver
+        }
+        let mut child = Command::new(program).args(arguments).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+        Ok(Self { stdout: lines(child.stdout.take().unwrap()), stderr: lines(child.stderr.take().unwrap()), child })
+    }
+
+    /// Waits until the process ends by itself.
+    fn output(mut self) -> Output {
+        let rest = |lines: &Receiver<String>| {
+            std::iter::from_fn(|| lines.recv_timeout(PATIENCE).ok()).collect::<Vec<_>>().join("\n").into_bytes()
+        };
+        let (stdout, stderr) = (rest(&self.stdout), rest(&self.stderr));
+        let ended = (0..PATIENCE.as_millis() / 10).find_map(|_| {
+            thread::sleep(Duration::from_millis(10));
+            self.child.try_wait().unwrap()
+        });
+        Output { status: ended.expect("the process ends"), stdout, stderr }
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+/// Waits for a line with these words, and returns the text after them.
+#[track_caller]
+fn after(lines: &Receiver<String>, words: &str) -> String {
+    loop {
+        if let Some((_, rest)) = lines.recv_timeout(PATIENCE).expect(words).split_once(words) {
+            return rest.to_owned();
+        }
+    }
+}
+
+/// Starts a server, and returns its address. Port -1 is a free one.
+fn server(port: &str, options: &[&str]) -> (Process, String) {
+    let arguments = [&["-a", "127.0.0.1", "-p", port], options].concat();
+    // Debian installs it outside an ordinary user's PATH.
+    let server = ["nats-server", "/usr/sbin/nats-server"].iter().find_map(|it| Process::start(it, &arguments).ok());
+    let server = server.expect("nats-server is installed; `./test all` does that");
+    let address = after(&server.stderr, "Listening for client connections on ");
+    after(&server.stderr, "Server is ready");
+    (server, address)
+}
+
+fn jetstream(name: &str, port: &str) -> (Process, String) {
+    server(port, &["-js", "-sd", &folder(name).display().to_string()])
+}
+
+fn start(command: &str) -> Process {
+    Process::start(env!("CARGO_BIN_EXE_quorumscope"), &words(command)).unwrap()
+}
+
+fn worker(address: &str) -> Process {
+    start(&format!("explore --worker --jobs 1 --nats {address}"))
+}
+
+#[test]
+fn three_workers_of_which_one_is_killed_equal_one_run() {
+    let (_server, address) = jetstream("nats-killed", "-1");
+    let sweep = format!("{LIARS} --seeds 0..20 --keep-going --json");
+    let coordinator = start(&format!("{sweep} --nats {address}"));
+    let victim = worker(&address);
+    assert_eq!(after(&victim.stdout, "running seeds "), "0..8");
+    drop(victim);
+    let _workers = [worker(&address), worker(&address)];
+    let alone = result(&quorumscope(&words(&sweep)));
+    assert_eq!(result(&coordinator.output()), alone);
+    assert_eq!((alone.0, &alone.1["runs"]), (Some(1), &20.into()));
+}
+
+#[test]
+fn a_sweep_stops_at_the_first_failure_and_its_worker_serves_the_next_sweep() {
+    let (_server, address) = jetstream("nats-first", "-1");
+    let _worker = worker(&address);
+    let sweep = format!("{LIARS} --seeds 0..1000000 --json");
+    let (code, report) = result(&start(&format!("{sweep} --nats {address}")).output());
+    assert_eq!((code, &report["first_failure"]), (Some(1), &result(&quorumscope(&words(&sweep))).1["first_failure"]));
+    assert_eq!(start(&format!("{QUIET} --seeds 0..2 --nats {address}")).output().status.code(), Some(0));
+}
+
+#[test]
+fn a_server_that_is_killed_and_loses_its_store_loses_no_seed() {
+    let (first, address) = jetstream("nats-store-1", "-1");
+    let sweep = format!("{QUIET} --seeds 0..20 --json");
+    let coordinator = start(&format!("{sweep} --nats {address}"));
+    after(&coordinator.stderr, "waiting for workers");
+    let worker = worker(&address);
+    after(&worker.stdout, "running seeds ");
+    drop(first);
+    let _second = jetstream("nats-store-2", address.rsplit(':').next().unwrap());
+    assert_eq!(result(&coordinator.output()), result(&quorumscope(&words(&sweep))));
+}
+
+#[test]
+fn a_worker_drops_the_jobs_of_a_killed_coordinator_and_stops_when_it_is_idle() {
+    let (_server, address) = jetstream("nats-orphans", "-1");
+    let coordinator = start(&format!("{QUIET} --nats {address}"));
+    after(&coordinator.stderr, "waiting for workers");
+    drop(coordinator);
+    let output = start(&format!("explore --worker --idle 1s --nats {address}")).output();
+    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+    assert!(!text(&output.stdout).contains("running"), "{}", text(&output.stdout));
+}
+
+/// The test speaks the NATS protocol itself, first as a worker and then as a coordinator of another engine.
+#[test]
+fn coordinator_and_worker_of_different_engines_refuse_each_other() {
+    let (_server, address) = jetstream("nats-engine", "-1");
+    let mut socket = TcpStream::connect(&address).unwrap();
+    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    let mut lines = BufReader::new(socket.try_clone().unwrap()).lines().map(Result::unwrap);
+    let mut line = |start: &str| lines.find(|line| line.starts_with(start)).unwrap();
+    let mut send = |text: &str| write!(socket, "{text}\r\n").unwrap();
+    let publish = |head: &str, body: &str| format!("PUB {head} {}\r\n{body}", body.len());
+    let job = r#"{"engine":"other","seeds":{"start":0,"end":8}}"#;
+    send("CONNECT {}\r\nSUB quorumscope.explore.jobs.* 1\r\nSUB answer 2\r\nPING");
+    line("PONG");
+
+    let coordinator = start(&format!("{QUIET} --nats {address}"));
+    let subject = words(&line("MSG quorumscope.explore.jobs."))[1].replace(".jobs.", ".coordinators.");
+    send(&publish(&format!("{subject} answer"), &format!(r#"{{"claim":{job}}}"#)));
+    let answer = line("\"");
+    assert_eq!(answer, r#""other_engine""#);
+    after(&coordinator.stderr, "a worker of engine other is turned away");
+    drop(coordinator);
+
+    send("SUB quorumscope.explore.coordinators.other 3");
+    send(&publish("quorumscope.explore.jobs.other", job));
+    let worker = worker(&address);
+    send(&publish(words(&line("MSG quorumscope.explore.coordinators.other"))[3], &answer));
+    let output = worker.output();
+    assert_eq!(output.status.code(), Some(2));
+    assert!(text(&output.stderr).contains("the sweep needs engine other"), "{}", text(&output.stderr));
+}
+
+#[test]
+fn a_server_that_cannot_serve_gets_one_line_without_the_password() {
+    let (_server, plain) = server("-1", &["--user", "ann", "--pass", "se/cret"]);
+    for (url, advice) in [
+        (format!("nats://ann:se%2Fcret@{plain}"), "offers no JetStream"),
+        (format!("nats://ann:secret@{plain}"), "USER:PASSWORD"),
+        ("nats://ann:secret@127.0.0.1:1".into(), "cannot connect to nats://127.0.0.1:1 "),
+    ] {
+        for role in [QUIET, "explore --worker"] {
+            let output = start(&format!("{role} --nats {url}")).output();
+            let line = text(&output.stderr);
+            assert_eq!((output.status.code(), line.lines().count()), (Some(3), 1), "{line}");
+            assert!(line.contains(advice) && !line.contains("cret"), "{line}");
+        }
+    }
+}
