@@ -201,7 +201,7 @@ fn label(members: &mut [Member], gathered: &Gathered, lanes: &BTreeMap<usize, Wh
         if let Some(name) = source.name.filter(|_| source.writers.len() <= 1) {
             member.name.clone_from(&gathered.names.texts[name]);
         }
-        let (file, tag) = writers::family(source, &story.files);
+        let (file, tag, _) = writers::family(source, &story.files);
         let pod = tag.strip_prefix("[pod/").unwrap_or(tag).split(['/', ' ']).next().filter(|pod| !pod.is_empty());
         let hint = pod.or_else(|| file.rsplit(['/', '\\']).find(|part| part.contains(char::is_alphabetic)));
         hints.entry(lane).or_insert(hint.unwrap_or_default());

@@ -29,7 +29,7 @@ pub(super) fn lane(who: Who) -> LaneId {
 /// The lines that the story quotes, each once.
 pub(super) struct Quotes<'a> {
     files: &'a [usize],
-    ids: BTreeMap<(usize, u64), LineId>,
+    ids: BTreeMap<(usize, u64, Box<str>), LineId>,
     lines: Vec<Line>,
 }
 
@@ -38,10 +38,11 @@ impl Quotes<'_> {
     pub fn all<'e>(&mut self, events: impl IntoIterator<Item = &'e Event>) -> Vec<LineId> {
         let mut events: Vec<&Event> = events.into_iter().collect();
         events.sort_by_key(|event| (event.at, event.source, event.number));
-        events.dedup_by_key(|event| (event.source, event.number));
+        events.dedup_by(|a, b| (a.source, a.number, &a.text) == (b.source, b.number, &b.text));
         let quote = |event: &Event| {
             let file = self.files[event.source];
-            *self.ids.entry((file, event.number)).or_insert_with(|| {
+            // One line may hold two records.
+            *self.ids.entry((file, event.number, event.text.clone())).or_insert_with(|| {
                 self.lines.push(Line { file: file as u32, number: event.number, text: event.text.to_string() });
                 LineId(self.lines.len() as u32 - 1)
             })

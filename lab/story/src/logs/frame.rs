@@ -129,7 +129,7 @@ struct Envelope<'a> {
 }
 
 /// Rewrites an envelope as the text form of the same collector. Also returns what [`cri`] does.
-fn open_json(text: &str) -> Option<(String, usize, bool)> {
+pub(super) fn open_json(text: &str) -> Option<(String, usize, bool)> {
     let key = text.strip_prefix('{')?.trim_ascii_start().strip_prefix('"')?;
     // journald's keys come in any order, and none begins with a small letter.
     if !key.starts_with("log\"") && !key.starts_with(|c: char| c == '_' || c.is_ascii_uppercase()) {

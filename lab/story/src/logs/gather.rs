@@ -25,13 +25,15 @@ pub(super) const MAX_MEMBERS: usize = 64;
 /// The folds that one source has open: a few meanings for each peer.
 const MAX_OPEN: usize = 32;
 /// Threads write out of order, and some lines have whole seconds. A larger step back begins another source.
-const MAX_DISORDER: i64 = 2 * SECOND;
+pub(super) const MAX_DISORDER: i64 = 2 * SECOND;
 
 /// A run of lines in one file, with one tag and one reader, whose time does not jump back.
 #[derive(Default)]
 pub(super) struct Source {
     pub file: usize,
     pub tag: String,
+    /// Its place among the members whose lines follow each other in the file.
+    pub section: usize,
     pub reader: usize,
     pub first: At,
     pub last: At,
@@ -115,6 +117,8 @@ pub(super) struct Gathered {
     pub horizons: [Option<At>; 3],
     /// Lines were dropped, since the sources were too many.
     pub crowded: bool,
+    /// The section of the next record.
+    pub section: usize,
     /// The latest source of each tag in the current file.
     tags: Vec<usize>,
 }
@@ -161,7 +165,9 @@ impl Gathered {
         let (at, tag) = (record.stamp.at, record.tag);
         // Most tags are empty, and `memcmp` is slow on empty strings.
         let same = |other: &str| if tag.is_empty() { other.is_empty() } else { other == tag };
-        let found = self.tags.iter().rposition(|&n| self.sources[n].reader == reader && same(&self.sources[n].tag));
+        let section = self.section;
+        let fits = |source: &Source| (source.reader, source.section) == (reader, section) && same(&source.tag);
+        let found = self.tags.iter().rposition(|&n| fits(&self.sources[n]));
         let current = found.map(|position| self.tags[position]);
         if current.is_some_and(|n| at >= self.sources[n].last - MAX_DISORDER) {
             return current;
@@ -175,7 +181,16 @@ impl Gathered {
         }
         self.tags.push(self.sources.len());
         let tag = tag[..tag.floor_char_boundary(MAX_NAME)].to_owned();
-        self.sources.push(Source { file, tag, reader, first: at, last: at, continues: current, ..Source::default() });
+        self.sources.push(Source {
+            file,
+            tag,
+            section,
+            reader,
+            first: at,
+            last: at,
+            continues: current,
+            ..Source::default()
+        });
         Some(self.sources.len() - 1)
     }
 

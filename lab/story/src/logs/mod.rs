@@ -1,6 +1,7 @@
 //! Turns servers' own logs into a story.
 //!
-//! While bytes come: `frame` cuts lines, `record` takes them apart, a server's table (`etcd`, `hashicorp`) gives them a
+//! While bytes come: `frame` cuts lines, `lines` undoes what pasting did to them, `record` takes them apart,
+//! a server's table (`etcd`, `hashicorp`) gives them a
 //! meaning (`event`), and `gather` keeps the events in bounded memory.
 //!
 //! At the end: `writers` and `mixed` find who wrote what, `cluster` joins the files, `complete` fills in what lines leave to their
@@ -15,25 +16,33 @@ mod complete;
 mod draw;
 mod etcd;
 mod event;
+mod excerpt;
 mod fields;
 mod frame;
 mod gather;
 mod hashicorp;
 mod leaders;
+mod lines;
 mod mixed;
+mod paste;
 mod quorumscope;
 mod record;
 mod roles;
 mod scene;
 pub(crate) mod stamp;
 mod table;
+mod wrapper;
 mod writers;
 
-use self::frame::{End, Frame, Framed};
-use self::gather::Gathered;
-use self::table::{Reader, Table};
-use crate::time::{self, count};
-use crate::{At, Axis, Story};
+use self::frame::{Frame, Framed};
+use self::lines::Lines;
+use self::table::Reader;
+use crate::{Axis, Story, time};
+
+/// A file up to this size is held until its end, so that its lines can be put in order. It has some 10,000 lines.
+const MAX_HELD_BYTES: usize = 2 << 20;
+/// The files without a year that wait for another file to tell it.
+const MAX_WAITING: usize = 8;
 
 /// The servers whose logs can be read.
 const READERS: [&Reader; 3] = [&etcd::READER, &hashicorp::READER, &quorumscope::READER];
@@ -45,46 +54,19 @@ const READERS: [&Reader; 3] = [&etcd::READER, &hashicorp::READER, &quorumscope::
 #[derive(Default)]
 pub struct Logs {
     frame: Frame,
+    /// The bytes of the current file, while it is short.
+    held: Option<Vec<u8>>,
+    waiting: Vec<(usize, Vec<u8>)>,
     lines: Lines,
     story: Story,
-}
-
-/// The state that outlasts a line.
-struct Lines {
-    tables: [Table; READERS.len()],
-    gathered: Gathered,
-    file: usize,
-    /// The time of the latest record.
-    near: Option<At>,
-    tally: Tally,
-}
-
-/// The counts for the current file so far.
-#[derive(Default)]
-struct Tally {
-    records: u64,
-    /// The number of the first truncated line, and how many there are.
-    truncated: Option<(u64, usize)>,
-}
-
-impl Default for Lines {
-    fn default() -> Self {
-        Self {
-            tables: READERS.map(Table::new),
-            gathered: Gathered::default(),
-            file: 0,
-            near: None,
-            tally: Tally::default(),
-        }
-    }
 }
 
 impl Logs {
     /// Starts the next file.
     pub fn begin_file(&mut self, name: &str) {
         self.end_file();
-        self.lines.file = self.story.files.len();
-        self.lines.gathered.begin_file();
+        self.lines.begin_file(self.story.files.len());
+        self.held = Some(Vec::new());
         self.story.files.push(name.to_owned());
     }
 
@@ -93,12 +75,25 @@ impl Logs {
         if self.story.files.is_empty() {
             self.begin_file("-");
         }
-        self.frame.push(bytes, &mut |line| self.lines.read(&line));
+        if let Some(held) = self.held.as_mut().filter(|held| held.len() + bytes.len() <= MAX_HELD_BYTES) {
+            return held.extend_from_slice(bytes);
+        }
+        for bytes in [&self.held.take().unwrap_or_default(), bytes] {
+            self.frame.push(bytes, &mut |line| self.lines.read(&line));
+        }
     }
 
     /// Tells the story of all files.
     pub fn finish(mut self) -> Story {
         self.end_file();
+        for (file, bytes) in std::mem::take(&mut self.waiting) {
+            self.lines.begin_file(file);
+            let frame = self.lines.read_whole(&bytes, true).unwrap_or_default();
+            self.lines.end_file(&frame, &mut self.story);
+        }
+        if self.lines.assumed {
+            self.story.missing.push("The lines have no year; the year 2000 is assumed.".to_owned());
+        }
         let (mut story, gathered) = (self.story, self.lines.gathered);
         let dropped = ["slow requests and snapshots", "lost contacts and stalls", "all lines"];
         let mut horizons = gathered.horizons.iter().zip(dropped).rev();
@@ -124,56 +119,24 @@ impl Logs {
     }
 
     fn end_file(&mut self) {
-        let Some(name) = self.story.files.last() else { return };
+        let Some(file) = self.story.files.len().checked_sub(1) else { return };
         let mut frame = std::mem::take(&mut self.frame);
-        frame.finish(&mut |line| self.lines.read(&line));
-        let tally = std::mem::take(&mut self.lines.tally);
-        self.story.problems.push(match tally.truncated {
-            _ if frame.lines == 0 => format!("{name} is empty; check the command that collected it."),
-            _ if tally.records == 0 && frame.binary => {
-                format!("{name} is binary and is left out; give logs as UTF-8 text.")
-            }
-            Some((number, 1)) => format!("{name}:{number} is truncated, so this line is left out."),
-            Some((number, n)) => {
-                format!("{name} has {}, the first at line {number}; they are left out.", count(n, "truncated line"))
-            }
-            None if tally.records == 0 => {
-                let formats = READERS.map(|reader| reader.format).join(", ");
-                format!("{name} has no line of a known format ({formats}) and is left out.")
-            }
-            None => return,
-        });
-    }
-}
-
-impl Lines {
-    fn read(&mut self, line: &Framed) {
-        let record = record::read(line.text, self.near);
-        let closed = line.end == End::Cut || line.text.trim_ascii_end().ends_with('}');
-        let truncated = match &record {
-            Some(record) if record.text.starts_with('{') => !closed,
-            // A number at the end of such a line may lack digits.
-            Some(_) => line.end == End::File,
-            None => (line.end == End::File && self.tally.records > 0) || (!closed && record::begins_as_json(line.text)),
-        };
-        if truncated {
-            self.tally.truncated.get_or_insert((line.number, 0)).1 += 1;
-        } else if let Some(record) = record
-            && let Some(reader) = self.tables.iter().position(|table| table.reader.layouts.contains(&record.layout))
-        {
-            self.tally.records += 1;
-            self.near = Some(record.stamp.at);
-            self.gathered.add(self.file, line.number, reader, &record, self.tables[reader].read(&record));
+        match self.held.take() {
+            Some(bytes) => match self.lines.read_whole(&bytes, self.waiting.len() == MAX_WAITING) {
+                Some(whole) => frame = whole,
+                None => return self.waiting.push((file, bytes)),
+            },
+            None => frame.finish(&mut |line| self.lines.read(&line)),
         }
+        self.lines.end_file(&frame, &mut self.story);
     }
 }
 
 /// Whether a file that begins with these bytes is a server's log. Some kilobytes are enough.
 pub fn is_log(head: &[u8]) -> bool {
-    let mut found = false;
+    let (mut found, mut lines) = (false, Lines::default());
     // etcd-io/raft writes its state trace with zap too.
-    let mut look =
-        |line: Framed| found |= record::read(line.text, None).is_some() && !line.text.contains("\"event\":{");
+    let mut look = |line: Framed| found = found || (lines.is_record(line.text) && !line.text.contains("\"event\":{"));
     let mut frame = Frame::default();
     frame.push(head, &mut look);
     frame.finish(&mut look);

@@ -62,11 +62,17 @@ pub(super) fn syslog(text: &str, near: Option<At>) -> Option<(Option<Stamp>, &st
     const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
     let name = text.get(..3)?;
     let month = MONTHS.iter().position(|&month| month == name)? as i64 + 1;
-    let day = digits(text.get(4..6)?.trim_start().as_bytes())?;
-    let (in_leap_year, rest) = on_day(1972, month, day, text.get(7..)?)?;
+    // A browser shows two spaces as one.
+    let (day, clock) = text.get(3..)?.strip_prefix(' ')?.trim_ascii_start().split_once(' ')?;
+    without_year(month, digits(day.as_bytes().get(..day.len().min(3))?)?, clock, near)
+}
+
+/// Reads the time of a day whose year is the one that is nearest to `near`.
+pub(super) fn without_year(month: i64, day: i64, clock: &str, near: Option<At>) -> Option<(Option<Stamp>, &str)> {
+    let (in_leap_year, rest) = on_day(1972, month, day, clock)?;
     let stamp = near.and_then(|near| {
         const YEAR: i64 = 31_556_952 * SECOND;
-        on_day(1972 + (near - in_leap_year.at + YEAR / 2).div_euclid(YEAR), month, day, text.get(7..)?)
+        on_day(1972 + (near - in_leap_year.at + YEAR / 2).div_euclid(YEAR), month, day, clock)
     });
     Some((stamp.map(|(stamp, _)| stamp), rest))
 }

@@ -121,7 +121,7 @@ pub(super) fn writers(gathered: &Gathered, ours: &[usize], files: &[String]) -> 
         }
     }
     for &n in ours.iter().filter(|n| !found.contains_key(n)).collect::<Vec<_>>() {
-        let (file, tag) = family(&sources[n], files);
+        let (file, tag, _) = family(&sources[n], files);
         let hint = if tag.is_empty() { file.rsplit(['/', '\\']).next() } else { tag.split(' ').next() };
         // Nomad appends the region to a name.
         let is_named = |who: Who| names.texts[who].split('.').next() == hint;
@@ -137,9 +137,9 @@ pub(super) fn writers(gathered: &Gathered, ours: &[usize], files: &[String]) -> 
 
 /// The name that the rotated files and the processes of one member share: `m1` of `m1.log.2`, `host etcd` of
 /// `host etcd[123]`.
-pub(super) fn family<'a>(source: &'a Source, files: &'a [String]) -> (&'a str, &'a str) {
+pub(super) fn family<'a>(source: &'a Source, files: &'a [String]) -> (&'a str, &'a str, usize) {
     let file = files[source.file].as_str();
     let tag =
         source.tag.rfind('[').filter(|&start| start > 0).map_or(source.tag.as_str(), |start| &source.tag[..start]);
-    (file.rfind(".log").map_or(file, |end| &file[..end]), tag)
+    (file.rfind(".log").map_or(file, |end| &file[..end]), tag, source.section)
 }

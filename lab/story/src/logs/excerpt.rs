@@ -1,0 +1,229 @@
+//! Puts the lines of a short file in order, and finds the sections of its members.
+//!
+//! People paste the newest line first, blocks in any order, and the lines of one member after those of another. Only
+//! the whole file shows this, so a long file is read as it comes.
+
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::event::What;
+use super::gather::MAX_DISORDER;
+use super::stamp::SECOND;
+use super::table::Member;
+use super::wrapper::Parsed;
+use crate::At;
+
+/// A file that never names its writer may join the logs of this many members. More jumps back are disorder.
+const MAX_JOINED: usize = 7;
+/// A clock that is set back repeats a time. Fewer lines in that time are only out of order.
+const MIN_REPEATED: usize = 3;
+
+/// One record of the file.
+pub(super) struct Entry<'a> {
+    pub parsed: Parsed<'a>,
+    pub number: u64,
+    /// How many lines before it are no records.
+    pub breaks: usize,
+    /// How many headings come before it. [`arrange`] makes it the number of the section.
+    pub section: usize,
+}
+
+/// The repairs of one file.
+#[derive(Default)]
+pub(super) struct Arranged {
+    pub reversed: bool,
+    pub sorted: bool,
+}
+
+impl<'a> Entry<'a> {
+    fn at(&self) -> At {
+        self.parsed.record.stamp.at
+    }
+
+    fn what(&self) -> Option<What> {
+        self.parsed.said.as_ref().map(|said| said.event.what)
+    }
+
+    /// The order of two times. A time in whole seconds equals every time in that second.
+    fn compare(&self, other: &Self) -> Ordering {
+        let unit = if self.parsed.record.stamp.coarse || other.parsed.record.stamp.coarse { SECOND } else { 1 };
+        self.at().div_euclid(unit).cmp(&other.at().div_euclid(unit))
+    }
+
+    fn is_behind(&self, before: &Self) -> bool {
+        self.at() < before.at() - MAX_DISORDER
+    }
+
+    /// The term of the line, and its place in that term. One member's steps never go back.
+    fn step(&self) -> Option<(u64, u8)> {
+        let event = &self.parsed.said.as_ref()?.event;
+        match event.what {
+            What::Follower | What::Candidate | What::Campaign => Some((event.term?, 0)),
+            What::Asked | What::Voted | What::GotVote => Some((event.term?, 1)),
+            What::Won => Some((event.term?, 2)),
+            What::Follows => Some((event.term?, 3)),
+            What::TimedOut | What::TakesOver | What::HandsOver | What::HigherTerm => Some((event.was?, 4)),
+            _ => None,
+        }
+    }
+
+    /// The order in which one member writes two lines, if their meanings tell it.
+    fn compare_steps(&self, other: &Self) -> Option<Ordering> {
+        use What::{Campaign, Follower, HigherTerm, Leads, Silent, SteppedDown, TimedOut, Won};
+        let leads_to = |a: &Self, b: &Self| {
+            matches!(
+                a.what().zip(b.what()),
+                Some(
+                    (TimedOut, Campaign) | (Won, Leads) | (Silent, SteppedDown) | (SteppedDown | HigherTerm, Follower)
+                )
+            )
+        };
+        match (self.step().zip(other.step()), leads_to(self, other), leads_to(other, self)) {
+            (Some((a, b)), ..) => Some(a.cmp(&b)),
+            (None, true, _) => Some(Ordering::Less),
+            (None, _, true) => Some(Ordering::Greater),
+            _ => None,
+        }
+    }
+}
+
+/// Whether a file names its writers by address. hashicorp/raft names one writer in both ways.
+#[derive(Clone, Copy)]
+struct Naming(bool);
+
+impl Naming {
+    fn of<'e>(self, member: &'e Member) -> Option<&'e str> {
+        Some(if self.0 { &*member.address } else { &*member.id }).filter(|name| !name.is_empty())
+    }
+
+    fn writer<'e>(self, entry: &'e Entry) -> Option<&'e str> {
+        self.of(&entry.parsed.said.as_ref()?.me)
+    }
+
+    /// Whether the line speaks of `name` as another member.
+    fn calls_peer(self, entry: &Entry, name: &str) -> bool {
+        let other = |what| matches!(what, What::Unreachable | What::Silent | What::StopsSending | What::Reached);
+        let said = entry.parsed.said.as_ref().filter(|said| other(said.event.what));
+        said.is_some_and(|said| self.of(&said.peer) == Some(name))
+    }
+}
+
+pub(super) fn arrange(entries: &mut Vec<Entry>) -> Arranged {
+    let naming = Naming(entries.iter().any(|entry| Naming(true).writer(entry).is_some()));
+    let mut arranged = Arranged::default();
+    for block in entries.chunk_by_mut(|a, b| a.section == b.section) {
+        if is_reversed(block, naming) {
+            block.reverse();
+            arranged.reversed = true;
+        }
+    }
+    // The lines of one writer change places only among themselves, so equal times of two writers keep their order.
+    let mut groups = BTreeMap::<_, Vec<usize>>::new();
+    for (n, entry) in entries.iter().enumerate() {
+        let tag = entry.parsed.record.tag;
+        groups.entry((tag, if tag.is_empty() { entry.section } else { 0 })).or_default().push(n);
+    }
+    let mut places: Vec<(usize, usize)> = (0..entries.len()).map(|n| (n, 0)).collect();
+    let mut sections = 0;
+    for (&(tag, _), group) in &groups {
+        let lines: Vec<&Entry> = group.iter().map(|&n| &entries[n]).collect();
+        let starts = starts(&lines, naming);
+        sections = if tag.is_empty() { sections } else { 0 };
+        for (&from, &to) in starts.iter().zip(starts.iter().skip(1).chain([&lines.len()])) {
+            let order = order(&lines[from..to], naming);
+            arranged.sorted |= order.is_some();
+            for (slot, n) in order.unwrap_or_else(|| (0..to - from).collect()).into_iter().enumerate() {
+                places[group[from + n]] = (group[from + slot], sections);
+            }
+            sections += 1;
+        }
+    }
+    let mut placed: Vec<_> = places.into_iter().zip(entries.drain(..)).collect();
+    placed.sort_by_key(|&((place, _), _)| place);
+    entries.extend(placed.into_iter().map(|((_, section), entry)| Entry { section, ..entry }));
+    arranged
+}
+
+/// Each two neighbours of one writer vote: by their times, or by their steps if the times are equal.
+fn is_reversed(block: &[Entry], naming: Naming) -> bool {
+    let (mut by_time, mut by_step, mut writers) = (0, 0, BTreeSet::new());
+    let (mut latest, mut telling) = (BTreeMap::new(), BTreeMap::new());
+    for entry in block {
+        let (tag, writer) = (entry.parsed.record.tag, naming.writer(entry));
+        writers.extend(writer);
+        let is_same = |before: &&Entry| {
+            before.breaks == entry.breaks && naming.writer(before).zip(writer).is_none_or(|(a, b)| a == b)
+        };
+        by_time += latest.insert(tag, entry).filter(is_same).map_or(0, |before| before.compare(entry) as i64);
+        if entry.step().is_some() || entry.what().is_some_and(|what| what != What::LostLeader) {
+            let before = telling.insert(tag, entry).filter(is_same).filter(|before| before.compare(entry).is_eq());
+            by_step += before.and_then(|before| before.compare_steps(entry)).map_or(0, |order| order as i64);
+        }
+    }
+    match by_step {
+        0 => by_time > i64::from(writers.len() > 1),
+        _ => by_step > 0 && by_time >= 0,
+    }
+}
+
+/// The first line of each member's section. Members whose lines alternate share one section.
+fn starts(lines: &[&Entry], naming: Naming) -> Vec<usize> {
+    let signed: Vec<(usize, &str)> =
+        lines.iter().enumerate().filter_map(|(n, entry)| Some((n, naming.writer(entry)?))).collect();
+    let (mut starts, mut writers) = (vec![0], Vec::from_iter(signed.first().map(|&(_, writer)| writer)));
+    let mut parted = true;
+    for (&(last, _), &(first, writer)) in signed.iter().zip(signed.iter().skip(1)).filter(|(a, b)| a.1 != b.1) {
+        let signs = |&n: &usize| {
+            let (before, entry) = (lines[n - 1], lines[n]);
+            (before.compare(entry).is_gt(), before.breaks != entry.breaks, (entry.at() - before.at()).abs())
+        };
+        // The reason for a role comes just before the line that names the writer, so the earlier place wins a tie.
+        let start = (last + 1..=first).rev().max_by_key(signs).unwrap_or(first);
+        let (back, broken, _) = signs(&start);
+        // A member that replaces another goes on in the same file.
+        if !back && !broken && lines[last..=first].iter().any(|entry| entry.what() == Some(What::Started)) {
+            continue;
+        }
+        parted &= broken || !writers.contains(&writer);
+        if !parted {
+            return vec![0];
+        }
+        starts.push(start);
+        writers.push(writer);
+    }
+    let ends = starts.iter().skip(1).copied().chain([lines.len()]);
+    let mut sections = starts.iter().zip(ends).zip(&writers);
+    if sections.any(|((&from, to), writer)| lines[from..to].iter().any(|entry| naming.calls_peer(entry, writer))) {
+        return vec![0];
+    }
+    starts
+}
+
+/// The lines of one section in the order of time, if they are out of order by accident.
+fn order(lines: &[&Entry], naming: Naming) -> Option<Vec<usize>> {
+    let jumps: Vec<usize> = (1..lines.len()).filter(|&n| lines[n].is_behind(lines[n - 1])).collect();
+    let &jump = jumps.first()?;
+    let writers: BTreeSet<&str> = lines.iter().filter_map(|entry| naming.writer(entry)).collect();
+    let joined = match writers.first() {
+        Some(writer) => writers.len() > 1 || lines.iter().any(|entry| naming.calls_peer(entry, writer)),
+        None => jumps.len() < MAX_JOINED && lines.len() > 4 * jumps.len(),
+    };
+    let earlier: BTreeSet<&str> = lines[..jump].iter().map(|entry| entry.parsed.record.text).collect();
+    let twice = earlier.contains(lines[jump].parsed.record.text) && !lines[jump].parsed.record.stamp.coarse;
+    let repeated = lines[..jump].iter().filter(|entry| entry.at() > lines[jump].at()).count();
+    let behind = lines[jump..].iter().filter(|entry| entry.is_behind(lines[jump - 1])).count();
+    let terms = lines.iter().filter_map(|entry| entry.step()).map(|(term, _)| term);
+    let clock = jumps.len() == 1 && repeated > 0 && behind >= MIN_REPEATED && terms.is_sorted();
+    if joined || twice || clock {
+        return None;
+    }
+    // A line of whole seconds was written after the line before it.
+    let times = lines.iter().scan(At::MIN, |last, entry| {
+        let late = if entry.parsed.record.stamp.coarse { SECOND - 1 } else { 0 };
+        *last = if (entry.at()..=entry.at() + late).contains(last) { *last } else { entry.at() };
+        Some(*last)
+    });
+    let mut order: Vec<(At, usize)> = times.zip(0..).collect();
+    order.sort_unstable();
+    Some(order.into_iter().map(|(_, n)| n).collect())
+}

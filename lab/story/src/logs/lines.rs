@@ -1,0 +1,287 @@
+//! Takes the lines of one file through `paste`, `wrapper` and `excerpt`, and counts what is left out.
+//!
+//! A long file of clean lines skips all three: they would take most of the time, and find nothing.
+
+use super::READERS;
+use super::event::What;
+use super::excerpt::{self, Arranged, Entry};
+use super::frame::{End, Frame, Framed};
+use super::gather::{Gathered, MAX_MEMBERS};
+use super::paste::{self, Cleaner};
+use super::record;
+use super::stamp::SECOND;
+use super::table::Table;
+use super::wrapper::{self, Parsed, Piece};
+use crate::time::count;
+use crate::{At, Story};
+
+/// If these first lines of a long file need no repair, the later ones get it only if they cannot be read without.
+const PROBED_LINES: u64 = 200;
+/// The middle of the year for lines that have none. It is a leap year, so that each day is in it.
+const ASSUMED: At = 962_409_600 * SECOND;
+
+/// The state that outlasts a line.
+pub(super) struct Lines {
+    tables: [Table; READERS.len()],
+    pub gathered: Gathered,
+    /// The time of the latest record.
+    near: Option<At>,
+    /// Some lines have no year, and no other line told it.
+    pub assumed: bool,
+    file: File,
+}
+
+/// The state of the current file.
+#[derive(Default)]
+struct File {
+    index: usize,
+    cleaner: Cleaner,
+    /// Some line needed a repair.
+    damaged: bool,
+    /// The writers that wrap a library's sentences, with the reader of that library.
+    wrapping: Vec<(String, usize)>,
+    records: u64,
+    /// The records that are older than the one before, less those that are newer.
+    backwards: i64,
+    latest: Option<At>,
+    highest_term: u64,
+    truncated: Count,
+    unread: Count,
+    arranged: Arranged,
+}
+
+/// The number of the first line of a kind, and how many there are.
+#[derive(Clone, Copy, Default)]
+struct Count(Option<(u64, usize)>);
+
+impl Count {
+    fn add(&mut self, number: u64) {
+        self.0.get_or_insert((number, 0)).1 += 1;
+    }
+}
+
+/// A clean record of a short file.
+struct Held {
+    piece: Piece,
+    number: u64,
+    end: End,
+    heading: bool,
+}
+
+impl Default for Lines {
+    fn default() -> Self {
+        Self {
+            tables: READERS.map(Table::new),
+            gathered: Gathered::default(),
+            near: None,
+            assumed: false,
+            file: File::default(),
+        }
+    }
+}
+
+impl Lines {
+    pub fn begin_file(&mut self, index: usize) {
+        self.file = File { index, ..File::default() };
+        self.gathered.begin_file();
+    }
+
+    /// Reads the next line of a long file.
+    pub fn read(&mut self, line: &Framed) {
+        if line.number > PROBED_LINES
+            && !self.file.damaged
+            && let Some(parsed) = wrapper::plain(&self.tables, line.text, self.near)
+        {
+            return self.keep(parsed, line.number, line.end, 0);
+        }
+        for held in self.pieces(line) {
+            if let Some(parsed) = self.parse(&held) {
+                self.file.damaged |= parsed.said.is_some() && (parsed.wrapped || held.piece.text != line.text.trim());
+                self.learn(&parsed);
+                self.keep(parsed, held.number, held.end, 0);
+            }
+        }
+    }
+
+    /// Reads a short file. Unless it is `due`, this refuses a file whose year a later file may tell.
+    pub fn read_whole(&mut self, bytes: &[u8], due: bool) -> Option<Frame> {
+        let (mut frame, mut all) = (Frame::default(), Vec::<Held>::new());
+        let mut hold = |line: Framed| all.extend(self.pieces(&line));
+        frame.push(bytes, &mut hold);
+        frame.finish(&mut hold);
+        let dated = all.iter().find_map(|held| held.piece.parse(&self.tables, None).filter(|it| it.reader.is_some()));
+        self.near = dated.map(|parsed| parsed.record.stamp.at).or(self.near);
+        let has_time = |held: &Held| held.piece.parse(&self.tables, Some(ASSUMED)).is_some();
+        if !due && self.near.is_none() && all.iter().any(has_time) {
+            return None;
+        }
+        let (mut entries, mut breaks, mut section) = (Vec::new(), 0, 0);
+        for held in &all {
+            let Some(parsed) = self.parse(held) else {
+                (breaks, section) = (breaks + 1, section + usize::from(held.heading));
+                continue;
+            };
+            self.learn(&parsed);
+            if self.is_whole(&parsed, held.number, held.end) {
+                entries.push(Entry { parsed, number: held.number, breaks, section });
+            }
+        }
+        entries.retain_mut(|entry| self.assign(&mut entry.parsed, entry.number));
+        self.file.arranged = excerpt::arrange(&mut entries);
+        entries.into_iter().for_each(|entry| self.add(entry.parsed, entry.number, entry.section));
+        Some(frame)
+    }
+
+    /// Whether a known server wrote this line.
+    pub fn is_record(&mut self, line: &str) -> bool {
+        let piece = Piece::new(&self.file.cleaner.clean(line));
+        piece.parse(&self.tables, Some(ASSUMED)).is_some_and(|parsed| parsed.reader.is_some())
+    }
+
+    fn pieces(&mut self, line: &Framed) -> Vec<Held> {
+        let text = self.file.cleaner.clean(line.text);
+        let is_record = |text: &str| {
+            let piece = Piece::new(text);
+            let parsed = piece.parse(&self.tables, Some(ASSUMED));
+            parsed.is_some_and(|parsed| parsed.said.is_some() || parsed.record.message.trim().contains(' '))
+        };
+        let parts = paste::split(&text, is_record);
+        if parts.len() > 1 && line.end == End::Cut {
+            self.file.truncated.add(line.number);
+        }
+        let held = |(n, part): (usize, &&str)| Held {
+            piece: Piece::new(part),
+            number: line.number,
+            end: if n + 1 == parts.len() { line.end } else { End::LineFeed },
+            heading: part.len() < 200 && paste::is_heading(line.text, part),
+        };
+        parts.iter().enumerate().map(held).collect()
+    }
+
+    /// Reads a record, or counts it as left out.
+    fn parse<'a>(&mut self, held: &'a Held) -> Option<Parsed<'a>> {
+        let text = &held.piece.text;
+        let mut parsed = held.piece.parse(&self.tables, self.near);
+        if parsed.is_none() && self.near.is_none() {
+            parsed = held.piece.parse(&self.tables, Some(ASSUMED));
+            self.assumed |= parsed.as_ref().is_some_and(|parsed| parsed.reader.is_some());
+        }
+        if let Some(parsed) = &parsed {
+            self.near = parsed.reader.map(|_| parsed.record.stamp.at).or(self.near);
+        } else if (held.end != End::Cut && !text.ends_with('}') && record::begins_as_json(text))
+            || (held.end == End::File && held.number > 1 && text.starts_with("20"))
+        {
+            self.file.truncated.add(held.number);
+        } else if text.contains(char::is_alphanumeric) {
+            self.file.unread.add(held.number);
+        }
+        parsed
+    }
+
+    /// Notes a writer that wraps a library's sentences. Any program may say that it starts or stops.
+    fn learn(&mut self, parsed: &Parsed) {
+        let (wrapping, tag) = (&mut self.file.wrapping, parsed.record.tag);
+        if let (Some(reader), Some(said)) = (parsed.reader, &parsed.said)
+            && (said.event.what != What::Stopping && said.event.what != What::Names || !parsed.wrapped)
+            && wrapping.len() < MAX_MEMBERS
+            && !wrapping.iter().any(|(known, _)| known == tag)
+        {
+            wrapping.push((tag.to_owned(), reader));
+        }
+    }
+
+    /// Gives a line without a known sentence the reader of its writer. Returns whether it has a reader.
+    fn assign(&mut self, parsed: &mut Parsed, number: u64) -> bool {
+        let common = |what| matches!(what, What::Stopping | What::Names);
+        if parsed.reader.is_none() || (parsed.wrapped && parsed.said.as_ref().is_some_and(|it| common(it.event.what))) {
+            let known = self.file.wrapping.iter().find(|(tag, _)| tag == parsed.record.tag).map(|&(_, reader)| reader);
+            parsed.said.take_if(|_| known != parsed.reader);
+            parsed.reader = known;
+        }
+        if parsed.reader.is_none() {
+            self.file.unread.add(number);
+        }
+        parsed.reader.is_some()
+    }
+
+    /// Counts a truncated line. A paste mostly ends without a line feed, so its last line counts if it looks whole.
+    fn is_whole(&mut self, Parsed { record, said, .. }: &Parsed, number: u64, end: End) -> bool {
+        let term = said.as_ref().and_then(|said| said.event.term.max(said.event.was));
+        let whole = if record.text.starts_with('{') {
+            end == End::Cut || record.text.trim_ascii_end().ends_with('}')
+        } else {
+            end != End::File || said.is_none() || {
+                let last = record.text.rsplit([' ', '=']).next().unwrap_or_default();
+                let cut_term = last.parse().ok() == term && term.is_some_and(|term| term < self.file.highest_term / 2);
+                let members = said.iter().flat_map(|said| [&said.me, &said.peer, &said.leader]);
+                let named = members.flat_map(|it| [&it.id, &it.address]).any(|name| !name.is_empty() && name == last);
+                // A whole id has at least 14 digits, and a whole address a port.
+                let port = last.rsplit_once(':').is_some_and(|(_, port)| port.len() >= 4);
+                let id = last.len() == 36 || ((14..=16).contains(&last.len()) && !last.contains(['-', '.']));
+                !cut_term && record.text.matches('"').count() % 2 == 0 && (!named || port || id)
+            }
+        };
+        self.file.highest_term = self.file.highest_term.max(term.unwrap_or(0));
+        if !whole {
+            self.file.truncated.add(number);
+        }
+        whole
+    }
+
+    fn keep(&mut self, mut parsed: Parsed, number: u64, end: End, section: usize) {
+        if self.is_whole(&parsed, number, end) && self.assign(&mut parsed, number) {
+            self.add(parsed, number, section);
+        }
+    }
+
+    fn add(&mut self, Parsed { reader, record, said, .. }: Parsed, number: u64, section: usize) {
+        let Some(reader) = reader else { return };
+        self.file.records += 1;
+        self.file.backwards +=
+            self.file.latest.replace(record.stamp.at).map_or(0, |at| at.cmp(&record.stamp.at) as i64);
+        self.near = Some(record.stamp.at);
+        self.gathered.section = section;
+        self.gathered.add(self.file.index, number, reader, &record, said);
+    }
+
+    /// Says what was repaired or left out in the file that `frame` has cut.
+    pub fn end_file(&mut self, frame: &Frame, story: &mut Story) {
+        let file = std::mem::take(&mut self.file);
+        let name = &story.files[file.index];
+        story.problems.extend(match file.truncated.0 {
+            _ if frame.lines == 0 => Some(format!("{name} is empty; check the command that collected it.")),
+            _ if file.records == 0 && frame.binary => {
+                Some(format!("{name} is binary and is left out; give logs as UTF-8 text."))
+            }
+            Some((number, 1)) => Some(format!("{name}:{number} is truncated, so this line is left out.")),
+            Some((number, n)) => Some(format!(
+                "{name} has {}, the first at line {number}; they are left out.",
+                count(n, "truncated line")
+            )),
+            None if file.records == 0 => {
+                let formats = READERS.map(|reader| reader.format).join(", ");
+                Some(format!("{name} has no line of a known format ({formats}) and is left out."))
+            }
+            None => None,
+        });
+        if file.records == 0 {
+            return;
+        }
+        if file.backwards > PROBED_LINES as i64 {
+            story
+                .problems
+                .push(format!("{name} has its newest line first, and is too long to turn; pipe it through tac."));
+        }
+        let notes = [
+            file.unread.0.map(|unread| match unread {
+                (number, 1) => format!("{name}:{number} is no line of a server's log, and is left out."),
+                (number, n) => format!(
+                    "{name} has {n} lines that are not of a server's log, the first at line {number}; they are left out."
+                ),
+            }),
+            file.arranged.reversed.then(|| format!("{name} has its newest line first; it is read from the end.")),
+            file.arranged.sorted.then(|| format!("{name} has lines out of order; they are read in the order of time.")),
+        ];
+        story.missing.extend(notes.into_iter().flatten());
+    }
+}

@@ -1,0 +1,217 @@
+//! Undoes what pasting does to the text of a line: colours, quote signs, fences, line numbers and CSV.
+//!
+//! This file knows no server. `wrapper` finds a sentence in the clean text, and `excerpt` puts the lines in order.
+
+use std::borrow::Cow;
+
+use super::stamp;
+
+/// The escape character, and the ways in which terminals, syslog and browsers show it.
+const ESCAPES: [&str; 9] = ["\x1b", "^[", "\\x1b", "\\u001b", "\\033", "#033", "\\e", "␛", "\u{fffd}"];
+/// The characters that editors, browsers and syslog replace, each with its original.
+const REPLACED: [(&str, &str); 12] = [
+    ("\u{a0}", " "),
+    ("\u{200b}", ""),
+    ("“", "\""),
+    ("”", "\""),
+    ("&quot;", "\""),
+    ("&#34;", "\""),
+    ("&#39;", "'"),
+    ("&gt;", ">"),
+    ("&lt;", "<"),
+    ("&nbsp;", " "),
+    ("&amp;", "&"),
+    ("#011", "\t"),
+];
+const OPENING: [&str; 11] = [">", "`", "~~~", "**", "- ", "* ", "+ ", "| ", "│", "<pre>", "<code>"];
+const CLOSING: [&str; 8] = ["`", "**", " |", "│", "<br>", "<br/>", "</pre>", "</code>"];
+/// The titles of a column that holds the line, and of one that names its writer. The earlier title counts.
+pub(super) const LINE_KEYS: [&str; 8] = ["line", "log", "message", "msg", "_raw", "content", "textpayload", "body"];
+pub(super) const WRITER_KEYS: [&str; 8] =
+    ["pod", "pod_name", "host", "hostname", "instance", "node", "container", "container_name"];
+/// The places in a row that look like the start of a record and are none. It keeps the search in one line linear.
+const MAX_FALSE_STARTS: usize = 8;
+
+/// The state of one file: the head of its CSV, if it has one.
+#[derive(Default)]
+pub(super) struct Cleaner {
+    columns: Option<Columns>,
+}
+
+#[derive(Clone, Copy)]
+struct Columns {
+    separator: char,
+    line: Option<usize>,
+    writer: Option<usize>,
+}
+
+impl Cleaner {
+    /// The line as its server or collector wrote it. A fence and the head of a CSV become empty.
+    pub fn clean(&mut self, line: &str) -> String {
+        let mut text = without_colours(line);
+        if !text.is_ascii() || text.contains(['&', '#']) {
+            for (shown, original) in REPLACED.iter().filter(|(shown, _)| line.contains(shown)) {
+                text = Cow::Owned(text.replace(shown, original));
+            }
+        }
+        let fenced = text.trim_start_matches([' ', '>']).starts_with(['`', '~']);
+        let text = without_marks(&text);
+        if fenced && text.bytes().all(|byte| byte.is_ascii_alphabetic()) {
+            return String::new();
+        }
+        if let Some(columns) = head(text) {
+            self.columns = Some(columns);
+            return String::new();
+        }
+        let guessed = || is_row(text).then_some(Columns { separator: ',', line: None, writer: None });
+        let row = self.columns.or_else(guessed).and_then(|columns| row(text, columns));
+        row.unwrap_or_else(|| without_place(text))
+    }
+}
+
+fn without_colours(line: &str) -> Cow<'_, str> {
+    let (mut clean, mut from) = (String::new(), 0);
+    for open in memchr::memchr_iter(b'[', line.as_bytes()) {
+        let length = line[open + 1..].bytes().take_while(|byte| matches!(byte, b'0'..=b'9' | b';')).count();
+        let end = open + 1 + length;
+        let (Some(b'm' | b'K'), Some(before)) = (line.as_bytes().get(end), line.get(from..open)) else { continue };
+        // A browser drops the escape character. `[5m]` is a duration.
+        let lost = (length > 0 && line.as_bytes()[end] == b'm' && !line[end + 1..].starts_with(']')).then_some(before);
+        if let Some(before) = ESCAPES.iter().find_map(|escape| before.strip_suffix(escape)).or(lost) {
+            clean += before;
+            from = end + 1;
+        }
+    }
+    if from == 0 { Cow::Borrowed(line) } else { Cow::Owned(clean + &line[from..]) }
+}
+
+fn without_marks(line: &str) -> &str {
+    let mut text = line.trim();
+    while let Some(rest) = OPENING.iter().find_map(|mark| text.strip_prefix(mark)).or_else(|| without_number(text)) {
+        text = rest.trim_start();
+    }
+    while let Some(rest) = CLOSING.iter().find_map(|mark| text.strip_suffix(mark)) {
+        text = rest.trim_end();
+    }
+    text
+}
+
+/// `grep -n` and editors number the lines. A date and a time of day also begin with digits.
+fn without_number(text: &str) -> Option<&str> {
+    let rest = text.trim_start_matches(|c: char| c.is_ascii_digit());
+    let timed = matches!(text.as_bytes(), [_, _, b':', _, _, b':', ..] | [_, _, _, _, b'-', _, _, b'-', ..]);
+    rest.strip_prefix([':', '-', ' ', '\t']).filter(|_| rest.len() < text.len() && !timed)
+}
+
+/// `grep -Hn` writes `m1.log:12:`. The file names the writer, and the number would name another one in each line.
+fn without_place(text: &str) -> String {
+    let place = || {
+        let (file, rest) = text.split_once(':').filter(|(file, _)| file.contains(".log") && !file.contains(' '))?;
+        Some(format!("{file}: {}", without_number(rest)?.trim_start()))
+    };
+    place().unwrap_or_else(|| text.to_owned())
+}
+
+fn head(text: &str) -> Option<Columns> {
+    let is_title = |byte: u8| byte.is_ascii_alphabetic() || b"\",; _.@-8".contains(&byte);
+    let separator = text.bytes().all(is_title).then(|| text.chars().find(|c| matches!(c, ',' | ';')))??;
+    let titles: Vec<String> = cells(text, separator).iter().map(|title| title.to_ascii_lowercase()).collect();
+    let is = |title: &String, key: &str| title.rsplit(['.', '@']).next() == Some(key);
+    let column = |keys: &[&str]| keys.iter().find_map(|key| titles.iter().position(|title| is(title, key)));
+    Some(Columns { separator, line: Some(column(&LINE_KEYS)?), writer: column(&WRITER_KEYS) })
+}
+
+/// Whether a line is a row of a CSV whose head was not pasted. Java writes a comma before the milliseconds.
+fn is_row(text: &str) -> bool {
+    let cell = |rest: &str| rest.strip_prefix(',').is_some_and(|rest| !rest.starts_with(|c: char| c.is_ascii_digit()));
+    (text.starts_with('"') && text.ends_with('"')) || stamp::leading(text).is_some_and(|(_, rest)| cell(rest))
+}
+
+/// Rewrites a row as a collector would write it: `writer | time line`.
+fn row(text: &str, columns: Columns) -> Option<String> {
+    let cells = cells(text, columns.separator);
+    let line = columns.line.or_else(|| (0..cells.len()).max_by_key(|&n| cells[n].len()))?;
+    let others = || cells.iter().enumerate().filter(|&(n, _)| n != line).map(|(_, cell)| cell.as_str());
+    let time = others().find(|cell| stamp::leading(cell).is_some_and(|(_, rest)| rest.is_empty()));
+    let is_name =
+        |cell: &&str| cell.starts_with(char::is_alphabetic) && !cell.contains(' ') && !super::wrapper::is_level(cell);
+    let writer = match columns.line {
+        Some(_) => columns.writer.and_then(|n| cells.get(n)).map(String::as_str),
+        None => others().find(is_name),
+    };
+    let writer = writer.filter(|name| !name.is_empty()).map(|name| format!("{name} | ")).unwrap_or_default();
+    Some(format!("{writer}{}{}", time.map(|time| format!("{time} ")).unwrap_or_default(), cells.get(line)?.trim()))
+}
+
+/// RFC 4180, for one line. A cell whose closing quote is in the next line ends with this one.
+fn cells(text: &str, separator: char) -> Vec<String> {
+    let (mut cells, mut cell, mut quoted) = (Vec::new(), String::new(), false);
+    let mut chars = text.chars().peekable();
+    while let Some(c) = chars.next() {
+        match c {
+            '"' if quoted && chars.next_if_eq(&'"').is_some() => cell.push('"'),
+            '"' if quoted || cell.is_empty() => quoted = !quoted,
+            _ if c == separator && !quoted => cells.push(std::mem::take(&mut cell)),
+            _ => cell.push(c),
+        }
+    }
+    cells.push(cell);
+    cells
+}
+
+/// Cuts a line that has lost its line feeds. `is_record` tells whether a text is a whole record with a message.
+pub(super) fn split(line: &str, is_record: impl Fn(&str) -> bool) -> Vec<&str> {
+    let (mut parts, mut from, mut misses) = (Vec::new(), 0, 0);
+    for start in (1..line.len()).filter_map(|at| start_of_record(line, at)) {
+        if start <= from || misses == MAX_FALSE_STARTS {
+            continue;
+        }
+        let (left, right) = (without_marks(line[from..start].trim_end_matches([' ', '>', ','])), &line[start..]);
+        let closed = !left.contains("{\"") || left.contains("\"}") || left.ends_with('}');
+        // A message may quote a date or an object. Other starts are rare in a message.
+        let plain = right.starts_with(['2', '{']);
+        let first = || if right.starts_with('{') { right.split_inclusive("}{").next() } else { Some(right) };
+        if closed && is_record(left) && (!plain || first().is_some_and(&is_record)) {
+            parts.push(left);
+            (from, misses) = (start, 0);
+        } else {
+            misses += 1;
+        }
+    }
+    parts.push(&line[from..]);
+    parts
+}
+
+/// If a time or an object begins at `at`: where its record would begin, with its prefix.
+fn start_of_record(line: &str, at: usize) -> Option<usize> {
+    let bytes = line.as_bytes();
+    let found = match bytes[at] {
+        b'{' => bytes.get(at + 1) == Some(&b'"'),
+        b'2' => bytes.get(at + 1) == Some(&b'0') && stamp::leading(&line[at..]).is_some(),
+        b'A'..=b'S' => bytes.get(at + 3) == Some(&b' ') && stamp::syslog(&line[at..], None).is_some(),
+        _ => false,
+    };
+    let before = found.then(|| &line[..at])?;
+    let before = ["raft", "time=\"", "["].iter().find_map(|word| before.strip_suffix(word)).unwrap_or(before);
+    if before.trim_end().ends_with(['=', ':', '[', '(']) || before.ends_with("=\"") || before.ends_with(":\"") {
+        return None;
+    }
+    let is_name = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    let compose = before.trim_end().strip_suffix('|').map(|name| name.trim_end().trim_end_matches(is_name).len());
+    // kubectl writes `[pod/NAME/CONTAINER] `, and NATS `[PID] `.
+    let is_prefix = |rest: &str| !rest.contains(' ') && (rest.starts_with("[pod/") || rest[1..].parse::<u32>().is_ok());
+    let bracket = before.strip_suffix("] ").and_then(|head| head.rfind('[').filter(|&open| is_prefix(&head[open..])));
+    Some(compose.or(bracket).unwrap_or(before.len()))
+}
+
+/// Whether a line that is no record announces the lines of a member: `second member:`, `$ kubectl logs etcd-1`.
+pub(super) fn is_heading(raw: &str, text: &str) -> bool {
+    const WORDS: [&str; 9] = ["member", "node", "server", "leader", "follower", "host", "master", "pod", "peer"];
+    let lower = text.to_ascii_lowercase();
+    let names = WORDS.iter().any(|word| lower.contains(word)) || lower.contains(|c: char| c.is_ascii_digit());
+    // Consul's and Nomad's banners begin as the headings of `tail` do.
+    let banner = raw.starts_with([' ', '\t']) || (text.starts_with("==> ") && !text.ends_with("<=="));
+    let short = text.split(' ').count() <= 3 && !text.contains([':', '=', '(', '{', '/']);
+    let marked = text.ends_with([':', '=', '-']) || text.starts_with(['#', '$']) || text.contains("]# ");
+    names && !banner && text.len() <= 120 && (short || marked)
+}
