@@ -5,6 +5,7 @@
 //! `docs/logs.md` describes the rules for their users.
 
 use super::event::{Event, Failure, MAX_FOLD, What, Who};
+use super::hints;
 use super::leaders::Led;
 use super::scene::{BEFORE, MAX_READ, SLACK, Scene};
 use super::stamp::SECOND;
@@ -27,15 +28,19 @@ pub(super) struct Finding<'a> {
     pub lines: Vec<&'a Event>,
     /// The time that the fault is known to have lasted, and what to call it.
     pub fault: Option<(At, At, String)>,
+    /// The member to look at, if it is not the leader.
+    pub suspect: Option<Who>,
+    /// A slow sync just before the change, which the cause does not rest on.
+    pub sync: Option<&'a Event>,
 }
 
-fn finding<'a>(
+pub(super) fn finding<'a>(
     cause: Cause,
     sure: bool,
     story: String,
     lines: impl IntoIterator<Item = Option<&'a Event>>,
 ) -> Finding<'a> {
-    Finding { cause, sure, story, lines: lines.into_iter().flatten().collect(), fault: None }
+    Finding { cause, sure, story, lines: lines.into_iter().flatten().collect(), fault: None, suspect: None, sync: None }
 }
 
 /// `lease` is the shortest silence that any leader has logged.
@@ -51,9 +56,11 @@ pub(super) fn explain<'a>(scene: &Scene<'a>, lease: Option<i64>) -> Finding<'a> 
         .or_else(|| quorum_lost(scene))
         .or_else(|| unheard(scene))
         .or_else(|| cut_off(scene))
-        .or_else(|| clock(scene));
+        .or_else(|| clock(scene))
+        .or_else(|| hints::higher_term(scene));
     let stated = |cause| matches!(cause, Cause::Shutdown | Cause::Transfer | Cause::ConfigurationChange);
     let mut found = found.unwrap_or_else(|| unknown(scene));
+    hints::add(scene, &mut found);
     if Some(scene.onset - BEFORE) <= scene.cluster.thinned && !stated(found.cause) {
         found = finding(
             Cause::Unknown,
@@ -113,7 +120,7 @@ fn transfer<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let handed = scene.own_before().find(|event| event.what == What::HandsOver && near(event));
     let (at, to) = taken.map(|event| (event.at, event.me)).or_else(|| {
         let to = handed?.peer?;
-        (scene.next?.leader == to).then_some((handed?.at, to))
+        scene.next.is_none_or(|next| next.leader == to).then_some((handed?.at, to))
     })?;
     let (name, to) = (scene.name, scene.cluster.name(to));
     let begun = scene.own_before().find(|event| event.what == What::TransferBegun && near(event));
@@ -130,7 +137,8 @@ fn transfer<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
         return Some(finding(Cause::Shutdown, false, story, [taken, closed]));
     }
     // etcd also hands over when it is stopped. A log of only the Raft library's lines does not show the signal.
-    let sure = logged && (begun.is_some() || handed.is_none());
+    let whole = scene.led.line.what == What::Won || scene.has_log_for(BEFORE) || !scene.cluster.reader.logs_handovers;
+    let sure = logged && whole && (begun.is_some() || handed.is_none());
     let doubt = if sure {
         ""
     } else {
@@ -259,6 +267,8 @@ fn silent<'a>(scene: &Scene<'a>, lease: Option<i64>) -> Option<Finding<'a>> {
         quiet && proven && late > reader.steps_down_within_us && scene.next.is_some_and(|next| next.from < woke.at);
     // The leader's own measure of the silence needs no other clock.
     let overslept = reader.logs_silence && silence.zip(lease).is_none_or(|(event, lease)| event.took > lease * 3 / 2);
+    // An excerpt may begin between the two lines.
+    let overslept = overslept && (silence.is_some() || scene.has_log_for(SLACK) || late > reader.steps_down_within_us);
     if !(if end.what == What::SteppedDown { overslept } else { replaced }) {
         return None;
     }
@@ -341,9 +351,14 @@ fn unheard<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
 /// The leader ran and did not hear the others.
 fn cut_off<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let (end, name) = (scene.stepped_down()?, scene.name);
-    let rejoins =
-        |e: &Event| matches!(e.what, What::Follows | What::Won | What::Started | What::GotVote) && e.peer != Some(e.me);
-    let alone = || scene.own_after().skip_while(|event| !std::ptr::eq(*event, end)).take_while(|event| !rejoins(event));
+    // hashicorp/raft's followers log no new leader. They name it when they miss it, or refuse a vote because of it.
+    let rejoins = |e: &Event| {
+        let named = e.leader.is_some_and(|leader| leader != scene.leader) || e.what == What::Announced;
+        named || (matches!(e.what, What::Follows | What::Won | What::Started | What::GotVote) && e.peer != Some(e.me))
+    };
+    let later = scene.next.and_then(|next| next.until).unwrap_or(At::MAX);
+    let since_end = || scene.own_after().skip_while(|event| !std::ptr::eq(*event, end));
+    let alone = || since_end().take_while(|event| !rejoins(event));
     let campaigns: Vec<&Event> =
         alone().filter(|event| event.what.is_campaign() && event.at < end.at + STOPPING).take(4).collect();
     let heard: Vec<&Event> =
@@ -366,14 +381,25 @@ fn cut_off<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     // Followers that stall together also leave the leader alone, but then no other leader rules while it is alone.
     let rival = scene.next.filter(|next| next.leader != scene.leader && next.from - end.at < STOPPING);
     let apart = rival.and_then(|next| {
-        let unheard = |e: &&Event| e.what == What::Silent && e.me == next.leader && e.peer == Some(scene.leader);
-        let campaign = alone().find(|event| event.what.is_campaign() && event.at > next.from + SLACK);
-        let timeout = || scene.failures_to(Failure::TimedOut).find(|event| event.at > next.from + SECOND);
+        // A silence that begins later, and a campaign after the next leader's end, belong to the next fault.
+        let unheard = |e: &&Event| {
+            e.what == What::Silent
+                && e.me == next.leader
+                && e.peer == Some(scene.leader)
+                && e.at - e.took < next.from + SECOND
+        };
+        let campaign =
+            alone().find(|event| event.what.is_campaign() && event.at > next.from + SLACK && event.at < later);
+        // A request of hashicorp/raft times out after 10 s, when the cut may be over.
+        let back = since_end().find(|event| rejoins(event)).map_or(later, |event| event.at.min(later));
+        let timeout =
+            || scene.failures_to(Failure::TimedOut).find(|event| (next.from + SECOND..back).contains(&event.at));
+        let timeout = || timeout().filter(|_| scene.cluster.reader.followers_name_leaders);
         campaign.or_else(|| scene.events().find(unheard)).or_else(timeout).filter(|_| next.won)
     });
     // The signs of a one-way cut come late. A log that ends during the cut may lack them.
     let ends_early = scene.cluster.members[scene.leader].log.is_some_and(|(_, last)| last < end.at + BEFORE)
-        && scene.own_after().skip_while(|event| !std::ptr::eq(*event, end)).all(|event| !rejoins(event))
+        && since_end().all(|event| !rejoins(event))
         && !heard.is_empty();
     let (cause, doubt) = match apart {
         Some(_) if ends_early => (Cause::NetworkCut, " Its log ends during the cut, which may have been one-way."),
@@ -381,6 +407,10 @@ fn cut_off<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
         None if own.is_some() || campaigns.len() > 1 => {
             (Cause::NetworkCut, " The others may also have stalled or ended.")
         }
+        None if rival.is_some() && scene.cluster.reader.logs_silence => (
+            Cause::NetworkCut,
+            " No line shows that it stayed alone, so the cut was short or one-way, or the others stalled.",
+        ),
         None => (Cause::Unknown, " A short cut fits, and so does a short stall of the followers."),
     };
     Some(finding(cause, apart.is_some() && !ends_early, stepped + doubt, [Some(end), apart, own, theirs]))
@@ -413,7 +443,13 @@ fn disrupted<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
         story += &format!(" It had started {} alone since {}.", count(campaigns.len(), "election"), of_day(first.at));
     }
     let sure = campaigns.last().is_some_and(|first| campaigns.len() > 1 || first.at < scene.led.from + 2 * SECOND);
-    Some(finding(Cause::Disrupted, sure, story, [campaigns.last().copied(), Some(end)]))
+    if campaigns.is_empty() {
+        return hints::higher_term(scene);
+    }
+    Some(Finding {
+        suspect: Some(other),
+        ..finding(Cause::Disrupted, sure, story, [campaigns.last().copied(), Some(end)])
+    })
 }
 
 /// Go's timers ignore the wall clock, so a jump is a sign of a suspended machine rather than a proof.
@@ -456,6 +492,12 @@ fn unknown<'a>(scene: &Scene<'a>) -> Finding<'a> {
              the others."
         ),
         (true, None) => format!("The log of {name} ends before the change. Its host may have died, or it may hang."),
+        (true, Some(_)) if !scene.has_log_for(SECOND) => {
+            format!("The log of {name} begins with the change, so the lines that would tell are missing.")
+        }
+        (true, Some(_)) if scene.stall_of(scene.leader).is_some() => {
+            format!("{name} logged no stop and no lost quorum.")
+        }
         (true, Some(_)) => {
             format!("{name} logged no stall, no stop and no lost quorum. A short stall or lost packets fit.")
         }

@@ -125,6 +125,7 @@ pub(super) fn assemble(mut gathered: Gathered, story: &mut Story) -> Option<Clus
     events.retain(|event| ours.binary_search(&event.source).is_ok());
     let mixed = mixed::separate(&mut events, &gathered, story);
     let Gathered { sources, names, .. } = &gathered;
+    drop_hearsay(&mut events, names);
     let mut roster = Roster { names, keys: Vec::new(), full: false };
     let telling: BTreeSet<usize> = events.iter().filter(|e| e.what != What::ClockJump).map(|e| e.source).collect();
     let (mut lanes, mut families) = (BTreeMap::new(), BTreeMap::new());
@@ -149,6 +150,18 @@ pub(super) fn assemble(mut gathered: Gathered, story: &mut Story) -> Option<Clus
     drop_duplicates(&mut cluster, sources, &lanes, story);
     story.formats.push(cluster.reader.format.to_owned());
     Some(cluster)
+}
+
+/// Clients also log a new leader and the lack of one. These lines make no member of their writer, if others tell more.
+/// A leader's name makes no member either, if it may belong to one that has a lane under its address.
+fn drop_hearsay(events: &mut Vec<Event>, names: &Names) {
+    let is_hearsay = |event: &Event| matches!(event.what, What::NoLeader | What::Announced);
+    let servers: BTreeSet<usize> = events.iter().filter(|event| !is_hearsay(event)).map(|event| event.source).collect();
+    events.retain(|event| !is_hearsay(event) || servers.is_empty() || servers.contains(&event.source));
+    for event in events.iter_mut().filter(|event| event.what == What::Announced) {
+        let labelled = names.labels.iter().find(|&(_, &name)| Some(name) == event.leader).map(|(&who, _)| who);
+        event.leader = labelled.or(event.leader.filter(|_| servers.is_empty()));
+    }
 }
 
 fn to_lanes(event: &mut Event, writer: Option<Who>, roster: &mut Roster) -> Option<()> {
@@ -195,7 +208,7 @@ fn cover(
 
 /// Names the members that no line names: by their host, pod or file, or else by the start of their id.
 fn label(members: &mut [Member], gathered: &Gathered, lanes: &BTreeMap<usize, Who>, story: &mut Story) {
-    let mut hints = BTreeMap::new();
+    let (mut hints, mut tagged) = (BTreeMap::new(), BTreeSet::new());
     for (&n, &lane) in lanes {
         let (source, member) = (&gathered.sources[n], &mut members[lane].lane);
         if let Some(name) = source.name.filter(|_| source.writers.len() <= 1) {
@@ -205,7 +218,9 @@ fn label(members: &mut [Member], gathered: &Gathered, lanes: &BTreeMap<usize, Wh
         let pod = tag.strip_prefix("[pod/").unwrap_or(tag).split(['/', ' ']).next().filter(|pod| !pod.is_empty());
         let hint = pod.or_else(|| file.rsplit(['/', '\\']).find(|part| part.contains(char::is_alphabetic)));
         hints.entry(lane).or_insert(hint.unwrap_or_default());
+        tagged.extend(pod.map(|_| lane));
     }
+    let hosts: Vec<Option<String>> = members.iter().map(|member| host(member.lane.address.as_deref()?)).collect();
     // `etcd-server-e1` and `etcd-server-e2` are `e1` and `e2`, but `etcd-0` stays.
     let stems: Vec<_> = hints.values().map(|hint| hint.rsplit_once(['-', '_'])).collect();
     let shared = |stem: &Option<(&str, &str)>| {
@@ -217,21 +232,34 @@ fn label(members: &mut [Member], gathered: &Gathered, lanes: &BTreeMap<usize, Wh
     let mut taken = BTreeSet::new();
     for (n, Member { lane, .. }) in members.iter_mut().enumerate() {
         let hint = hints.get(&n).copied().filter(|hint| hints.values().filter(|other| *other == hint).count() == 1);
-        let short = lane.id.as_deref().map(|id| &id[..id.floor_char_boundary(8)]).or(lane.address.as_deref());
-        let choices = [Some(lane.name.as_str()), hint, short];
-        let name = choices.into_iter().flatten().find(|name| !name.is_empty()).unwrap_or("member");
+        let short = lane.id.as_deref().map(|id| &id[..id.floor_char_boundary(8)]);
+        let host = hosts[n].as_deref().filter(|_| hosts.iter().filter(|other| **other == hosts[n]).count() == 1);
+        // People know etcd's ids, which have 16 digits, and no longer ones.
+        let address = lane.address.as_deref().filter(|_| lane.id.as_ref().is_none_or(|id| id.len() > 16));
+        // One file is named after the incident, and one of several after its member.
+        let (tag, file) = (hint.filter(|_| tagged.contains(&n)), hint.filter(|_| story.files.len() > 1));
+        let choices = [Some(lane.name.as_str()), tag, host, address, file, short, lane.address.as_deref()];
+        let name = choices.into_iter().flatten().find(|name| !name.is_empty()).unwrap_or("the writer");
         // A member that replaces another often takes its name.
         let name = if taken.contains(name) { format!("{name} ({})", n + 1) } else { name.to_owned() };
         if lane.id.is_none() && lane.address.is_none() {
+            let file = lanes.iter().find(|&(_, &lane)| lane == n).map(|(&source, _)| gathered.sources[source].file);
             story.missing.push(format!(
-                "No line tells which member wrote {name}, so it may have a second lane under its id; add that \
-                 member's log from its last start."
+                "No line tells which member wrote {}, so it may have a second lane under its id; add that member's \
+                 log from its last start.",
+                file.map_or(&name, |file| &story.files[file])
             ));
         }
         lane.id.take_if(|id| *id == name);
         taken.insert(name.clone());
         lane.name = name;
     }
+}
+
+/// `db-0` of `db-0.example.test:8201`.
+fn host(address: &str) -> Option<String> {
+    let host = address.split(['.', ':']).next()?;
+    (host.starts_with(char::is_alphabetic) && host != "localhost" && !address.contains("::")).then(|| host.to_owned())
 }
 
 /// Counts once what two sources of one member both tell. A jump back into such lines is no clock's.

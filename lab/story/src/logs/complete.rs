@@ -14,6 +14,7 @@ pub(super) fn complete(cluster: &mut Cluster) {
     for member in &cluster.members {
         campaigns(&mut cluster.events, &member.events, pre_vote, &mut added);
         lost_terms(&mut cluster.events, &member.events);
+        kept_terms(&mut cluster.events, &member.events);
         replays(&mut cluster.events, &member.events);
     }
     // If timeouts are left out, every election looks like a handover.
@@ -39,7 +40,7 @@ pub(super) fn complete(cluster: &mut Cluster) {
 fn uses_pre_vote(cluster: &Cluster) -> bool {
     let repeats = |who: usize| {
         let terms = cluster.since(who, i64::MIN).filter(|event| event.what == What::Campaign).map(|event| event.term);
-        terms.clone().zip(terms.skip(1)).any(|(a, b)| a == b)
+        terms.clone().zip(terms.skip(1)).any(|(a, b)| a.is_some() && a == b)
     };
     cluster.events.iter().any(|event| event.what == What::PreVoteWon) || (0..cluster.members.len()).any(repeats)
 }
@@ -90,6 +91,16 @@ fn lost_terms(events: &mut [Event], own: &[usize]) {
             What::Follows => event.was = was.take(),
             What::Started | What::SteppedDown => (was, stepped_down) = (None, event.what == What::SteppedDown),
             _ => {}
+        }
+    }
+}
+
+/// A leader that steps down by itself keeps its term, which its next line tells.
+fn kept_terms(events: &mut [Event], own: &[usize]) {
+    for (&n, &next) in own.iter().zip(own.iter().skip(1)) {
+        let at_once = events[next].at - events[n].at <= SECOND;
+        if events[n].what == What::SteppedDown && events[next].what == What::Follower && at_once {
+            events[n].was = events[n].was.or(events[next].term);
         }
     }
 }

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::advice::advice;
+use super::advice::{advice, wanted};
 use super::cluster::Cluster;
 use super::event::{Event, Failure, What, Who, Worth};
 use super::leaders::{self, Led};
 use super::scene::Scene;
 use super::stamp::SECOND;
-use super::{cause, roles};
+use super::system::System;
+use super::{cause, leaderless, roles};
 use crate::time::{self, count, duration, of_day};
 use crate::{
     Arrow, At, Axis, Cause, Check, Ending, LaneId, Leadership, Line, LineId, Mark, MarkKind, Span, SpanKind, Story,
@@ -69,7 +70,9 @@ pub(super) fn draw(cluster: &Cluster, story: &mut Story) {
     story.arrows = votes(cluster, &mut quotes);
     story.values = values(cluster);
     story.checks.extend(election_safety(cluster, &leaders, &mut quotes));
+    story.leaderless = leaderless::explain(cluster, &leaders, &mut quotes);
     missing(cluster, &leaders, story);
+    story.to_settle = to_settle(cluster, &leaders, story);
     story.lines = quotes.lines;
 }
 
@@ -81,6 +84,7 @@ fn fault(who: Who, from: At, until: At, text: String, lines: Vec<LineId>) -> Spa
 fn leaderships(cluster: &Cluster, leaders: &[Led], quotes: &mut Quotes, story: &mut Story) -> Vec<(Who, At)> {
     let lease = cluster.events.iter().filter(|event| event.what == What::Silent).map(|event| event.took).min();
     let (mut deaths, skipped) = (Vec::new(), leaders.len().saturating_sub(MAX_ENDINGS));
+    let system = System::of(cluster);
     if skipped > 0 {
         story
             .problems
@@ -90,7 +94,10 @@ fn leaderships(cluster: &Cluster, leaders: &[Led], quotes: &mut Quotes, story: &
         let ending = led.until.filter(|_| n >= skipped).map(|until| {
             let scene = Scene::new(cluster, led, leaders.get(n + 1).filter(|next| next.life == led.life), until);
             let found = cause::explain(&scene, lease);
-            let next = advice(&scene, &found);
+            let next = advice(&scene, &found, &system);
+            if !found.sure {
+                story.to_settle = wanted(&scene, &found).unwrap_or_else(|| next.clone());
+            }
             let lines =
                 quotes.all(found.lines.into_iter().chain(scene.missed.is_none().then_some(led.own_end).flatten()));
             match found.fault {
@@ -139,8 +146,25 @@ fn sentence(cluster: &Cluster, event: &Event) -> Option<(MarkKind, String)> {
         What::Unreachable => match event.failure {
             Failure::Closed => (MarkKind::Contact, format!("{me} found its connection to {peer} closed or refused.")),
             Failure::TimedOut => (MarkKind::Contact, format!("The connection of {me} to {peer} timed out.")),
+            Failure::Name => (MarkKind::Contact, format!("{me} could not resolve the name of {peer}.")),
+            Failure::Certificate => {
+                (MarkKind::Contact, format!("The TLS of {me} with {peer} failed on a certificate."))
+            }
+            Failure::ClusterId => (MarkKind::Contact, format!("{me} found that {peer} has another cluster id.")),
             Failure::Other => (MarkKind::Contact, format!("{me} lost its connection to {peer}.")),
         },
+        What::Rejected => match event.failure {
+            Failure::Certificate => {
+                (MarkKind::Contact, format!("{me} rejected a connection: TLS failed on a certificate."))
+            }
+            Failure::ClusterId => (MarkKind::Contact, format!("{me} rejected a request with another cluster id.")),
+            Failure::Closed | Failure::TimedOut | Failure::Name | Failure::Other => return None,
+        },
+        What::Refused => (MarkKind::Election, format!("{me} was refused by {peer}.")),
+        What::NoVoter => (MarkKind::Election, format!("{me} did not stand, because it is no voter.")),
+        What::NoLeader => (MarkKind::Election, format!("{me} knew no leader.")),
+        What::Announced if event.leader.is_none() => (MarkKind::Election, format!("{me} learnt of a new leader.")),
+        What::GotPreVote | What::Tally | What::Announced | What::Resigned | What::LowerTerm => return None,
         What::Reached => (MarkKind::Contact, format!("{me} reached {peer} again.")),
         What::SlowSync => (MarkKind::Slow, format!("The disk of {me} took {took} to sync.")),
         What::LateHeartbeat => (MarkKind::Slow, format!("{me} sent a heartbeat {took} late.")),
@@ -296,6 +320,11 @@ fn election_safety(cluster: &Cluster, leaders: &[Led], quotes: &mut Quotes) -> O
 fn missing(cluster: &Cluster, leaders: &[Led], story: &mut Story) {
     let members = |test: &dyn Fn(Who) -> bool| cluster.names((0..cluster.members.len()).filter(|&who| test(who)));
     let has = |what: What| cluster.events.iter().any(|event| event.what == what);
+    // Servers write a step-down as a warning.
+    let is_info = |what: What| {
+        (what.sets_role() && !matches!(what, What::SteppedDown))
+            || matches!(what, What::Follows | What::Asked | What::Voted)
+    };
     let unlogged = members(&|who| cluster.members[who].log.is_none());
     let zoneless = members(&|who| cluster.members[who].zoneless);
     let mut sentences = vec![
@@ -303,15 +332,13 @@ fn missing(cluster: &Cluster, leaders: &[Led], story: &mut Story) {
         (!zoneless.is_empty())
             .then(|| format!("The lines of {zoneless} have no time zone; their local time is shown as UTC.")),
         cluster.events.iter().any(|event| event.coarse).then(|| "Some lines have whole seconds only.".to_owned()),
-        (has(What::Candidate) && story.arrows.is_empty() && cluster.members.len() > 1)
+        (has(What::Won) && !has(What::GotVote) && story.arrows.is_empty() && cluster.members.len() > 1)
             .then(|| cluster.reader.without_votes.to_owned()),
-        (!cluster.events.iter().any(|event| matches!(event.what, What::Follower | What::Follows | What::Won))).then(
-            || {
-                "No line tells of a new role. If the logs hold only warnings, collect them at the level info."
-                    .to_owned()
-            },
-        ),
-        leaders.is_empty().then(|| "No line names a leader. Members name it only when it changes.".to_owned()),
+        (!cluster.events.iter().any(|event| is_info(event.what))).then(|| {
+            "No line tells of a new role. If the logs hold only warnings, collect them at the level info.".to_owned()
+        }),
+        (leaders.is_empty() && story.leaderless.is_none())
+            .then(|| "No line names a leader. Members name it only when it changes.".to_owned()),
     ];
     let election = leaders.iter().rfind(|led| led.won && !cluster.mixed).map_or(At::MIN, |led| led.from - 2 * SECOND);
     sentences.extend(cluster.members.iter().enumerate().map(|(who, member)| {
@@ -319,6 +346,13 @@ fn missing(cluster: &Cluster, leaders: &[Led], story: &mut Story) {
         let (name, last) = (cluster.name(who), of_day(last));
         Some(format!("The log of {name} ends at {last}, before the last election. If {name} ran on, add the rest."))
     }));
+    for alone in
+        leaderless::stretches(cluster, leaders.last()).iter().filter(|it| !it.open && story.leaderless.is_none())
+    {
+        let (name, since) = (cluster.name(alone.who), of_day(alone.first.at));
+        sentences
+            .push(Some(format!("{name} knows no leader from {since} until its log ends, but the others have one.")));
+    }
     let unseen: Vec<&Led> = leaders.iter().filter(|led| !led.won).collect();
     sentences.push(unseen.first().map(|first| {
         let (name, more) = (cluster.name(first.leader), unseen.len() - 1);
@@ -331,5 +365,32 @@ fn missing(cluster: &Cluster, leaders: &[Led], story: &mut Story) {
         story.problems.push(format!(
             "The terms start again at {at}: the cluster was built anew, or the files are of two clusters."
         ));
+    }
+}
+
+/// The one log or command that would settle what is open. The latest unsure cause has left its own in the story.
+fn to_settle(cluster: &Cluster, leaders: &[Led], story: &Story) -> String {
+    let system = System::of(cluster);
+    let named = |event: &Event| event.peer.filter(|&peer| cluster.members[peer].log.is_none());
+    let is_broken = |event: &&Event| matches!(event.what, What::Unreachable | What::Rejected | What::Refused);
+    let lasting = |event: &&Event| matches!(event.failure, Failure::Name | Failure::Certificate | Failure::ClusterId);
+    let mut broken = cluster.events.iter().rev().filter(is_broken);
+    if cluster.mixed {
+        "Give each member a file of its own.".to_owned()
+    } else if let Some(leaderless) = &story.leaderless {
+        let unlogged = (0..cluster.members.len()).find(|&who| cluster.members[who].log.is_none());
+        let old = leaders.last().map(|led| led.leader).filter(|&who| cluster.members[who].log.is_none());
+        let wanted = old.or_else(|| broken.find_map(named)).or(unlogged).map(|who| cluster.name(who));
+        let since = of_day(leaderless.since);
+        wanted.map_or_else(|| system.ask(), |name| format!("Add the log of {name}, from a minute before {since} on."))
+    } else if !story.to_settle.is_empty() {
+        story.to_settle.clone()
+    } else if leaders.last().is_some_and(|led| led.until.is_none()) {
+        String::new()
+    } else if let Some(line) = broken.find(lasting) {
+        let peer = line.peer.map_or("the others", |peer| cluster.name(peer));
+        system.mend(line.failure, line.refused, cluster.name(line.me), peer)
+    } else {
+        system.ask()
     }
 }

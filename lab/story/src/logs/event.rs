@@ -1,5 +1,6 @@
 //! The meanings of log lines. They are the same for every server, and all code after the tables reads only them.
 
+use super::detail::Detail;
 use super::stamp::SECOND;
 use crate::At;
 
@@ -40,6 +41,24 @@ pub(super) enum What {
     Voted,
     /// It has the vote of `peer` in `term`.
     GotVote,
+    /// It has the pre-vote of `peer`.
+    GotPreVote,
+    /// `peer` has refused its vote or its pre-vote.
+    Refused,
+    /// Its campaign has failed with `got` of the `needed` votes.
+    Tally,
+    /// It does not stand for election, because it is no voter.
+    NoVoter,
+    /// A request has failed, because it knows no leader.
+    NoLeader,
+    /// The application has learnt of a new leader, and knows only its name: `leader`.
+    Announced,
+    /// The application has noticed that it no longer leads.
+    Resigned,
+    /// In term `was`, it has ignored a message of the lower `term` from `peer`.
+    LowerTerm,
+    /// It has rejected a connection or a request because of `error`.
+    Rejected,
     /// It has answered or ignored the request of `peer` without a vote: a refusal, a pre-vote. It follows `leader`.
     Heard,
     /// It leads `term`.
@@ -112,6 +131,7 @@ impl What {
         match self {
             Self::SlowRequest | Self::Drift | Self::SnapshotSaved => Some(60 * SECOND),
             Self::Silent | Self::Unreachable | Self::Reached => Some(MAX_FOLD),
+            Self::NoLeader | Self::LowerTerm | Self::Rejected => Some(MAX_FOLD),
             // One line for each follower.
             Self::LateHeartbeat => Some(SECOND / 100),
             _ => None,
@@ -122,6 +142,8 @@ impl What {
     pub fn worth(self) -> Worth {
         match self {
             Self::SlowRequest | Self::Drift | Self::SnapshotSaved | Self::SnapshotSent => Worth::Noise,
+            Self::Rejected | Self::NoLeader | Self::LowerTerm => Worth::Noise,
+            Self::GotPreVote | Self::Refused | Self::Tally | Self::Asked => Worth::Evidence,
             Self::Silent
             | Self::Unreachable
             | Self::Reached
@@ -152,6 +174,12 @@ pub(super) enum Failure {
     Closed,
     /// The other host did not answer.
     TimedOut,
+    /// The other host's name did not resolve.
+    Name,
+    /// One side did not accept the other's certificate.
+    Certificate,
+    /// The other side is of another cluster.
+    ClusterId,
     #[default]
     Other,
 }
@@ -160,7 +188,13 @@ impl Failure {
     /// Reads the text of a network error. Go writes the first letter in lower case, and Rust in upper case.
     pub fn of(error: &str) -> Self {
         let has = |words: &[&str]| words.iter().any(|word| error.contains(word));
-        if has(&[
+        if has(&["ID mismatch"]) {
+            Self::ClusterId
+        } else if has(&["certificate"]) {
+            Self::Certificate
+        } else if has(&["no such host", "lookup "]) {
+            Self::Name
+        } else if has(&[
             "connection refused",
             "actively refused",
             "EOF",
@@ -204,6 +238,11 @@ pub(super) struct Event {
     /// The duration in the first line; in a fold of slow requests, the longest.
     pub took: i64,
     pub failure: Failure,
+    /// The connection was refused, and not only closed.
+    pub refused: bool,
+    pub detail: Detail,
+    /// The votes that it got, and those that it needs.
+    pub votes: (u8, u8),
     pub source: usize,
     pub number: u64,
     pub text: Box<str>,
@@ -236,6 +275,9 @@ impl Event {
             commit: None,
             took: 0,
             failure: Failure::Other,
+            refused: false,
+            detail: Detail::Plain,
+            votes: (0, 0),
             source: 0,
             number: 0,
             text: Box::default(),

@@ -225,7 +225,8 @@ impl Gathered {
             source.first_joined = source.first_joined.or(event.peer);
         }
         // A member votes for itself, and lists of members hold the writer too.
-        let other = !matches!(event.what, What::GotVote | What::Added | What::Removed | What::Follows | What::Joined);
+        let other = !matches!(event.what, What::GotVote | What::Added | What::Removed | What::Follows | What::Joined)
+            && event.what != What::GotPreVote;
         if other && source.peers.len() < 2 * MAX_MEMBERS {
             source.peers.extend(event.peer.into_iter().chain(event.leader.filter(|_| event.what == What::TimedOut)));
         }
@@ -245,7 +246,8 @@ impl Gathered {
     /// Adds an event to a like one, if it can.
     fn fold(&mut self, event: &Event) -> bool {
         let Some(length) = event.what.folds_for() else { return false };
-        let alike = |other: &Event| (other.what, other.peer, other.failure) == (event.what, event.peer, event.failure);
+        let kind = |event: &Event| (event.what, event.peer, event.failure, event.refused, event.detail);
+        let alike = |other: &Event| kind(other) == kind(event);
         let open = &mut self.sources[event.source].open;
         let Some(position) = open.iter().position(|&n| alike(&self.events[n])) else { return false };
         let first = &mut self.events[open[position]];

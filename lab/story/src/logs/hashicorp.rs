@@ -49,6 +49,14 @@ const SENTENCES: &[Sentence] = &[
     (What::GotVote, "vote granted", &[("from", "<peer>"), TERM]),
     (What::Heard, "rejecting <_> request since <_>", &[("from", "<peer>"), ("candidate", "<peer>"),
         ("leader", "<leader>"), ("leader-id", "<leader>"), ("last-index", "<index>")]),
+    (What::Heard, "duplicate requestVote for same term", &[]),
+    (What::Asked, "asking for <_>", &[("from", "<peer>"), ("address", "<peer>")]),
+    (What::GotPreVote, "pre-vote granted", &[("from", "<peer>")]),
+    (What::Refused, "pre-vote denied", &[("from", "<peer>")]),
+    (What::Tally, "pre-vote campaign failed, <_>", &[("tally", "<got>"), ("votesNeeded", "<needed>")]),
+    (What::NoVoter, "no known peers, aborting election", &[]),
+    (What::NoVoter, "not part of stable configuration, aborting election", &[]),
+    (What::NoVoter, "heartbeat timeout reached, not part of <_>", &[]),
     (What::Won, "election won", &[TERM]),
     (What::Leads, "entering leader state", &[("leader", "<me>")]),
     // This line comes with every new leader. It is no change of members.
@@ -73,6 +81,14 @@ const SENTENCES: &[Sentence] = &[
     (What::Follower, "Node at <me> [<_>] entering Follower state (Leader: <leader>)", &[]),
     (What::TimedOut, "Heartbeat timeout from <leader> reached, starting election", &[]),
     (What::Campaign, "Node at <me> [<_>] entering Candidate state in term <term>", &[]),
+    (What::TimedOut, "Heartbeat timeout reached, starting election", &[]),
+    (What::Campaign, "Node at <me> [<_>] entering Candidate state", &[]),
+    (What::Follower, "Node at <me> [<_>] entering Follower state", &[]),
+    (What::Heard, "Rejecting vote from <peer> since we have a leader: <leader>", &[]),
+    (What::Heard, "Rejecting vote from <peer> since <_>", &[]),
+    (What::Heard, "Duplicate RequestVote for same term<_>", &[]),
+    (What::NoVoter, "EnableSingleNode disabled, <_>", &[]),
+    (What::StopsSending, "aborting pipeline replication to peer <peer>", &[]),
     (What::GotVote, "Vote granted from <peer> in term <term>. <_>", &[]),
     (What::Heard, "Rejecting vote request from <peer> since we have a leader: <leader>", &[]),
     (What::Heard, "Rejecting vote request from <peer> since <_>", &[]),
@@ -95,6 +111,11 @@ const SENTENCES: &[Sentence] = &[
     (What::Joined, "Adding LAN server", &[("server", "<peer_name> (Addr: tcp/<peer>)<_>")]),
     (What::Joined, "adding server",
         &[("server", "<peer_name> (Addr: <peer>)<_>"), ("name", "<peer_name>"), ("addr", "<peer>")]),
+    (What::Leads, "cluster leadership acquired", &[]),
+    (What::Resigned, "cluster leadership lost", &[]),
+    (What::Announced, "New leader elected", &[("payload", "<leader>")]),
+    (What::Announced, "New leader elected: <leader>", &[]),
+    (What::TransferBegun, "transferred leadership", &[]),
     (What::Stopping, "caught signal, shutting down", &[]),
     (What::Stopping, "Gracefully shutting down agent<_>", &[]),
     (What::Stopping, "Graceful shutdown disabled<_>", &[]),
@@ -116,6 +137,8 @@ fn member(text: &str) -> Member<'_> {
     } else {
         let bare = text.strip_prefix("Node at ").map_or(text, |rest| rest.split(' ').next().unwrap_or_default());
         let bare = bare.trim_matches(['"', '\\']);
+        // Every member may listen on this address.
+        let bare = if bare.starts_with("[::]:") || bare.starts_with("0.0.0.0:") { "" } else { bare };
         if bare.contains(':') { ("", bare) } else { (bare, "") }
     };
     Member { id: id.into(), address: address.into(), ..Member::default() }

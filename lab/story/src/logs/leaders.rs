@@ -6,8 +6,10 @@
 use std::collections::BTreeMap;
 
 use super::cluster::Cluster;
+use super::detail::Detail;
 use super::event::{Event, Failure, What, Who};
-use super::scene::MAX_READ;
+use super::leaderless;
+use super::scene::{BEFORE, MAX_READ};
 use super::stamp::SECOND;
 use crate::At;
 
@@ -15,6 +17,8 @@ use crate::At;
 const HANDOVER: i64 = 10 * SECOND;
 /// A follower may name the old leader for this long: a cut ends, and old messages arrive.
 const STALE: i64 = 30 * SECOND;
+/// The others miss a leader within this time after it was told to stop: systemd kills it after 90 s.
+const MISSED: i64 = 90 * SECOND;
 /// The leaders that only a line without a term names. Each costs a shift of the list.
 const MAX_UNNUMBERED: usize = 1000;
 
@@ -48,12 +52,21 @@ pub(super) fn find(cluster: &Cluster) -> Vec<Led<'_>> {
             add_unnumbered(cluster, event, &mut all);
         }
     }
+    if let Some(earlier) = before_all(cluster, all.first()) {
+        all.insert(0, earlier);
+    }
     if let Some(first) = all.first_mut().filter(|first| !first.won) {
         // A log without an election shows that the leader was the same from its first line.
         let witnesses = [Some(first.leader), cluster.reader.followers_name_leaders.then_some(first.line.me)];
         let calm = |&who: &Who| !cluster.before(who, first.from - SECOND).any(|event| event.what.sets_role());
         let begins = witnesses.into_iter().flatten().filter(calm).filter_map(|who| cluster.members[who].log);
         first.from = begins.map(|(begin, _)| begin).fold(first.from, At::min);
+        // So does the leader's log, if it begins with the end of that leadership.
+        let end = first_role(cluster, first.leader).filter(|end| gives_up(end) && first.from - end.at < MISSED);
+        let fits = |end: &&Event| end.was.or(end.term).zip(first.term).is_none_or(|(own, term)| own >= term);
+        if let Some((begin, _)) = end.filter(fits).and(cluster.members[first.leader].log) {
+            first.from = first.from.min(begin);
+        }
     }
     let (mut next, mut returns) = (None, BTreeMap::new());
     for led in all.iter_mut().rev() {
@@ -64,7 +77,10 @@ pub(super) fn find(cluster: &Cluster) -> Vec<Led<'_>> {
         let again = returns.insert(led.leader, led.from).filter(|_| !is_logged(cluster, led));
         led.own_end = own_end(cluster, led).filter(|end| again.is_none_or(|again| end.at < again));
         let until = led.own_end.map(|end| end.at).into_iter().chain(next).min();
-        led.until = until.or_else(|| vanished(cluster, led)).map(|until| until.max(led.from));
+        led.until = until
+            .or_else(|| vanished(cluster, led))
+            .or_else(|| abandoned(cluster, led))
+            .map(|until| until.max(led.from));
         next = Some(led.from);
     }
     all
@@ -101,13 +117,14 @@ fn numbered(cluster: &Cluster) -> Vec<Led<'_>> {
         led.won |= event.what == What::Won || new();
     }
     for event in &cluster.events {
-        let leader = match event.what {
-            What::TimedOut | What::LostLeader => event.leader,
-            What::Follows | What::TakesOver => event.peer,
-            What::HandsOver => Some(event.me),
+        let shown = match event.what {
+            What::TimedOut | What::LostLeader => event.leader.zip(event.was),
+            What::Follows | What::TakesOver => event.peer.zip(event.was),
+            What::HandsOver | What::SteppedDown => event.was.map(|term| (event.me, term)),
+            _ if event.detail == Detail::FromLeader => event.peer.zip(event.term),
             _ => None,
         };
-        let (Some(leader), Some(term)) = (leader, event.was) else { continue };
+        let Some((leader, term)) = shown else { continue };
         let life = lives.partition_point(|&since| since <= event.at);
         // This term is inferred, so it never contradicts a line.
         if terms.range((life, term, 0)..=(life, term, Who::MAX)).next().is_none() {
@@ -122,7 +139,7 @@ fn numbered(cluster: &Cluster) -> Vec<Led<'_>> {
 /// Takes a line that shows a leader and no term.
 fn add_unnumbered<'a>(cluster: &Cluster, event: &'a Event, all: &mut Vec<Led<'a>>) {
     let leader = match event.what {
-        What::Heard | What::Follower => event.leader,
+        What::Heard | What::Follower | What::Announced => event.leader,
         What::Won if event.term.is_none() => Some(event.me),
         What::Silent | What::SteppedDown | What::LateHeartbeat | What::Configured => Some(event.me),
         _ => None,
@@ -155,12 +172,69 @@ fn add_unnumbered<'a>(cluster: &Cluster, event: &'a Event, all: &mut Vec<Led<'a>
     }
 }
 
+/// A leader before all others, of which only a trace is left: a follower misses it, or it still sends as one.
+///
+/// Such a line may come long after the leadership has ended, so it counts only at the start of the input.
+fn before_all<'a>(cluster: &'a Cluster, first: Option<&Led>) -> Option<Led<'a>> {
+    let shown = |event: &Event| match event.what {
+        What::TimedOut | What::LostLeader => event.leader,
+        What::Follows | What::TakesOver => event.peer,
+        What::StopsSending | What::Resigned | What::SnapshotSent | What::TransferBegun => own(cluster, event),
+        _ if event.detail == Detail::AsLeader => own(cluster, event),
+        _ => None,
+    };
+    let early = cluster.events.iter().take_while(|event| first.is_none_or(|first| event.at <= first.from));
+    let (line, leader) = early.take(MAX_READ).find_map(|event| Some((event, shown(event)?)))?;
+    let was = first_role(cluster, leader).filter(|end| end.what == What::HigherTerm && line.me == leader);
+    let is_known = first.is_some_and(|first| first.leader == leader && !first.won);
+    // The winner's own lines in the moment of its victory are no earlier leadership.
+    let is_next = first.is_some_and(|first| first.leader == leader && line.latest() >= first.from);
+    let term =
+        was.and_then(|end| end.was).filter(|&term| first.is_none_or(|first| first.term.is_none_or(|it| it > term)));
+    (!is_known && !is_next).then(|| Led::new(0, term, leader, line))
+}
+
+/// The writer of a leader's line, unless its log shows that the line only lingers after its leadership.
+fn own(cluster: &Cluster, event: &Event) -> Option<Who> {
+    let leads = |role: &Event| gives_up(role) && (role.leader.is_none() || event.at <= role.latest() + SECOND);
+    first_role(cluster, event.me).is_none_or(leads).then_some(event.me)
+}
+
+fn first_role(cluster: &Cluster, who: Who) -> Option<&Event> {
+    let tells = |what: What| what.sets_role() || matches!(what, What::HigherTerm | What::TimedOut | What::Follows);
+    cluster.since(who, At::MIN).find(|event| tells(event.what))
+}
+
+/// Whether a leader may end its term with this line.
+fn gives_up(event: &Event) -> bool {
+    matches!(event.what, What::Stopping | What::SteppedDown | What::HigherTerm | What::Follower)
+}
+
+/// When the followers lost a last leader of which no later line knows.
+fn abandoned(cluster: &Cluster, led: &Led) -> Option<At> {
+    let names = |event: &&Event| event.leader == Some(led.leader) && event.at >= led.from;
+    let loss = |who: Who| {
+        let named = cluster.before(who, At::MAX).take(MAX_READ).find(names);
+        let lost = named.filter(|event| matches!(event.what, What::TimedOut | What::LostLeader));
+        let campaigns = || leaderless::stretch(cluster, who).filter(|it| !it.open && it.first.at > led.from);
+        lost.or_else(|| Some(campaigns()?.first)).map(|event| event.at)
+    };
+    let losses: Vec<Option<At>> = (0..cluster.members.len()).map(loss).collect();
+    let at = losses.iter().flatten().copied().min()?;
+    let stays = |who: Who| {
+        let (_, end) = cluster.members[who].log?;
+        let follows = cluster.since(who, at).any(|event| names(&event));
+        Some(losses[who].is_none() && (follows || end > at + if who == led.leader { 0 } else { BEFORE }))
+    };
+    (0..cluster.members.len()).all(|who| stays(who) != Some(true)).then_some(at)
+}
+
 fn is_logged(cluster: &Cluster, led: &Led) -> bool {
     cluster.members[led.leader].log.is_some_and(|(first, _)| first <= led.from)
 }
 
 fn own_end<'a>(cluster: &'a Cluster, led: &Led) -> Option<&'a Event> {
-    let ends = |what: What| what.sets_role() || matches!(what, What::HigherTerm | What::RemovedSelf);
+    let ends = |what: What| what.sets_role() || matches!(what, What::HigherTerm | What::RemovedSelf | What::Resigned);
     let mut own = cluster.since(led.leader, led.from);
     if led.line.what == What::Won {
         own.by_ref().take(MAX_READ).find(|&event| std::ptr::eq(event, led.line));

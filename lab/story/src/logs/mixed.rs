@@ -21,7 +21,19 @@ const MIN_REPLACEMENT: i64 = 2 * SECOND;
 pub(super) fn separate(events: &mut Vec<Event>, gathered: &Gathered, story: &mut Story) -> bool {
     let mixed = &alternating(events, gathered) | &contradicting(events, gathered);
     sign_reasons(events);
-    events.retain(|event| event.what != What::Leads && (event.signed || !mixed.contains(&event.source)));
+    events.retain(|event| event.signed || !mixed.contains(&event.source));
+    // An excerpt may begin after the victory.
+    let mut leading = BTreeSet::new();
+    events.retain_mut(|event| {
+        let is_new = match event.what {
+            What::Won | What::Leads => leading.insert(event.source),
+            what if what.is_campaign() || what == What::Started => !leading.remove(&event.source),
+            _ => true,
+        };
+        let repeats = event.what == What::Leads && (!is_new || mixed.contains(&event.source));
+        event.what = if event.what == What::Leads { What::Won } else { event.what };
+        !repeats
+    });
     let files: BTreeSet<usize> = mixed.iter().map(|&source| gathered.sources[source].file).collect();
     story.problems.extend(files.into_iter().map(|file| {
         let name = &story.files[file];

@@ -5,14 +5,15 @@
 //! meaning (`event`), and `gather` keeps the events in bounded memory.
 //!
 //! At the end: `writers` and `mixed` find who wrote what, `cluster` joins the files, `complete` fills in what lines leave to their
-//! neighbours, and `clocks` lines the clocks up. Then `leaders` finds the leaderships, `cause` explains their ends, and
-//! `roles` and `draw` write the story.
+//! neighbours, and `clocks` lines the clocks up. Then `leaders` finds the leaderships, `cause` explains their ends,
+//! `leaderless` tells why there is none, and `roles` and `draw` write the story.
 
 mod advice;
 mod cause;
 mod clocks;
 mod cluster;
 mod complete;
+mod detail;
 mod draw;
 mod etcd;
 mod event;
@@ -21,6 +22,8 @@ mod fields;
 mod frame;
 mod gather;
 mod hashicorp;
+mod hints;
+mod leaderless;
 mod leaders;
 mod lines;
 mod mixed;
@@ -30,6 +33,7 @@ mod record;
 mod roles;
 mod scene;
 pub(crate) mod stamp;
+mod system;
 mod table;
 mod wrapper;
 mod writers;

@@ -56,7 +56,9 @@ impl<'a> Scene<'a> {
         let by_itself = led.own_end.is_some_and(|end| end.at <= until && end.what != What::Started);
         let latest = losses.values().max_by_key(|event| event.at).filter(|_| !by_itself);
         let decisive = next.and_then(|next| losses.get(&next.leader)).or(latest);
-        let taken = next.and_then(|next| takeover(cluster, led, next));
+        let told = |event: &&Event| event.what == What::TakesOver && event.peer == Some(led.leader);
+        let last = || around(until, until - TOGETHER, until + TOGETHER).iter().rfind(told);
+        let taken = next.map_or_else(last, |next| takeover(cluster, led, next));
         let given_up =
             led.own_end.filter(|end| end.what != What::Started && (taken.is_some() || has_left(cluster, end)));
         // A leader that gave up freely is judged by its own clock.
@@ -159,6 +161,19 @@ impl<'a> Scene<'a> {
         let late = if self.missed.is_some_and(|missed| missed.coarse) { SECOND } else { 0 };
         let shortest = self.cluster.reader.shortest_stall_us;
         stall.took >= shortest && stall.at - stall.took <= self.lost + late && stall.at >= self.onset - shortest
+    }
+
+    /// The longest stall of `who` that ended shortly before the change, or with it. A sync tells more than a heartbeat.
+    pub fn stall_of(&self, who: Who) -> Option<&'a Event> {
+        let own = self.cluster.before(who, self.lost + SECOND).take(MAX_READ);
+        let near = own.take_while(|event| event.latest() >= self.onset - BEFORE / 2);
+        let stalls = near.filter(|event| matches!(event.what, What::SlowSync | What::LateHeartbeat));
+        stalls.max_by_key(|event| (event.what == What::SlowSync, event.took))
+    }
+
+    /// Whether the leader's log begins at least this long before the change.
+    pub fn has_log_for(&self, us: i64) -> bool {
+        self.cluster.members[self.leader].log.is_some_and(|(first, _)| first <= self.lost - us)
     }
 
     /// The line in which `voter` takes a candidate's request at once.

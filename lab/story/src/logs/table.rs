@@ -7,7 +7,7 @@
 //! | `<me>`, `<peer>`, `<leader>` | a member's id or address; two holes of one name give both |
 //! | `<my_name>`, `<peer_name>` | the name that people know |
 //! | `<voters>`, `<roster>` | a list of members; a roster only tells who is who |
-//! | `<term>`, `<was>`, `<index>`, `<commit>` | a number |
+//! | `<term>`, `<was>`, `<index>`, `<commit>`, `<got>`, `<needed>` | a number |
 //! | `<took>`, `<error>`, `<cluster>` | a duration, a network error, the cluster's id |
 //! | `<_>` | anything |
 
@@ -15,6 +15,7 @@ use std::borrow::Cow;
 
 use memchr::memmem::Finder;
 
+use super::detail::Detail;
 use super::event::{Event, Failure, What};
 use super::record::{Layout, Record};
 use super::stamp;
@@ -80,6 +81,21 @@ pub(super) struct Said<'a> {
     pub cluster: &'a str,
 }
 
+impl Said<'_> {
+    fn new(event: Event) -> Self {
+        let nobody = Member::default;
+        Self {
+            event,
+            me: nobody(),
+            peer: nobody(),
+            leader: nobody(),
+            voters: Vec::new(),
+            roster: Vec::new(),
+            cluster: "",
+        }
+    }
+}
+
 /// A reader with its patterns ready to match.
 pub(super) struct Table {
     pub reader: &'static Reader,
@@ -119,15 +135,8 @@ impl Table {
         let (first, second) = (key(record.message), key(second_word(record.message)));
         let rows = self.keys.iter().zip(&self.rows).filter(|&(&key, _)| key == first || key == second);
         let (row, texts) = rows.into_iter().find_map(|(_, row)| Some((row, row.message.split(record.message)?)))?;
-        let mut said = Said {
-            event: Event::new(row.what, record.stamp.at),
-            me: Member::default(),
-            peer: Member::default(),
-            leader: Member::default(),
-            voters: Vec::new(),
-            roster: Vec::new(),
-            cluster: "",
-        };
+        let mut said = Said::new(Event::new(row.what, record.stamp.at));
+        said.event.detail = Detail::of(row.what, record.message);
         self.fill(&mut said, &row.message, texts);
         let (mut fields, mut wanted) = (record.fields, row.fields.len());
         while wanted > 0
@@ -141,6 +150,12 @@ impl Table {
             }
         }
         Some(said)
+    }
+
+    /// Consul, Nomad and etcd add one error to many messages when they know no leader.
+    pub fn complaint<'a>(record: &Record<'a>) -> Option<Said<'a>> {
+        let complains = ["No cluster leader", "etcdserver: no leader"].iter().any(|error| record.text.contains(error));
+        complains.then(|| Said::new(Event::new(What::NoLeader, record.stamp.at)))
     }
 
     fn fill<'a>(&self, said: &mut Said<'a>, pattern: &Pattern, texts: [&'a str; MAX_HOLES]) {
@@ -159,7 +174,13 @@ impl Table {
                 "index" => said.event.index = text.parse().ok(),
                 "commit" => said.event.commit = text.parse().ok(),
                 "took" => said.event.took = stamp::duration(text).unwrap_or(0),
-                "error" => said.event.failure = Failure::of(text),
+                "got" => said.event.votes.0 = text.parse().unwrap_or(0),
+                "needed" => said.event.votes.1 = text.parse().unwrap_or(0),
+                "error" if said.event.failure == Failure::Other => {
+                    said.event.failure = Failure::of(text);
+                    said.event.refused = said.event.failure == Failure::Closed && text.contains("refused");
+                }
+                "error" => {}
                 "cluster" => said.cluster = text,
                 other => debug_assert_eq!(other, "_", "a table names an unknown hole"),
             }

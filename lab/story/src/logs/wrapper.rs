@@ -63,7 +63,11 @@ impl Piece {
             }
         };
         let tells = |parsed: &Parsed| parsed.reader.is_some() || first.is_none();
-        found.filter(tells).map(|parsed| Parsed { wrapped: true, ..parsed }).or(first)
+        let mut parsed = found.filter(tells).map(|parsed| Parsed { wrapped: true, ..parsed }).or(first)?;
+        if parsed.said.is_none() && parsed.reader.is_some() {
+            parsed.said = Table::complaint(&parsed.record);
+        }
+        Some(parsed)
     }
 }
 

@@ -92,7 +92,7 @@ pub(super) fn writers(gathered: &Gathered, ours: &[usize], files: &[String]) -> 
     }
     let members: BTreeSet<Who> = ours.iter().flat_map(|&n| resolved(&sources[n].mentions, sources[n].last)).collect();
     // An agent that is no server logs these too.
-    let in_raft = |what| !matches!(what, What::Stopping | What::ClockJump);
+    let in_raft = |what| !matches!(what, What::Stopping | What::ClockJump | What::NoLeader | What::Announced);
     let mut open: BTreeSet<usize> =
         events.iter().filter(|event| in_raft(event.what)).map(|event| event.source).collect();
     // Each round can settle one more member of a cluster of seven.
@@ -104,7 +104,11 @@ pub(super) fn writers(gathered: &Gathered, ours: &[usize], files: &[String]) -> 
                 found.iter().filter(|&(&m, _)| overlaps(&sources[m])).map(|(_, &who)| who).collect();
             let possible: Vec<Who> = members.difference(&peers[&n]).copied().collect();
             let idle: Vec<Who> = possible.iter().copied().filter(|who| !busy.contains(who)).collect();
-            if let (&[who], _) | (_, &[who]) = (&possible[..], &idle[..]) {
+            // An excerpt may name only some members, and not its writer.
+            let mentions_all = members.len() >= 3 || events.iter().any(|event| !event.voters.is_empty());
+            if let (&[who], _) | (_, &[who]) = (&possible[..], &idle[..])
+                && mentions_all
+            {
                 found.insert(n, who);
             }
         }

@@ -39,6 +39,7 @@ fn blocks(story: &Story) -> Vec<Block> {
             out.extend(body);
         }
     };
+    section("Why is there no leader?", leaderless(story));
     section("Causes", causes(story));
     section("Leaders", leaders(story));
     section("Why each leader stopped leading", changes(story));
@@ -47,16 +48,26 @@ fn blocks(story: &Story) -> Vec<Block> {
     section("Members", members(story));
     section("What the input does not tell", list(&story.missing));
     section("Problems with the input", list(&story.problems));
+    section(
+        "What would settle it",
+        Vec::from_iter((!story.to_settle.is_empty()).then(|| Block::Paragraph(story.to_settle.clone()))),
+    );
     out
 }
 
 fn answer(story: &Story) -> String {
     let broken = story.checks.iter().filter(|check| check.holds == Some(false));
     let mut sentences: Vec<String> = broken.map(|check| format!("Violated: {}.", check.name)).collect();
+    sentences.extend(story.leaderless.iter().map(|leaderless| leaderless.explanation.clone()));
     if let Some(last) = story.leaders.last() {
         let leader = format!("{}{}", name(story, last.leader), in_term(last));
         sentences.push(match story.leaders.len() - 1 {
             _ if !sentences.is_empty() => format!("The last leader was {leader}."),
+            0 if last.ending.is_some() => {
+                let until = last.until.map(|at| time::format(story.axis, at)).unwrap_or_default();
+                let term = last.term.map(|term| format!(" term {term}")).unwrap_or_default();
+                format!("{} led{term} until {until}, and the input shows no later leader.", name(story, last.leader))
+            }
             0 => format!("The input shows one leader, {leader}."),
             1 => format!("The leader changed once. The last leader was {leader}."),
             n => format!("The leader changed {n} times. The last leader was {leader}."),
@@ -105,6 +116,19 @@ fn scope(story: &Story) -> String {
 
 fn endings(story: &Story) -> impl DoubleEndedIterator<Item = (&Leadership, &Ending)> {
     story.leaders.iter().filter_map(|led| Some((led, led.ending.as_ref()?)))
+}
+
+fn leaderless(story: &Story) -> Vec<Block> {
+    let Some(leaderless) = &story.leaderless else { return Vec::new() };
+    let since = time::format(story.axis, leaderless.since);
+    let mut out = vec![Block::Paragraph(format!("The lines show no leader since {since}."))];
+    for fact in leaderless.facts.iter().take(MAX_ROWS) {
+        out.push(Block::Paragraph(fact.text.clone()));
+        out.extend(quote(story, &fact.lines));
+    }
+    out.extend(left_out(leaderless.facts.len().saturating_sub(MAX_ROWS), "more fact"));
+    out.push(Block::Paragraph(format!("Next: {}", leaderless.next)));
+    out
 }
 
 /// The leaderships that each cause ended, the most frequent cause first.

@@ -1,0 +1,85 @@
+//! Tells what an excerpt shows near a change, if no rule of `cause` is sure: a higher term, a stall just before.
+
+use super::cause::{Finding, finding};
+use super::detail::{self, Detail};
+use super::event::{Event, Failure, What};
+use super::scene::{MAX_READ, Scene};
+use super::stamp::SECOND;
+use crate::Cause;
+use crate::time::{duration, of_day};
+
+/// The trouble of a member this long before it came with a higher term is told with it.
+const EARLIER: i64 = 120 * SECOND;
+
+/// The leader says that a member came with a higher term. Only that member's log tells whether it raised it alone.
+pub(super) fn higher_term<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
+    let end = scene.led.own_end.filter(|end| end.what == What::HigherTerm && end.at <= scene.lost + SECOND)?;
+    let (cluster, other) = (scene.cluster, end.peer?);
+    // If the others had elected a leader, the higher term is the result of the change.
+    let replaced = scene.next.is_some_and(|next| match end.term.zip(next.term) {
+        Some((term, won)) => won <= term && (end.detail != Detail::Plain || cluster.members[other].log.is_some()),
+        None => next.from <= end.at,
+    });
+    if replaced || end.detail == Detail::FromLeader {
+        return None;
+    }
+    let own = cluster.before(scene.leader, end.at).take(MAX_READ).take_while(|event| event.last > end.at - EARLIER);
+    let about: Vec<&Event> = own.filter(|event| event.peer == Some(other) && event.at >= scene.led.from).collect();
+    let refusals: Vec<&Event> =
+        about.iter().copied().filter(|event| event.what == What::Heard && event.detail != Detail::Granted).collect();
+    let lagged = |event: &&Event| event.detail == Detail::LogBehind || detail::is_behind(&event.text) == Some(true);
+    let lost = about.iter().copied().filter(|event| matches!(event.what, What::Unreachable | What::Silent));
+    let lost = lost.max_by_key(|event| (event.refused, event.what));
+    let mut before = Vec::from_iter(lost.map(|event| match event.failure {
+        Failure::Closed if event.refused => "had refused connections".to_owned(),
+        _ => "had been out of reach".to_owned(),
+    }));
+    before.extend(refusals.iter().any(lagged).then(|| "lagged behind".to_owned()));
+    before.extend(match refusals.len() {
+        0 => None,
+        1 => Some("was refused a vote once".to_owned()),
+        n => Some(format!("was refused a vote {n} times")),
+    });
+    let (name, them) = (scene.name, cluster.name(other));
+    let term = end.term.map_or("a higher term".to_owned(), |term| format!("the higher term {term}"));
+    let mut story = format!("{them} reached {name} with {term} at {}, and ended its term.", of_day(end.at));
+    if !before.is_empty() {
+        story += &format!(" Before that, {them} {}.", before.join(" and "));
+    }
+    story += &format!(" No line shows whether {them} raised its term alone.");
+    let lines = [lost, refusals.last().copied(), refusals.first().copied(), Some(end)];
+    Some(Finding { suspect: Some(other), ..finding(Cause::Disrupted, false, story, lines) })
+}
+
+/// Adds the stalls that ended just before the change. The leader's stall is the cause, if nothing else is.
+pub(super) fn add<'a>(scene: &Scene<'a>, found: &mut Finding<'a>) {
+    if found.sure || matches!(found.cause, Cause::Transfer | Cause::Shutdown) {
+        return;
+    }
+    let follower = scene.missed.map(|missed| missed.me).or(found.suspect).filter(|&who| who != scene.leader);
+    for stall in [Some(scene.leader), follower].into_iter().flatten().filter_map(|who| scene.stall_of(who)) {
+        let is_sync = stall.what == What::SlowSync;
+        found.sync = found.sync.or(is_sync.then_some(stall));
+        if found.lines.iter().any(|line| std::ptr::eq(*line, stall)) {
+            continue;
+        }
+        found.lines.push(stall);
+        if found.cause == Cause::Paused {
+            continue;
+        }
+        let (name, took) = (scene.cluster.name(stall.me), duration(stall.took));
+        let when = match scene.onset - stall.at {
+            ..=0 => format!("at {}", of_day(stall.at)),
+            earlier => format!("{} before the change", duration(earlier)),
+        };
+        let told = match is_sync {
+            true => format!("A sync of {name} took {took} and ended {when}."),
+            false => format!("{name} sent a heartbeat {took} late, {when}."),
+        };
+        let long = stall.me == scene.leader && stall.took >= scene.cluster.reader.shortest_stall_us;
+        if long && found.cause == Cause::Unknown {
+            found.cause = if is_sync { Cause::SlowDisk } else { Cause::Paused };
+        }
+        found.story = format!("{told} {}", found.story);
+    }
+}

@@ -1,0 +1,366 @@
+//! Answers "Why is there no leader?" for logs that end without one.
+//!
+//! The answer holds for the members whose logs show it. Members without a log may have a leader, and it says so.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::cluster::Cluster;
+use super::detail::Detail;
+use super::draw::{Quotes, lane};
+use super::event::{Event, Failure, What, Who};
+use super::leaders::Led;
+use super::scene::{BEFORE, MAX_READ};
+use super::stamp::SECOND;
+use super::system::System;
+use crate::time::{count, duration, of_day};
+use crate::{At, Fact, Leaderless};
+
+/// A member without a leader says so again within this time: Consul's election timeout is up to 10 s.
+const REPEATS: i64 = 30 * SECOND;
+
+/// The time at the end of a member's log in which it knows no leader.
+pub(super) struct Stretch<'a> {
+    pub who: Who,
+    pub first: &'a Event,
+    /// The last line that shows that it has no leader.
+    pub last: &'a Event,
+    /// It may have found a leader after that line, without a line of its own.
+    pub open: bool,
+}
+
+/// A fact with its weight in the answer, and the step that it calls for.
+struct Found<'a> {
+    who: Who,
+    text: String,
+    lines: Vec<&'a Event>,
+    /// The same as a clause of the answer, and the next step.
+    reason: Option<(Weight, String, String)>,
+}
+
+/// The most telling reason comes last.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Weight {
+    Unanswered,
+    Stalled,
+    Refused,
+    Unreachable,
+    Misconfigured,
+}
+
+pub(super) fn stretch(cluster: &Cluster, who: Who) -> Option<Stretch<'_>> {
+    let (mut first, mut last, mut followed, mut lost) = (None, None::<&Event>, false, None);
+    for event in cluster.before(who, At::MAX) {
+        let had_leader = match event.what {
+            What::Follower => event.leader.is_some(),
+            What::Heard => event.detail == Detail::HasLeader,
+            What::Won | What::Follows | What::Announced | What::Stopping => true,
+            What::Silent | What::LateHeartbeat | What::Configured => true,
+            _ => lost.is_some_and(|at| event.at < at - SECOND),
+        };
+        if had_leader {
+            break;
+        }
+        followed |= event.what == What::Follower && last.is_none() && !cluster.reader.followers_name_leaders;
+        let says = matches!(event.what, What::TimedOut | What::NoLeader | What::NoVoter) || event.what.is_campaign();
+        if says || (last.is_some() && matches!(event.what, What::LostLeader | What::SteppedDown)) {
+            (first, last) = (Some(event), last.or(Some(event)));
+        }
+        // etcd names the lost leader after the lines of its first campaign.
+        lost = lost.or((event.what == What::LostLeader).then_some(event.at));
+        if event.what == What::SteppedDown || (event.what == What::TimedOut && event.leader.is_some()) {
+            break;
+        }
+    }
+    let (last, (_, end)) = (last?, cluster.members[who].log?);
+    Some(Stretch { who, first: first?, last, open: followed || end - last.last > REPEATS })
+}
+
+/// The members that know no leader at the end, and did not only miss the last election.
+pub(super) fn stretches<'a>(cluster: &'a Cluster, last: Option<&Led>) -> Vec<Stretch<'a>> {
+    let all = (0..cluster.members.len()).filter_map(|who| stretch(cluster, who));
+    all.filter(|stretch| last.is_none_or(|led| stretch.last.last >= led.until.unwrap_or(led.from + SECOND))).collect()
+}
+
+pub(super) fn explain(cluster: &Cluster, leaders: &[Led], quotes: &mut Quotes) -> Option<Leaderless> {
+    let ended = leaders.last().map_or(Some(At::MIN), |led| led.until)?;
+    let mut all = stretches(cluster, leaders.last());
+    // One campaign that ends as a follower is what the loser of an election logs.
+    all.retain(|stretch| !stretch.open || leaders.is_empty() || stretch.last.last > stretch.first.at + SECOND);
+    let since = all.iter().map(|stretch| stretch.first.at).min()?.max(ended);
+    let end = |it: &Stretch| cluster.members[it.who].log.filter(|_| !it.open).map_or(it.last.last, |(_, end)| end);
+    let until = all.iter().map(end).max()?.max(since);
+    let system = System::of(cluster);
+    let mut facts = Vec::new();
+    for stretch in &all {
+        let own: Vec<&Event> = cluster.since(stretch.who, stretch.first.at).collect();
+        let (voters, broken) = (voters(cluster, stretch, &own), unreachable(cluster, stretch.who, since));
+        facts.push(campaigns(cluster, stretch, &own));
+        facts.extend(connections(cluster, stretch.who, &broken, voters.as_ref(), &system));
+        facts.extend(troubles(cluster, stretch.who, since, &system));
+        facts.extend(votes(cluster, stretch.who, &own, voters.as_ref(), &broken));
+    }
+    facts.extend(refusals(cluster, since));
+    let main = facts.iter().rev().filter_map(|fact| Some((fact.who, fact.reason.as_ref()?))).max_by_key(|(_, it)| it.0);
+    let told = all.iter().find(|stretch| main.is_some_and(|(who, _)| who == stretch.who)).unwrap_or(&all[0]);
+    let length =
+        if until > since { format!("for {}", duration(until - since)) } else { format!("at {}", of_day(since)) };
+    let mut explanation = format!("No leader {length}: {}", facts.iter().find(|fact| fact.who == told.who)?.text);
+    if let Some((_, (_, clause, _))) = main {
+        explanation = format!("{}, and {clause}.", explanation.trim_end_matches('.'));
+    }
+    let is_down = |who: Who| {
+        let refuses = |it: &Stretch| unreachable(cluster, it.who, since).get(&who).is_some_and(|line| line.refused);
+        all.iter().any(refuses) || cluster.before(who, At::MAX).next().is_some_and(|it| it.what == What::Stopping)
+    };
+    let others = (0..cluster.members.len()).filter(|&who| all.iter().all(|it| it.who != who) && !is_down(who)).count();
+    if all.iter().all(|stretch| stretch.open) {
+        explanation += " The later lines do not tell whether it found one.";
+    } else if 2 * others > cluster.members.len() || cluster.members.len() == 1 {
+        let name = cluster.name(told.who);
+        explanation += &format!(" {name} knows no leader when its log ends; the others may have one.");
+    }
+    let next = main.map_or_else(|| system.ask(), |(_, (_, _, next))| next.clone());
+    let facts = facts.into_iter().map(|it| Fact { lane: lane(it.who), text: it.text, lines: quotes.all(it.lines) });
+    Some(Leaderless { since, explanation, facts: facts.collect(), next })
+}
+
+fn times(n: usize) -> String {
+    if n == 1 { "once".to_owned() } else { format!("{n} times") }
+}
+
+fn campaigns<'a>(cluster: &Cluster, stretch: &Stretch<'a>, own: &[&'a Event]) -> Found<'a> {
+    let of = |what: What| own.iter().copied().filter(move |event| event.what == what);
+    let lost = own
+        .iter()
+        .copied()
+        .find(|event| matches!(event.what, What::LostLeader | What::TimedOut) && event.leader.is_some());
+    let mut clauses = Vec::from_iter(lost.and_then(|event| match event.leader? {
+        leader if leader == stretch.who => None,
+        leader => Some(format!("lost its leader {} at {}", cluster.name(leader), of_day(event.at))),
+    }));
+    let (asked, stood) = (of(What::PreCandidate).count(), of(What::Candidate).count());
+    clauses.extend((asked > 0).then(|| format!("asked for pre-votes {}", times(asked))));
+    let terms = || of(What::Candidate).filter_map(|event| event.term);
+    clauses.extend(match (terms().min(), terms().max()) {
+        (Some(low), Some(high)) if low < high => Some(format!("stood in terms {low} to {high}")),
+        (Some(term), _) => Some(format!("stood in term {term}")),
+        _ => (stood > 0).then(|| format!("stood for election {}", times(stood))),
+    });
+    if asked + stood == 0 {
+        let complaints = of(What::NoLeader).map(|event| event.count as usize).sum();
+        clauses.push(match of(What::TimedOut).count() {
+            0 if complaints == 0 => "timed out".to_owned(),
+            0 => format!("logged {} that it has no leader", times(complaints)),
+            n => format!("started {}", count(n, "election")),
+        });
+    }
+    let text = format!("{} {}.", cluster.name(stretch.who), clauses.join(" and "));
+    Found {
+        who: stretch.who,
+        text,
+        lines: [stretch.first, stretch.last].into_iter().chain(lost).collect(),
+        reason: None,
+    }
+}
+
+/// A candidate asks every voter. Without those lines, its latest list tells.
+fn voters(cluster: &Cluster, stretch: &Stretch, own: &[&Event]) -> Option<BTreeSet<Who>> {
+    let asked = |events: &[&Event]| {
+        let peers = events.iter().filter(|event| event.what == What::Asked).filter_map(|event| event.peer);
+        BTreeSet::from_iter(peers.chain([stretch.who]))
+    };
+    // The log may end within the last round.
+    let whole = own.iter().rposition(|event| event.what != What::Asked).map(|end| asked(&own[..end]));
+    let listed = || cluster.before(stretch.who, At::MAX).take(MAX_READ).find(|event| !event.voters.is_empty());
+    whole.filter(|voters| voters.len() > 1).or_else(|| Some(listed()?.voters.iter().copied().collect()))
+}
+
+/// The most telling error of each peer that `who` has not reached since.
+fn unreachable(cluster: &Cluster, who: Who, since: At) -> BTreeMap<Who, &Event> {
+    let mut broken = BTreeMap::<Who, &Event>::new();
+    for event in cluster.since(who, since - 2 * BEFORE).filter(|event| event.last >= since - BEFORE) {
+        let Some(peer) = event.peer else { continue };
+        let known = broken.get(&peer).copied();
+        // Members of two clusters connect, and then drop each message.
+        let lasting = known.is_some_and(|known| known.failure == Failure::ClusterId);
+        let vague = event.failure == Failure::Other || (event.failure == Failure::Closed && !event.refused);
+        match event.what {
+            _ if lasting => {}
+            What::Unreachable if known.is_none() || !vague => _ = broken.insert(peer, event),
+            What::Reached | What::GotVote | What::GotPreVote | What::Refused => _ = broken.remove(&peer),
+            _ => {}
+        }
+    }
+    broken
+}
+
+fn connections<'a>(
+    cluster: &Cluster,
+    who: Who,
+    broken: &BTreeMap<Who, &'a Event>,
+    voters: Option<&BTreeSet<Who>>,
+    system: &System,
+) -> Vec<Found<'a>> {
+    let mut kinds = BTreeMap::<_, Vec<(Who, &Event)>>::new();
+    broken.iter().for_each(|(&peer, &line)| kinds.entry((line.failure, line.refused)).or_default().push((peer, line)));
+    let mut kinds: Vec<_> = kinds.into_iter().collect();
+    kinds.sort_by_key(|(_, peers)| Reverse(peers.len()));
+    let found = |((failure, refused), peers): ((Failure, bool), Vec<(Who, &'a Event)>)| {
+        let (name, names) = (cluster.name(who), cluster.names(peers.iter().map(|&(peer, _)| peer)));
+        let all = voters.is_some_and(|voters| voters.iter().all(|v| *v == who || peers.iter().any(|it| it.0 == *v)));
+        let both = all && peers.len() == 2 && voters.is_some_and(|voters| voters.len() == 3);
+        let (them, s) = (if both { "both other voters" } else { &names }, if peers.len() == 1 { "s" } else { "" });
+        let (error, clause) = match failure {
+            Failure::Closed if refused => ("the connection is refused", format!("{them} refuse{s} its connections")),
+            Failure::Closed => ("the connection is closed", format!("{them} close{s} its connections")),
+            Failure::TimedOut => ("a timeout, or no route", format!("its connections to {them} get no answer")),
+            Failure::Name => ("the name does not resolve", format!("it cannot resolve the name of {them}")),
+            Failure::Certificate => {
+                ("TLS fails on a certificate", format!("its TLS with {them} fails on a certificate"))
+            }
+            Failure::ClusterId => ("the cluster ids differ", format!("its cluster id is not that of {them}")),
+            Failure::Other => ("the connection fails", format!("it cannot reach {them}")),
+        };
+        let weight = match failure {
+            Failure::Name | Failure::Certificate | Failure::ClusterId => Weight::Misconfigured,
+            Failure::Closed | Failure::TimedOut => Weight::Unreachable,
+            Failure::Other => Weight::Stalled,
+        };
+        let reason = Some((weight, clause, system.mend(failure, refused, name, &names)));
+        let lines = peers.into_iter().map(|(_, line)| line).collect();
+        Found { who, text: format!("{name} cannot reach {names}: {error}."), lines, reason }
+    };
+    kinds.into_iter().map(found).collect()
+}
+
+/// The first line of each other kind that keeps a member from winning.
+fn troubles<'a>(cluster: &'a Cluster, who: Who, since: At, system: &System) -> Vec<Found<'a>> {
+    let (name, mut seen) = (cluster.name(who), BTreeSet::new());
+    let found = |event: &'a Event| {
+        let (weight, clause, next) = match (event.what, event.failure) {
+            (What::Rejected, Failure::ClusterId) => (
+                Weight::Misconfigured,
+                "rejects requests with another cluster id".to_owned(),
+                system.mend(Failure::ClusterId, false, name, "the others"),
+            ),
+            (What::Rejected, Failure::Certificate) => (
+                Weight::Refused,
+                "rejects connections of peers or clients, whose TLS fails on a certificate".to_owned(),
+                system.mend(Failure::Certificate, false, name, "the others"),
+            ),
+            (What::NoVoter, _) => (
+                Weight::Misconfigured,
+                "does not stand, because it is not among the voters that it knows".to_owned(),
+                format!("Check that {name} has joined the others, and that the cluster was bootstrapped."),
+            ),
+            (What::LowerTerm, _) if event.detail == Detail::FromLeader && event.at >= since => {
+                let leader = cluster.name(event.peer?);
+                let next =
+                    format!("Find why the messages of {leader} came late, or why those of {name} do not reach it.");
+                (Weight::Refused, format!("ignores {leader}, which still sends as the leader of a lower term"), next)
+            }
+            (What::SlowSync, _) => (
+                Weight::Stalled,
+                format!("waited {} for a sync of its disk", duration(event.took)),
+                format!("Look at {} on the host of {name}.", system.disk),
+            ),
+            _ => return None,
+        };
+        let (text, reason) = (format!("{name} {clause}."), Some((weight, format!("it {clause}"), next)));
+        seen.insert((event.what, event.failure)).then(|| Found { who, text, lines: vec![event], reason })
+    };
+    cluster.since(who, At::MIN).filter(|event| event.last >= since - BEFORE).filter_map(found).collect()
+}
+
+/// How many votes the last whole round lacked.
+fn votes<'a>(
+    cluster: &Cluster,
+    who: Who,
+    own: &[&'a Event],
+    voters: Option<&BTreeSet<Who>>,
+    broken: &BTreeMap<Who, &Event>,
+) -> Option<Found<'a>> {
+    let name = cluster.name(who);
+    let found = |got: usize, needed: usize, of: String, lines, reason| {
+        let text = format!(
+            "{name} needs {}{of} and has {got}, so it lacks {}.",
+            count(needed, "vote"),
+            needed.checked_sub(got)?
+        );
+        (got < needed).then_some(Found { who, text, lines, reason })
+    };
+    if let Some(&tally) = own.iter().rfind(|event| event.what == What::Tally) {
+        return found(tally.votes.0.into(), tally.votes.1.into(), String::new(), vec![tally], None);
+    }
+    let voters = voters.filter(|voters| voters.contains(&who))?;
+    let (needed, of) = (voters.len() / 2 + 1, format!(" of {}", voters.len()));
+    let rounds: Vec<&[&Event]> = own.chunk_by(|_, next| !next.what.is_campaign()).collect();
+    let round = rounds.iter().rev().skip(1).find(|round| round.iter().any(|event| event.what == What::Asked));
+    let Some(round) = round else {
+        let reachable = voters.iter().filter(|voter| !broken.contains_key(voter)).count();
+        let text = format!(
+            "{name} needs {}{of} and can get at most {reachable}, so it lacks {} or more.",
+            count(needed, "vote"),
+            needed.checked_sub(reachable).filter(|&lacking| lacking > 0)?
+        );
+        return Some(Found { who, text, lines: Vec::new(), reason: None });
+    };
+    let peers = |test: fn(What) -> bool, events: &[&Event]| {
+        BTreeSet::from_iter(events.iter().filter(|event| test(event.what)).filter_map(|event| event.peer).chain([who]))
+    };
+    let granted = peers(|what| matches!(what, What::GotVote | What::GotPreVote), round);
+    let answered = peers(|what| matches!(what, What::GotVote | What::GotPreVote | What::Refused), own);
+    let silent = cluster.names(voters.difference(&answered).copied());
+    let next = format!("Check that {silent} run, and that {name} reaches their peer port.");
+    let next = if voters.difference(&answered).count() == 1 {
+        next.replace(" run,", " runs,").replace("their", "its")
+    } else {
+        next
+    };
+    let reason = (!silent.is_empty()).then(|| (Weight::Unanswered, format!("it logged no answer of {silent}"), next));
+    let lines = round.iter().copied().filter(|event| event.what == What::Asked).collect();
+    found(granted.len(), needed, of, lines, reason)
+}
+
+/// The refusals, by voter, candidate and reason. Only the voter logs its reason.
+fn refusals(cluster: &Cluster, since: At) -> Vec<Found<'_>> {
+    let mut all = BTreeMap::<(Who, Who, Detail), Vec<&Event>>::new();
+    for event in cluster.events.iter().filter(|event| event.at >= since && event.detail != Detail::Granted) {
+        match (event.what, event.peer) {
+            (What::Heard, Some(candidate)) => all.entry((event.me, candidate, event.detail)).or_default().push(event),
+            (What::Refused, Some(voter)) => all.entry((voter, event.me, Detail::Plain)).or_default().push(event),
+            _ => {}
+        }
+    }
+    let reasoned: BTreeSet<_> = all.keys().filter(|key| key.2 != Detail::Plain).map(|key| (key.0, key.1)).collect();
+    all.retain(|key, _| key.2 != Detail::Plain || !reasoned.contains(&(key.0, key.1)));
+    let found = |((voter, who, detail), lines): ((Who, Who, Detail), Vec<_>)| {
+        let (voter, name) = (cluster.name(voter), cluster.name(who));
+        let (why, next) = match detail {
+            Detail::HasLeader => (
+                ", because it still had a leader".to_owned(),
+                format!("Find why {name} does not hear the leader of {voter}."),
+            ),
+            Detail::LogBehind => (
+                format!(", because the log of {name} is behind"),
+                format!("{name} cannot get that vote. Find why {voter}, which has the newer log, does not win."),
+            ),
+            Detail::VoteGiven => (
+                ", because it had given its vote".to_owned(),
+                "The votes split. Compare the election timeout with the delays of disks and network.".to_owned(),
+            ),
+            Detail::Stranger => (
+                format!(", because {name} is not among its voters"),
+                format!("Compare the lists of members on {name} and on {voter}."),
+            ),
+            Detail::Plain | Detail::AsLeader | Detail::FromLeader | Detail::Granted => {
+                (String::new(), format!("Look in the log of {voter} for its reason."))
+            }
+        };
+        let clause = format!("{voter} refused {name} {}{why}", times(lines.len()));
+        let lines = lines.first().into_iter().chain(lines.last()).copied().collect();
+        Found { who, text: format!("{clause}."), lines, reason: Some((Weight::Refused, clause, next)) }
+    };
+    all.into_iter().take(MAX_READ).map(found).collect()
+}

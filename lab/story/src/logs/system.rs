@@ -1,0 +1,85 @@
+//! Knows the words and commands of each product, so that advice fits the one at hand.
+//!
+//! Consul, Nomad and Vault share one reader. The modules in their lines tell them apart.
+
+use super::cluster::Cluster;
+use super::event::Failure;
+use super::scene::MAX_READ;
+
+/// The parts of advice that depend on the product.
+pub(super) struct System {
+    /// The command that shows the members and their leader.
+    status: Option<&'static str>,
+    /// The places that show the latency of the disk.
+    pub disk: String,
+    /// The usual askers of a transfer.
+    pub transfers: &'static str,
+    /// The usual removers of a member.
+    pub removes: &'static str,
+}
+
+/// A reader's format, words that only this product's lines hold, its command, and the prefix of its metrics.
+const PRODUCTS: [(&str, &[&str], &str, &str); 6] = [
+    ("etcd log", &["module=raft"], "docker node ls", ""),
+    ("etcd log", &[""], "etcdctl endpoint status --cluster -w table", ""),
+    ("hashicorp/raft log", &["storage.raft", " core: "], "vault operator raft list-peers", "vault."),
+    ("hashicorp/raft log", &["nomad", ":4647"], "nomad operator raft list-peers -stale", "nomad."),
+    ("hashicorp/raft log", &["agent.server", "consul", ":8300"], "consul operator raft list-peers -stale", "consul."),
+    ("Quorumscope node log", &[""], "quorumscope watch", ""),
+];
+
+impl System {
+    pub fn of(cluster: &Cluster) -> Self {
+        let has = |word: &&str| cluster.events.iter().take(MAX_READ).any(|event| event.text.contains(word));
+        let product =
+            PRODUCTS.iter().find(|(format, words, ..)| *format == cluster.reader.format && words.iter().any(has));
+        let (status, prefix) = (product.map(|product| product.2), product.map_or("", |product| product.3));
+        let (is_etcd, is_swarm) = (status == Some(PRODUCTS[1].2), status == Some(PRODUCTS[0].2));
+        let metric = cluster.reader.disk_metric;
+        Self {
+            status,
+            disk: if is_swarm || metric.is_empty() {
+                "iostat".to_owned()
+            } else {
+                format!("{prefix}{metric} and iostat")
+            },
+            transfers: if is_etcd { "a tool for upgrades or defragmentation" } else { "a tool for upgrades" },
+            removes: if prefix.is_empty() {
+                "an operator or an autoscaler"
+            } else {
+                "an operator, an autoscaler or autopilot"
+            },
+        }
+    }
+
+    /// Asks the running cluster for its leader.
+    pub fn ask(&self) -> String {
+        match self.status {
+            Some(command) => format!("Run `{command}` to see which members answer, and which one leads now."),
+            None => "Ask each member for its state, to see which one leads now.".to_owned(),
+        }
+    }
+
+    /// The step that mends the connections of `name` to `peers`.
+    pub fn mend(&self, failure: Failure, refused: bool, name: &str, peers: &str) -> String {
+        match failure {
+            Failure::Closed if refused => {
+                format!(
+                    "Start {peers}. If a process runs there, check that it listens on the address that {name} dials."
+                )
+            }
+            Failure::Closed | Failure::Other => format!("Look in the logs of {peers} for restarts and for TLS errors."),
+            Failure::TimedOut => format!(
+                "Check that the hosts of {peers} are up, and the routes and firewall rules from {name} to the peer port."
+            ),
+            Failure::Name => format!("Check the DNS records of {peers}, and the resolver of {name}."),
+            Failure::Certificate => {
+                format!("Check the dates, the names and the authority of the certificates of {name} and {peers}.")
+            }
+            Failure::ClusterId => format!(
+                "{name} and {peers} were bootstrapped as different clusters. Find the side whose data is to stay, and \
+                 add the other again with an empty data directory."
+            ),
+        }
+    }
+}
