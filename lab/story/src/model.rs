@@ -28,6 +28,12 @@ pub struct Story {
     /// Why there is no leader, if the input ends without one.
     #[serde(default)]
     pub leaderless: Option<Leaderless>,
+    /// The group that this story tells of, if the servers run several and each elects its own leader. Empty otherwise.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub group: String,
+    /// The stories of the other groups. Each has its own lanes, files and lines, and no marks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_groups: Vec<Story>,
     /// States and operations that last, in the order of their starts.
     pub spans: Vec<Span>,
     /// Events, in order.
@@ -198,6 +204,8 @@ pub enum Cause {
     QuorumLost,
     /// Another member came back with a higher term.
     Disrupted,
+    /// A member joined or left the quorum, and this server then always elects again.
+    QuorumChanged,
     /// A clock jumped.
     Clock,
     /// The input does not tell.
@@ -218,6 +226,7 @@ impl Cause {
             Self::ConfigurationChange => "configuration change",
             Self::QuorumLost => "quorum lost",
             Self::Disrupted => "higher term",
+            Self::QuorumChanged => "quorum changed",
             Self::Clock => "clock",
             Self::Unknown => "unknown",
         }

@@ -67,6 +67,7 @@ fn absorb(whole: &mut Story, mut part: Story) {
     if whole.to_settle.is_empty() {
         whole.to_settle = part.to_settle;
     }
+    whole.other_groups.extend(part.other_groups);
     whole.spans.extend(part.spans);
     whole.marks.extend(part.marks);
     whole.arrows.extend(part.arrows);

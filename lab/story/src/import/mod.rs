@@ -17,7 +17,7 @@ mod history;
 mod itf;
 mod jepsen;
 mod linearizability;
-mod merge;
+pub(crate) mod merge;
 mod otlp;
 mod own_trace;
 mod porcupine;

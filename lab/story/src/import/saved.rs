@@ -12,11 +12,16 @@ use super::reader::Document;
 pub(crate) fn read(document: &Document) -> Result<Story, String> {
     let refuse = |why: &str| format!("{} is a damaged story ({why}); save it again.", document.name);
     let mut story: Story = serde_json::from_str(&document.text).map_err(|error| refuse(&error.to_string()))?;
+    check(&mut story).map_err(refuse)?;
+    Ok(story)
+}
+
+fn check(story: &mut Story) -> Result<(), &'static str> {
     let (lanes, lines) = (story.lanes.len(), story.lines.len());
     let (mut has_lanes, mut has_lines, mut has_times) = (true, true, true);
-    merge::each_lane(&mut story, |lane| has_lanes &= (lane.0 as usize) < lanes);
-    merge::each_line(&mut story, |line| has_lines &= (line.0 as usize) < lines);
-    merge::each_time(&mut story, |at| has_times &= (-MAX_AT..=MAX_AT).contains(at));
+    merge::each_lane(story, |lane| has_lanes &= (lane.0 as usize) < lanes);
+    merge::each_line(story, |line| has_lines &= (line.0 as usize) < lines);
+    merge::each_time(story, |at| has_times &= (-MAX_AT..=MAX_AT).contains(at));
     let mut offsets = story.lanes.iter().filter_map(|lane| lane.clock).flat_map(|it| [it.ahead_us, it.uncertainty_us]);
     has_times &= offsets.all(|offset| (-MAX_AT..=MAX_AT).contains(&offset));
     let faults = [
@@ -30,10 +35,10 @@ pub(crate) fn read(document: &Document) -> Result<Story, String> {
         (story.begin > story.end, "it ends before it begins"),
     ];
     if let Some((_, why)) = faults.iter().find(|(is_there, _)| *is_there) {
-        return Err(refuse(why));
+        return Err(why);
     }
-    merge::sort(&mut story);
-    Ok(story)
+    merge::sort(story);
+    story.other_groups.iter_mut().try_for_each(check)
 }
 
 /// Refuses a saved story that shares a member with another story. Together they would show members and terms twice.

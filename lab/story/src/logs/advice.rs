@@ -14,6 +14,10 @@ pub(super) fn advice(scene: &Scene, found: &Finding, system: &System) -> String 
     let rest = scene.log_end().filter(|_| !found.sure && !scene.cluster.mixed);
     let rest = rest.map(|end| format!("The log of {name} ends at {}; add the rest, if there is any. ", of_day(end)));
     let initialised = found.lines.iter().any(|line| line.what == What::Initialised);
+    let is_open = found.cause == Cause::Unknown && (scene.cluster.mixed || !scene.has_log());
+    if let Some(own) = scene.cluster.reader.server.filter(|_| !is_open).and_then(|it| (it.advice)(found.cause, name)) {
+        return rest.unwrap_or_default() + &own;
+    }
     let advice = match found.cause {
         Cause::ProcessEnded => format!(
             "On the host of {name}, look for an out-of-memory kill (journalctl -k), a failed health check, a panic or \
@@ -43,6 +47,7 @@ pub(super) fn advice(scene: &Scene, found: &Finding, system: &System) -> String 
         Cause::Disrupted => {
             format!("Look at {suspect}: find why it did not hear the leader. A restart, a stall and a cut fit.")
         }
+        Cause::QuorumChanged => "Read the log of the member that was outside the quorum.".to_owned(),
         Cause::Clock => format!("Look at the time service of {name}, and for a suspended or migrated virtual machine."),
         Cause::Unknown if scene.cluster.mixed => "Give each member a file of its own.".to_owned(),
         Cause::Unknown if !scene.has_log() => format!("Add the log of {name} for this time."),

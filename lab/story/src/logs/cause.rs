@@ -45,7 +45,9 @@ pub(super) fn finding<'a>(
 
 /// `lease` is the shortest silence that any leader has logged.
 pub(super) fn explain<'a>(scene: &Scene<'a>, lease: Option<i64>) -> Finding<'a> {
-    let found = ordered(scene)
+    let own = scene.cluster.reader.server.map(|server| super::servers::explain(server, scene));
+    let found = own
+        .or_else(|| ordered(scene))
         .or_else(|| initialised(scene))
         .or_else(|| transfer(scene))
         .or_else(|| slow_disk(scene))

@@ -239,7 +239,13 @@ fn label(members: &mut [Member], gathered: &Gathered, lanes: &BTreeMap<usize, Wh
         // One file is named after the incident, and one of several after its member.
         let (tag, file) = (hint.filter(|_| tagged.contains(&n)), hint.filter(|_| story.files.len() > 1));
         let choices = [Some(lane.name.as_str()), tag, host, address, file, short, lane.address.as_deref()];
-        let name = choices.into_iter().flatten().find(|name| !name.is_empty()).unwrap_or("the writer");
+        let (label, id) = (Some(lane.name.as_str()), lane.id.as_deref());
+        let own = match lanes.keys().next().and_then(|&n| READERS[gathered.sources[n].reader].server) {
+            Some(server) if server.named_by_files => [tag.or(file), id],
+            Some(_) => [label, id],
+            None => [None, None],
+        };
+        let name = own.into_iter().chain(choices).flatten().find(|name| !name.is_empty()).unwrap_or("the writer");
         // A member that replaces another often takes its name.
         let name = if taken.contains(name) { format!("{name} ({})", n + 1) } else { name.to_owned() };
         if lane.id.is_none() && lane.address.is_none() {
@@ -266,7 +272,7 @@ fn host(address: &str) -> Option<String> {
 fn drop_duplicates(cluster: &mut Cluster, sources: &[Source], lanes: &BTreeMap<usize, Who>, story: &mut Story) {
     let (mut seen, mut twice, mut overlapping) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
     cluster.events.retain(|event| {
-        let key = (event.me, event.what, event.peer, event.term, event.failure, event.voters.clone());
+        let key = (event.me, event.group, event.what, event.peer, event.term, event.failure, event.voters.clone());
         let first = seen.entry(key).or_insert((event.source, event.last));
         if first.0 == event.source || event.at > first.1 || event.what == What::ClockJump {
             *first = (event.source, event.last);

@@ -180,6 +180,7 @@ fn sentence(cluster: &Cluster, event: &Event) -> Option<(MarkKind, String)> {
         What::SnapshotSaved => (MarkKind::Snapshot, format!("{me} saved a snapshot.")),
         What::SnapshotSent => (MarkKind::Snapshot, format!("{me} sent a snapshot to {peer}.")),
         What::SnapshotInstalled => (MarkKind::Snapshot, format!("{me} installed a snapshot.")),
+        What::Sign(sign) => return sign.sentence(event, me, peer),
         What::Names | What::Joined | What::Replayed | What::Initialised | What::TransferBegun => return None,
         What::Follower | What::Follows | What::HigherTerm | What::StopsSending => return None,
         What::Campaign | What::PreVoteWon | What::Asked | What::GotVote | What::Leads => return None,

@@ -23,6 +23,7 @@ pub(super) const READER: Reader = Reader {
     logs_handovers: true,
     without_votes: "The logs hold no votes. etcd writes them at the level info.",
     disk_metric: "etcd_disk_wal_fsync_duration_seconds",
+    server: None,
 };
 
 const ME: (&str, &str) = ("local-member-id", "<me>");

@@ -1,6 +1,7 @@
 //! The meanings of log lines. They are the same for every server, and all code after the tables reads only them.
 
 use super::detail::Detail;
+use super::servers::Sign;
 use super::stamp::SECOND;
 use crate::At;
 
@@ -109,6 +110,8 @@ pub(super) enum What {
     SnapshotSent,
     /// It has installed a snapshot at `index`.
     SnapshotInstalled,
+    /// A meaning that only some servers have.
+    Sign(Sign),
 }
 
 /// The importance of an event to a story.
@@ -134,6 +137,7 @@ impl What {
             Self::NoLeader | Self::LowerTerm | Self::Rejected => Some(MAX_FOLD),
             // One line for each follower.
             Self::LateHeartbeat => Some(SECOND / 100),
+            Self::Sign(sign) => sign.folds_for(),
             _ => None,
         }
     }
@@ -151,6 +155,7 @@ impl What {
             | Self::SlowSync
             | Self::Heard
             | Self::StopsSending => Worth::Evidence,
+            Self::Sign(sign) => sign.worth(),
             _ => Worth::Plot,
         }
     }
@@ -188,14 +193,16 @@ impl Failure {
     /// Reads the text of a network error. Go writes the first letter in lower case, and Rust in upper case.
     pub fn of(error: &str) -> Self {
         let has = |words: &[&str]| words.iter().any(|word| error.contains(word));
-        if has(&["ID mismatch"]) {
+        if has(&["ID mismatch", "wrong cluster", "set IDs do not match", "set names do not match", "cluster name"]) {
             Self::ClusterId
-        } else if has(&["certificate"]) {
+        } else if has(&["certificate", "SSLHandshake"]) {
             Self::Certificate
-        } else if has(&["no such host", "lookup "]) {
+        } else if has(&["no such host", "lookup ", "UnknownHost", "HostNotFound", "Could not find address"]) {
             Self::Name
         } else if has(&[
-            "connection refused",
+            "onnection refused",
+            "by peer",
+            "onnection_closed",
             "actively refused",
             "EOF",
             "onnection reset",
@@ -203,7 +210,16 @@ impl Failure {
             "it closed the connection",
         ]) {
             Self::Closed
-        } else if has(&["timeout", "timed out", "no route to host", "unreachable", "deadline exceeded", "no ping"]) {
+        } else if has(&[
+            "timeout",
+            "timed out",
+            "o route to host",
+            "unreachable",
+            "deadline exceeded",
+            "no ping",
+            "inactivity probe",
+            "time limit",
+        ]) {
             Self::TimedOut
         } else {
             Self::Other
@@ -243,6 +259,8 @@ pub(super) struct Event {
     pub detail: Detail,
     /// The votes that it got, and those that it needs.
     pub votes: (u8, u8),
+    /// The group, if the server runs several. A line about the whole server has 0.
+    pub group: u16,
     pub source: usize,
     pub number: u64,
     pub text: Box<str>,
@@ -278,6 +296,7 @@ impl Event {
             refused: false,
             detail: Detail::Plain,
             votes: (0, 0),
+            group: 0,
             source: 0,
             number: 0,
             text: Box::default(),

@@ -246,7 +246,7 @@ impl Gathered {
     /// Adds an event to a like one, if it can.
     fn fold(&mut self, event: &Event) -> bool {
         let Some(length) = event.what.folds_for() else { return false };
-        let kind = |event: &Event| (event.what, event.peer, event.failure, event.refused, event.detail);
+        let kind = |event: &Event| (event.what, event.peer, event.failure, event.refused, event.detail, event.group);
         let alike = |other: &Event| kind(other) == kind(event);
         let open = &mut self.sources[event.source].open;
         let Some(position) = open.iter().position(|&n| alike(&self.events[n])) else { return false };

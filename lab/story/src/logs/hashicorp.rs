@@ -26,6 +26,7 @@ pub(super) const READER: Reader = Reader {
     logs_handovers: false,
     without_votes: "The logs hold no votes. hashicorp/raft writes them only at the level DEBUG.",
     disk_metric: "raft.leader.dispatchLog",
+    server: None,
 };
 
 const TERM: (&str, &str) = ("term", "<term>");

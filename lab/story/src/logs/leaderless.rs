@@ -73,7 +73,9 @@ pub(super) fn stretch(cluster: &Cluster, who: Who) -> Option<Stretch<'_>> {
         }
     }
     let (last, (_, end)) = (last?, cluster.members[who].log?);
-    Some(Stretch { who, first: first?, last, open: followed || end - last.last > REPEATS })
+    let first = first?;
+    let brief = cluster.reader.server.is_some_and(|server| last.last - first.at < server.elects_within_us);
+    Some(Stretch { who, first, last, open: followed || brief || end - last.last > REPEATS })
 }
 
 /// The members that know no leader at the end, and did not only miss the last election.

@@ -10,6 +10,7 @@ use super::detail::Detail;
 use super::event::{Event, Failure, What, Who};
 use super::leaderless;
 use super::scene::{BEFORE, MAX_READ};
+use super::servers::Sign;
 use super::stamp::SECOND;
 use crate::At;
 
@@ -114,13 +115,13 @@ fn numbered(cluster: &Cluster) -> Vec<Led<'_>> {
         // A member that has just started learns of a leader that may be old.
         let new =
             || cluster.before(event.me, event.at).take(8).any(|e| e.what == What::Voted || e.what == What::LostLeader);
-        led.won |= event.what == What::Won || new();
+        led.won |= event.what == What::Won || (cluster.reader.server.is_none() && new());
     }
     for event in &cluster.events {
         let shown = match event.what {
             What::TimedOut | What::LostLeader => event.leader.zip(event.was),
             What::Follows | What::TakesOver => event.peer.zip(event.was),
-            What::HandsOver | What::SteppedDown => event.was.map(|term| (event.me, term)),
+            What::HandsOver | What::SteppedDown | What::Sign(Sign::Leading) => event.was.map(|term| (event.me, term)),
             _ if event.detail == Detail::FromLeader => event.peer.zip(event.term),
             _ => None,
         };
@@ -142,6 +143,7 @@ fn add_unnumbered<'a>(cluster: &Cluster, event: &'a Event, all: &mut Vec<Led<'a>
         What::Heard | What::Follower | What::Announced => event.leader,
         What::Won if event.term.is_none() => Some(event.me),
         What::Silent | What::SteppedDown | What::LateHeartbeat | What::Configured => Some(event.me),
+        What::Sign(Sign::Leading) => Some(event.me),
         _ => None,
     };
     let Some(leader) = leader else { return };

@@ -9,6 +9,7 @@ use super::frame::{End, Frame, Framed};
 use super::gather::{Gathered, MAX_MEMBERS};
 use super::paste::{self, Cleaner};
 use super::record;
+use super::servers::{self, Memory};
 use super::stamp::SECOND;
 use super::table::Table;
 use super::wrapper::{self, Parsed, Piece};
@@ -24,6 +25,7 @@ const ASSUMED: At = 962_409_600 * SECOND;
 pub(super) struct Lines {
     tables: [Table; READERS.len()],
     pub gathered: Gathered,
+    pub memory: Memory,
     /// The time of the latest record.
     near: Option<At>,
     /// Some lines have no year, and no other line told it.
@@ -45,6 +47,8 @@ struct File {
     backwards: i64,
     latest: Option<At>,
     highest_term: u64,
+    /// The latest line whose reason is on the next line.
+    failure: Option<u64>,
     truncated: Count,
     unread: Count,
     arranged: Arranged,
@@ -73,6 +77,7 @@ impl Default for Lines {
         Self {
             tables: READERS.map(Table::new),
             gathered: Gathered::default(),
+            memory: Memory::default(),
             near: None,
             assumed: false,
             file: File::default(),
@@ -161,12 +166,17 @@ impl Lines {
     /// Reads a record, or counts it as left out.
     fn parse<'a>(&mut self, held: &'a Held) -> Option<Parsed<'a>> {
         let text = &held.piece.text;
+        if let Some(failure) = self.file.failure.take_if(|failure| *failure < held.number) {
+            self.memory.note_reason(self.file.index, failure, text);
+        }
         let mut parsed = held.piece.parse(&self.tables, self.near);
         if parsed.is_none() && self.near.is_none() {
             parsed = held.piece.parse(&self.tables, Some(ASSUMED));
             self.assumed |= parsed.as_ref().is_some_and(|parsed| parsed.reader.is_some());
         }
-        if let Some(parsed) = &parsed {
+        if parsed.as_ref().is_none_or(|parsed| parsed.reader.is_none()) && servers::is_stack_trace(text) {
+            return None;
+        } else if let Some(parsed) = &parsed {
             self.near = parsed.reader.map(|_| parsed.record.stamp.at).or(self.near);
         } else if (held.end != End::Cut && !text.ends_with('}') && record::begins_as_json(text))
             || (held.end == End::File && held.number > 1 && text.starts_with("20"))
@@ -221,6 +231,7 @@ impl Lines {
                 !cut_term && record.text.matches('"').count() % 2 == 0 && (!named || port || id)
             }
         };
+        self.file.failure = said.as_ref().is_some_and(|said| servers::awaits_reason(record, said)).then_some(number);
         self.file.highest_term = self.file.highest_term.max(term.unwrap_or(0));
         if !whole {
             self.file.truncated.add(number);
@@ -234,8 +245,11 @@ impl Lines {
         }
     }
 
-    fn add(&mut self, Parsed { reader, record, said, .. }: Parsed, number: u64, section: usize) {
+    fn add(&mut self, Parsed { reader, record, mut said, .. }: Parsed, number: u64, section: usize) {
         let Some(reader) = reader else { return };
+        if let Some((said, server)) = said.as_mut().zip(READERS[reader].server) {
+            (server.amend)(&mut self.memory, &record, said);
+        }
         self.file.records += 1;
         self.file.backwards +=
             self.file.latest.replace(record.stamp.at).map_or(0, |at| at.cmp(&record.stamp.at) as i64);

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::READERS;
 use super::event::{Event, What};
 use super::gather::Gathered;
 use super::stamp::{MS, SECOND};
@@ -68,7 +69,8 @@ fn alternating(events: &[Event], gathered: &Gathered) -> BTreeSet<usize> {
 fn contradicting(events: &[Event], gathered: &Gathered) -> BTreeSet<usize> {
     let signed: BTreeSet<usize> = events.iter().filter(|event| event.signed).map(|event| event.source).collect();
     let (mut leading, mut writers, mut mixed) = (BTreeSet::new(), BTreeMap::new(), BTreeSet::new());
-    for event in events.iter().filter(|event| !signed.contains(&event.source)) {
+    let is_library = |event: &&Event| READERS[gathered.sources[event.source].reader].server.is_none();
+    for event in events.iter().filter(is_library).filter(|event| !signed.contains(&event.source)) {
         let several = match event.what {
             What::Won => !leading.insert(event.source),
             What::TimedOut | What::Campaign => leading.contains(&event.source),

@@ -7,6 +7,7 @@
 //! At the end: `writers` and `mixed` find who wrote what, `cluster` joins the files, `complete` fills in what lines leave to their
 //! neighbours, and `clocks` lines the clocks up. Then `leaders` finds the leaderships, `cause` explains their ends,
 //! `leaderless` tells why there is none, and `roles` and `draw` write the story.
+//! `servers` has the servers that use neither etcd's library nor HashiCorp's.
 
 mod advice;
 mod cause;
@@ -32,6 +33,7 @@ mod quorumscope;
 mod record;
 mod roles;
 mod scene;
+mod servers;
 pub(crate) mod stamp;
 mod system;
 mod table;
@@ -49,7 +51,17 @@ const MAX_HELD_BYTES: usize = 2 << 20;
 const MAX_WAITING: usize = 8;
 
 /// The servers whose logs can be read.
-const READERS: [&Reader; 3] = [&etcd::READER, &hashicorp::READER, &quorumscope::READER];
+const READERS: [&Reader; 9] = [
+    &etcd::READER,
+    &hashicorp::READER,
+    &quorumscope::READER,
+    &servers::MONGODB,
+    &servers::OVSDB,
+    &servers::ZOOKEEPER,
+    &servers::CEPH,
+    &servers::NATS,
+    &servers::RABBITMQ,
+];
 
 /// Reads the logs of one cluster's members.
 ///
@@ -98,7 +110,9 @@ impl Logs {
         if self.lines.assumed {
             self.story.missing.push("The lines have no year; the year 2000 is assumed.".to_owned());
         }
-        let (mut story, gathered) = (self.story, self.lines.gathered);
+        let (mut story, mut gathered, mut memory) = (self.story, self.lines.gathered, self.lines.memory);
+        memory.give_reasons(&mut gathered);
+        servers::identity::identify(&mut gathered, &story.files);
         let dropped = ["slow requests and snapshots", "lost contacts and stalls", "all lines"];
         let mut horizons = gathered.horizons.iter().zip(dropped).rev();
         if let Some((at, what)) = horizons.find_map(|(&at, what)| Some((time::format(Axis::Wall, at?), what))) {
@@ -115,7 +129,12 @@ impl Logs {
             );
         }
         if let Some(mut cluster) = cluster::assemble(gathered, &mut story) {
+            servers::identity::name(&mut cluster);
+            if cluster.reader.server.is_some_and(|server| server.has_groups) {
+                return servers::groups::tell(cluster, &memory, story);
+            }
             complete::complete(&mut cluster);
+            servers::complete(&mut cluster);
             clocks::align(&mut cluster, &mut story);
             draw::draw(&cluster, &mut story);
         }

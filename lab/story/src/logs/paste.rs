@@ -167,7 +167,8 @@ pub(super) fn split(line: &str, is_record: impl Fn(&str) -> bool) -> Vec<&str> {
             continue;
         }
         let (left, right) = (without_marks(line[from..start].trim_end_matches([' ', '>', ','])), &line[start..]);
-        let closed = !left.contains("{\"") || left.contains("\"}") || left.ends_with('}');
+        let balanced = || left.matches('{').count() <= left.matches('}').count();
+        let closed = !left.contains("{\"") || (left.contains("\"}") && balanced()) || left.ends_with('}');
         // A message may quote a date or an object. Other starts are rare in a message.
         let plain = right.starts_with(['2', '{']);
         let first = || if right.starts_with('{') { right.split_inclusive("}{").next() } else { Some(right) };

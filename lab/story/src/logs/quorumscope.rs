@@ -21,6 +21,7 @@ pub(super) const READER: Reader = Reader {
     logs_silence: false,
     without_votes: "The logs hold no votes. A Quorumscope node does not write them.",
     disk_metric: "consensus_disk_wait_seconds",
+    server: None,
 };
 
 const TERM: (&str, &str) = ("term", "<term>");

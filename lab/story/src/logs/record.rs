@@ -5,6 +5,7 @@
 use memchr::{memchr, memmem};
 
 use super::fields::{Fields, cut};
+use super::servers;
 use super::stamp::{self, Stamp};
 use crate::At;
 
@@ -24,6 +25,18 @@ pub(super) enum Layout {
     Hclog,
     /// The JSON of a Quorumscope node.
     Tracing,
+    /// MongoDB's JSON.
+    Mongo,
+    /// Open vSwitch's `vlog`.
+    Vlog,
+    /// log4j and logback, with the patterns that ZooKeeper and Kafka ship.
+    Log4j,
+    /// Ceph's own log, and its cluster log.
+    Ceph,
+    /// The logger of NATS.
+    Nats,
+    /// Erlang's logger, as RabbitMQ sets it up.
+    Erlang,
 }
 
 /// One line of a server.
@@ -46,11 +59,15 @@ pub(super) fn read(line: &str, near: Option<At>) -> Option<Record<'_>> {
         if rest.starts_with('{') {
             return json(rest).map(|record| Record { tag, stamp: record.stamp.refined(outer), ..record });
         } else if let Some((stamp, after)) = stamp::leading(rest.strip_prefix("raft").unwrap_or(rest)) {
-            if let Some((layout, message, fields)) = text(after) {
+            if let Some(record) = servers::record(stamp, after, rest, tag) {
+                return Some(Record { stamp: record.stamp.refined(outer), ..record });
+            } else if let Some((layout, message, fields)) = text(after) {
                 return Some(Record { layout, stamp: stamp.refined(outer), message, fields, tag, text: rest });
             }
             let stream = after.strip_prefix(" stderr ").or_else(|| after.strip_prefix(" stdout "));
             (outer, rest) = (Some(stamp), stream.and_then(|flagged| flagged.get(2..)).unwrap_or(after));
+        } else if let Some(record) = servers::bracketed(rest, tag) {
+            return Some(Record { stamp: record.stamp.refined(outer), ..record });
         } else if let Some((stamp, after)) = stamp::syslog(rest, near) {
             (outer, rest) = (stamp, after);
         } else if let Some(start) = start_of_record(rest) {
@@ -66,7 +83,7 @@ pub(super) fn read(line: &str, near: Option<At>) -> Option<Record<'_>> {
 pub(super) fn begins_as_json(line: &str) -> bool {
     let Some(start) = memchr(b'{', line.as_bytes()).filter(|&start| start < MAX_PREFIX) else { return false };
     let rest = &line[start..];
-    ["{\"level\":", "{\"@", "{\"time\":", "{\"log\":", "{\"_"]
+    ["{\"level\":", "{\"@", "{\"time\":", "{\"log\":", "{\"_", "{\"t\":"]
         .iter()
         .any(|key| rest.starts_with(key) || key.starts_with(rest))
 }
@@ -81,6 +98,7 @@ fn json(line: &str) -> Option<Record<'_>> {
             "@message" => said = Some((Layout::Hclog, value)),
             "time" if line.contains("\"target\":\"quorumscope") => stamp = stamp::field(value),
             "message" if stamp.is_some() => said = Some((Layout::Tracing, value)),
+            "t" if value.contains("\"$date\"") => return servers::mongodb_record(line, value),
             _ => continue,
         }
         if let (Some(stamp), Some((layout, message))) = (stamp, said) {

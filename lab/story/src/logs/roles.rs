@@ -66,6 +66,10 @@ fn own_turns(cluster: &Cluster, who: Who) -> Vec<Turn<'_>> {
         if let (None, What::TimedOut, Some((first, _))) = (role, event.what, cluster.members[who].log) {
             turns.push(Turn { at: first, kind: SpanKind::Follower, term: None, line: Some(event) });
         }
+        // Some servers log no campaign. A victory shows all the same that the leadership began there.
+        if event.what == What::Won && role != Some(SpanKind::Candidate) && cluster.reader.server.is_some() {
+            turns.push(Turn { at: event.at - 1, kind: SpanKind::Candidate, term: event.term, line: None });
+        }
         if event.what == What::Started {
             end_of_life(&mut turns, previous, event);
         }

@@ -19,13 +19,19 @@ pub(super) struct System {
 }
 
 /// A reader's format, words that only this product's lines hold, its command, and the prefix of its metrics.
-const PRODUCTS: [(&str, &[&str], &str, &str); 6] = [
+const PRODUCTS: [(&str, &[&str], &str, &str); 12] = [
     ("etcd log", &["module=raft"], "docker node ls", ""),
     ("etcd log", &[""], "etcdctl endpoint status --cluster -w table", ""),
     ("hashicorp/raft log", &["storage.raft", " core: "], "vault operator raft list-peers", "vault."),
     ("hashicorp/raft log", &["nomad", ":4647"], "nomad operator raft list-peers -stale", "nomad."),
     ("hashicorp/raft log", &["agent.server", "consul", ":8300"], "consul operator raft list-peers -stale", "consul."),
     ("Quorumscope node log", &[""], "quorumscope watch", ""),
+    ("MongoDB log", &[""], "mongosh --eval 'rs.status()'", ""),
+    ("ovsdb-server log", &[""], "ovs-appctl cluster/status", ""),
+    ("ZooKeeper log", &[""], "zkServer.sh status", ""),
+    ("Ceph monitor log", &[""], "ceph daemon mon.NAME mon_status", ""),
+    ("NATS log", &[""], "quorumscope watch nats", ""),
+    ("RabbitMQ log", &[""], "rabbitmq-queues quorum_status QUEUE", ""),
 ];
 
 impl System {

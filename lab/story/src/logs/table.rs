@@ -18,6 +18,7 @@ use memchr::memmem::Finder;
 use super::detail::Detail;
 use super::event::{Event, Failure, What};
 use super::record::{Layout, Record};
+use super::servers::{self, Server};
 use super::stamp;
 
 /// The description of one kind of server.
@@ -45,6 +46,8 @@ pub(super) struct Reader {
     pub without_votes: &'static str,
     /// The place where the server shows the latency of its disk.
     pub disk_metric: &'static str,
+    /// The rules of a server that has its own implementation of consensus.
+    pub server: Option<&'static Server>,
 }
 
 /// A meaning, the pattern of the message, and patterns of fields by key. A field may be absent.
@@ -66,6 +69,9 @@ impl<'a> Member<'a> {
         }
         if !other.address.is_empty() {
             self.address = other.address;
+        }
+        if !other.name.is_empty() {
+            self.name = other.name;
         }
     }
 }
@@ -149,6 +155,7 @@ impl Table {
                 }
             }
         }
+        servers::sign(record, &mut said);
         Some(said)
     }
 

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::READERS;
 use super::event::{What, Who};
 use super::gather::{Gathered, Names, Source};
 use super::stamp::SECOND;
@@ -97,7 +98,9 @@ pub(super) fn writers(gathered: &Gathered, ours: &[usize], files: &[String]) -> 
         events.iter().filter(|event| in_raft(event.what)).map(|event| event.source).collect();
     // Each round can settle one more member of a cluster of seven.
     for _ in 0..7 {
-        open.retain(|n| peers.contains_key(n) && !found.contains_key(n));
+        open.retain(|&n| {
+            peers.contains_key(&n) && !found.contains_key(&n) && READERS[sources[n].reader].server.is_none()
+        });
         for &n in &open {
             let overlaps = |other: &Source| other.first < sources[n].last && sources[n].first < other.last;
             let busy: BTreeSet<Who> =

@@ -2,11 +2,13 @@
 //!
 //! A report stays short for any story. It says how much it leaves out; the JSON of the story holds the rest.
 
+mod groups;
 mod render;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use self::groups::other_groups;
 use self::render::Block;
 use crate::time::{self, count};
 use crate::{Axis, Cause, Ending, LaneId, LaneKind, Leadership, LineId, MarkKind, Span, SpanKind, Story};
@@ -29,7 +31,7 @@ pub fn text(story: &Story) -> String {
 }
 
 fn blocks(story: &Story) -> Vec<Block> {
-    let mut out = vec![Block::Paragraph(answer(story))];
+    let mut out = vec![Block::Paragraph(groups::named(story, &answer(story)))];
     if !story.lanes.is_empty() {
         out.push(Block::Paragraph(scope(story)));
     }
@@ -40,10 +42,13 @@ fn blocks(story: &Story) -> Vec<Block> {
         }
     };
     section("Why is there no leader?", leaderless(story));
+    section("Other groups", list(&other_groups(story)));
     section("Causes", causes(story));
-    section("Leaders", leaders(story));
+    let title = if story.group.is_empty() { "Leaders".to_owned() } else { format!("Leaders of {}", story.group) };
+    section(&title, leaders(story));
     section("Why each leader stopped leading", changes(story));
     section("Events", events(story));
+    groups::sections(story).for_each(|(title, body)| section(&title, body));
     section("Checks", checks(story));
     section("Members", members(story));
     section("What the input does not tell", list(&story.missing));

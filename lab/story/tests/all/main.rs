@@ -9,6 +9,7 @@ mod samples;
 mod servers;
 #[path = "../../../../tests/sweep.rs"]
 mod sweep;
+mod systems;
 
 use quorumscope_story::{Cause, Logs, Story};
 

@@ -1,0 +1,249 @@
+//! Ceph's monitors, as 16.2 logs them. The term is the election epoch.
+//!
+//! Only the winner logs an election's result, and without its epoch. Only the old leader's log tells a cause.
+
+use std::collections::BTreeSet;
+
+use super::end::{End, FAILOVER, PROMPT};
+use super::{Memory, Server, Sign, implied, prefix, rules};
+use crate::Cause;
+use crate::logs::cause::{Finding, finding};
+use crate::logs::event::{Event, What, Who};
+use crate::logs::leaders::Led;
+use crate::logs::record::{Layout, Record};
+use crate::logs::stamp::{MS, SECOND};
+use crate::logs::table::{Member, Reader, Said, Sentence};
+use crate::time::of_day;
+
+pub(in crate::logs) const READER: Reader = Reader {
+    format: "Ceph monitor log",
+    layouts: &[Layout::Ceph],
+    sentences: SENTENCES,
+    member,
+    members,
+    without_votes: "The logs hold no votes. Only the winner logs its quorum.",
+    disk_metric: "",
+    server: Some(&Server {
+        amend,
+        complete,
+        rules: &[rules::removed, rules::stopped, quorum_changed, rules::restarted, rules::stalled, cut_off, slept],
+        notices_within_us: 0,
+        // The winner waits 5 s for a missing monitor.
+        elects_within_us: 6 * SECOND,
+        named_by_files: false,
+        has_groups: false,
+        look_alike: "A monitor with a slow disk or a wrong clock calls elections, even from outside the quorum.",
+        advice,
+    }),
+    ..super::READER
+};
+
+/// A leader that is cut off times out at most this long after its peons. A slow disk holds it up for longer.
+const TIMES_OUT_WITHIN: i64 = 2 * SECOND;
+/// The cluster log and a monitor's own log give one line times that differ by less.
+const SAME_LINE: i64 = 10 * MS;
+
+#[rustfmt::skip]
+const SENTENCES: &[Sentence] = &[
+    (What::Started, "starting <me> rank <_> fsid <cluster>", &[]),
+    (What::Stopping, "*** Got Signal <_>", &[]),
+    (What::TimedOut, "lease_timeout -- calling new election", &[]),
+    (What::SteppedDown, "accept timeout, calling fresh election", &[]),
+    (What::SteppedDown, "collect timeout, calling fresh election", &[]),
+    (What::SteppedDown, "lease_ack_timeout -- calling new election", &[]),
+    (What::Candidate, "calling monitor election", &[]),
+    (What::Sign(Sign::Term), "init, last seen epoch <_>", &[]),
+    (What::Sign(Sign::Term), "init, first boot<_>", &[]),
+    (What::Won, "is new leader, mons <voters> in quorum<_>", &[]),
+    (What::Voters, "monmap e<_> mons at {<voters>}<_>", &[]),
+    (What::RemovedSelf, "removed from monmap, suicide.", &[]),
+    (What::Sign(Sign::Stalled), "check_health: resetting beacon timeouts <_> of <took> seconds", &[]),
+    // Any other line with the writer's role.
+    (What::Sign(Sign::Leading), "leader", &[]),
+    (What::Sign(Sign::InStep), "peon", &[]),
+    (What::NoLeader, "electing", &[]),
+    (What::NoLeader, "probing", &[]),
+];
+
+/// The message of ` THREAD LEVEL text`, without the part that names its writer.
+pub(super) fn message(after: &str) -> Option<&str> {
+    let (thread, rest) = after[1..].split_once(' ')?;
+    let (level, text) = rest.trim_ascii_start().split_once(' ')?;
+    if thread.len() < 8 || u64::from_str_radix(thread, 16).is_err() || level.parse::<i8>().is_err() {
+        return None;
+    }
+    if let Some(rest) = text.strip_prefix("log_channel(cluster) log ") {
+        return Some(without_writer(rest.split_once(" : ").map_or(rest, |(_, said)| said)));
+    }
+    let (first, rest) = text.split_once(' ').unwrap_or((text, ""));
+    let Some((_, role)) = first.split_once('(').filter(|(name, _)| name.starts_with("mon.") && name.contains('@'))
+    else {
+        return Some(if first.starts_with("paxos.") { rest.trim_ascii() } else { text });
+    };
+    // `mon.a@0(leader).paxos(paxos active c 1..21) text`, or `mon.a@0(leader) e1 text`.
+    let said =
+        rest.split_once(if first.contains(".paxos(") { ") " } else { " " }).map_or("", |(_, said)| said.trim_ascii());
+    let is_known =
+        SENTENCES.iter().any(|(_, pattern, _)| pattern.get(..12).is_some_and(|start| said.starts_with(start)));
+    if is_known { Some(said) } else { role.split(')').next() }
+}
+
+/// The writer and the message of a line of the cluster log: ` mon.a (mon.0) 12 : cluster [INF] text`.
+pub(super) fn cluster_log(after: &str) -> Option<(&str, &str)> {
+    let (head, rest) = after[1..].split_once(" : cluster [")?;
+    Some((head.split(' ').next()?, without_writer(rest.split_once("] ")?.1)))
+}
+
+fn without_writer(said: &str) -> &str {
+    said.split_once(' ').filter(|(first, _)| first.starts_with("mon.")).map_or(said, |(_, rest)| rest).trim_ascii()
+}
+
+fn member(text: &str) -> Member<'_> {
+    Member { id: text.into(), ..Member::default() }
+}
+
+/// `a,b,c`, or `a=[ADDRESSES],b=[ADDRESSES]`.
+fn members(text: &str) -> Vec<Member<'_>> {
+    let names = text.split(',').filter_map(|item| item.split('=').next()).filter(|name| !name.contains(':'));
+    names.map(|name| Member { id: format!("mon.{name}").into(), ..Member::default() }).collect()
+}
+
+pub(super) fn writer<'a>(record: &Record<'a>) -> Member<'a> {
+    member(prefix(record).split([' ', '@']).find(|word| word.starts_with("mon.")).unwrap_or_default())
+}
+
+fn amend<'a>(_: &mut Memory, record: &Record<'a>, said: &mut Said<'a>) {
+    let event = &mut said.event;
+    if event.what == What::Sign(Sign::Term) {
+        // An election makes the epoch odd, and its victory makes it even.
+        let seen = record.message.strip_prefix("init, last seen epoch ").and_then(|rest| rest.split(',').next());
+        event.term =
+            seen.map_or(Some(0), |seen| seen.parse::<u32>().ok()).map(|seen| u64::from(seen).next_multiple_of(2) + 2);
+    } else if event.what == What::Sign(Sign::Stalled) && !record.message.contains('.') {
+        // A duration without a point was read as nanoseconds.
+        let seconds = record.message.rsplit(' ').nth(1).and_then(|seconds| seconds.parse::<u32>().ok());
+        event.took = i64::from(seconds.unwrap_or(0)) * SECOND;
+    }
+}
+
+/// Gives each victory its epoch, and each member of its quorum its role.
+fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
+    let (mut term, mut role, mut won) = (None, None::<usize>, None::<usize>);
+    for &n in own {
+        let at = events[n].at;
+        match events[n].what {
+            What::Sign(Sign::Term) => (term, events[n].what) = (events[n].term, What::Names),
+            What::Started => term = None,
+            What::Won if won.is_some_and(|m| events[m].source != events[n].source && at - events[m].at < SAME_LINE) => {
+                events[n].what = What::Names;
+            }
+            What::Won => {
+                (events[n].term, won) = (term.take(), Some(n));
+                if let Some(m) = role.filter(|&m| events[m].what == What::Candidate) {
+                    events[m].term = events[n].term;
+                }
+                let (quorum, line) = (std::mem::take(&mut events[n].voters), &events[n]);
+                for &peon in quorum.iter().filter(|&&who| who != line.me) {
+                    added.push(Event { peer: Some(peon), ..implied(What::GotVote, line) });
+                    added.push(Event { me: peon, ..implied(What::Follower, line) });
+                }
+            }
+            What::TimedOut => {
+                // A peon logs no leader. If it won or was in the quorum, the latest victory is its leader's.
+                let mut earlier = events[..n].iter().rev().take(10_000);
+                events[n].leader =
+                    earlier.find(|e| e.what == What::Won).map(|e| e.me).filter(|&who| who != events[n].me);
+            }
+            What::Sign(Sign::InStep) if role.is_none_or(|m| events[m].what != What::Follower) => {
+                events[n].what = What::Follower;
+            }
+            // A monitor that starts or calls an election has no quorum for a moment.
+            What::NoLeader if role.is_some_and(|m| events[n].last < events[m].at + SECOND) => {
+                events[n].what = What::Names
+            }
+            What::Sign(Sign::Leading) if role.is_some() => events[n].what = What::Names,
+            What::Sign(Sign::InStep) => events[n].what = What::Names,
+            _ => {}
+        }
+        if events[n].what.sets_role() {
+            role = Some(n);
+        }
+    }
+}
+
+/// The monitors elect whenever one joins or leaves the quorum. The one with the lowest rank wins.
+fn quorum_changed<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
+    let quorum = |led: &Led| -> Option<BTreeSet<Who>> {
+        let own = end.cluster.since(led.leader, led.from).take_while(|event| event.at == led.from);
+        let peons = own.filter(|event| event.what == What::GotVote).filter_map(|event| event.peer);
+        (led.line.what == What::Won).then(|| peons.chain([led.leader]).collect())
+    };
+    let (next, name) = (end.next.filter(|_| end.won.is_some())?, end.name);
+    let (old, new) = (quorum(end.led)?, quorum(next).filter(|new| new.contains(&end.leader))?);
+    let (joined, left) = (&new - &old, &old - &new);
+    let story = if joined.contains(&next.leader) {
+        format!(
+            "{} joined the quorum and took over, since the lowest rank leads. This is no new fault.",
+            end.cluster.name(next.leader)
+        )
+    } else if !left.is_empty() {
+        format!("{name} ran, and {} dropped out of the quorum.", end.cluster.names(left.iter().copied()))
+    } else if !joined.is_empty() {
+        format!("{} joined the quorum, so the monitors elected again. This is no new fault.", end.cluster.names(joined))
+    } else {
+        return None;
+    };
+    let timeout = end.led.own_end.filter(|own| own.what == What::SteppedDown);
+    Some(finding(Cause::QuorumChanged, left.is_empty() || timeout.is_some(), story, [Some(end.led.line), timeout]))
+}
+
+/// The leader timed out with its peons, and then stayed silent while it probed.
+fn cut_off<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
+    let own = end.led.own_end.filter(|own| own.what == What::SteppedDown && own.at <= end.over + PROMPT)?;
+    let elects = end.own(own.at).find(|event| event.what == What::Candidate);
+    let sure = end.rival().zip(end.loss).is_some_and(|(next, loss)| {
+        (loss.at - FAILOVER / 5..=loss.at + TIMES_OUT_WITHIN).contains(&own.at)
+            && elects.is_some_and(|elects| elects.at > next.from + PROMPT)
+    });
+    let doubt = match sure {
+        true => "It reached no other monitor until they had elected. The logs do not tell the direction of the cut.",
+        false => "A slow disk fits too, and so does a peon that stalled or ended.",
+    };
+    let story = format!("{} ran, got no answer from a peon, and gave up at {}. {doubt}", end.name, of_day(own.at));
+    // If it calls an election at once, it has reached a quorum.
+    let alone = elects.is_none_or(|elects| elects.at > own.at + SECOND);
+    Some(finding(if alone { Cause::NetworkCut } else { Cause::Unknown }, sure && alone, story, [Some(own), elects]))
+}
+
+/// The leader let the whole election pass without a timeout of its own.
+fn slept<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
+    let next = end.rival().filter(|_| end.is_logged(end.onset - SECOND, end.over))?;
+    let own = end.led.own_end.filter(|own| own.at > next.from + PROMPT && own.what != What::Started)?;
+    let story = format!(
+        "{} logged no timeout while the others elected, and gave up at {}. A slow disk fits too.",
+        end.name,
+        of_day(own.at)
+    );
+    Some(finding(Cause::Paused, false, story, [Some(own)]))
+}
+
+fn advice(cause: Cause, name: &str) -> Option<String> {
+    Some(match cause {
+        Cause::ProcessEnded => format!(
+            "Run ceph crash ls. On the host of {name}, look for an out-of-memory kill (journalctl -k) or a reboot."
+        ),
+        Cause::Paused => format!(
+            "On the host of {name}, look at the latency of the monitor's disk (iostat), and at CPU load and swapping."
+        ),
+        Cause::NetworkCut => {
+            format!("Connect to the ports 3300 and 6789 from {name} and to {name}, and check the firewall rules.")
+        }
+        Cause::ConfigurationChange => {
+            format!("Find \"mon remove\" in the audit log; an orchestrator may have removed {name}.")
+        }
+        Cause::Unknown => {
+            "Run ceph health detail and ceph time-sync-status, and look at each monitor's disk.".to_owned()
+        }
+        _ => return None,
+    })
+}

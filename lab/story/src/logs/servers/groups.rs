@@ -1,0 +1,107 @@
+//! Tells one story for each group of a server that runs several.
+//!
+//! A line about the whole server, such as a start, belongs to every group. The story that most needs attention comes
+//! first and holds the others, so the reader chooses nothing.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use super::{MAX_GROUPS, Memory};
+use crate::import::merge::each_line;
+use crate::logs::cluster::Cluster;
+use crate::logs::event::{Event, What};
+use crate::logs::{complete, draw};
+use crate::time::count;
+use crate::{LineId, Mark, MarkKind, Story};
+
+/// The groups that get a story. Each costs a copy of the lines about the whole server.
+const MAX_TOLD: usize = 24;
+
+/// `base` has the files and the problems of the input.
+pub(in crate::logs) fn tell(mut cluster: Cluster, memory: &Memory, base: Story) -> Story {
+    let all = std::mem::take(&mut cluster.events);
+    let mut weights = BTreeMap::<u16, usize>::new();
+    all.iter().for_each(|event| *weights.entry(event.group).or_default() += 1);
+    let mut groups: Vec<(&str, u16)> = memory.groups.iter().map(|(name, &number)| (name.as_str(), number)).collect();
+    groups.retain(|(_, number)| weights.contains_key(number));
+    groups.sort_by_key(|&(_, number)| (Reverse(weights[&number]), number));
+    let untold = groups.split_off(groups.len().min(MAX_TOLD)).len();
+    if groups.is_empty() {
+        groups.push(("", 0));
+    }
+    let story = |(name, number): (&str, u16)| {
+        cluster.events = all.iter().filter(|event| [0, number].contains(&event.group)).cloned().collect();
+        cluster.sort();
+        complete::complete(&mut cluster);
+        super::complete(&mut cluster);
+        drop_first_terms(&mut cluster.events, name);
+        cluster.sort();
+        let mut story = Story { group: name.to_owned(), ..base.clone() };
+        draw::draw(&cluster, &mut story);
+        doubt_unseen_leaders(&cluster, &mut story);
+        story
+    };
+    let mut stories: Vec<Story> = groups.into_iter().map(story).collect();
+    stories.sort_by_key(|story| {
+        let is_violated = story.checks.iter().any(|check| check.holds == Some(false));
+        (!is_violated, story.leaderless.is_none(), Reverse(story.leaders.len()))
+    });
+    let mut first = stories.remove(0);
+    for mut story in stories {
+        first.marks.extend(story.leaders.iter().map(|led| {
+            let text = format!("{} led {}.", story.lanes[led.leader.0 as usize].name, story.group);
+            Mark { lane: Some(led.leader), at: led.from, kind: MarkKind::Step, text, count: 1, lines: Vec::new() }
+        }));
+        shorten(&mut story);
+        first.other_groups.push(story);
+    }
+    first.marks.sort_by_key(|mark| mark.at);
+    if cluster.members.iter().filter(|member| member.log.is_some()).count() > 1 {
+        first.missing.push("The clocks of the members are not compared; the times are taken as written.".to_owned());
+    }
+    if untold > 0 || memory.crowded {
+        let untold =
+            if memory.crowded { format!("Over {} groups", MAX_GROUPS - MAX_TOLD) } else { count(untold, "group") };
+        first.problems.push(format!(
+            "{untold} with fewer lines than these {MAX_TOLD} could not be told; remove the others' lines to see one."
+        ));
+    }
+    first
+}
+
+/// If only winners log a group's leaders, a member without a log may have led between any two of them.
+fn doubt_unseen_leaders(cluster: &Cluster, story: &mut Story) {
+    let logged = cluster.members.iter().filter(|member| member.log.is_some()).count();
+    let is_whole =
+        logged > 2 && cluster.members.iter().all(|member| member.log.is_some() || member.lane.address.is_some());
+    if is_whole || !["stream ", "consumer "].iter().any(|kind| story.group.starts_with(kind)) {
+        return;
+    }
+    for ending in story.leaders.iter_mut().filter_map(|led| led.ending.as_mut()) {
+        ending.sure = false;
+        ending.explanation += " Only a winner logs its victory, so a member without a log may have led in between.";
+    }
+}
+
+/// A new RabbitMQ node leads a metadata store of its own in the terms 1 and 2. A log may end before the node joins.
+fn drop_first_terms(events: &mut Vec<Event>, group: &str) {
+    let mut founder = None;
+    events.retain(|event| {
+        let is_first = event.what == What::Won && event.term == Some(1) && group.contains("metadata store");
+        !is_first || *founder.get_or_insert(event.me) == event.me
+    });
+}
+
+/// Keeps the leaders, the roles and the checks, and only the lines that they quote.
+fn shorten(story: &mut Story) {
+    (story.marks, story.arrows, story.values) = Default::default();
+    (story.missing, story.problems) = Default::default();
+    let (all, mut ids, mut lines) = (std::mem::take(&mut story.lines), BTreeMap::new(), Vec::new());
+    each_line(story, |id| {
+        *id = *ids.entry(*id).or_insert_with(|| {
+            lines.push(all[id.0 as usize].clone());
+            LineId(lines.len() as u32 - 1)
+        });
+    });
+    story.lines = lines;
+}

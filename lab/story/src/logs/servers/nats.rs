@@ -1,0 +1,215 @@
+//! NATS JetStream 2.9 and 2.10. The metadata group, each stream and each consumer elect apart.
+//!
+//! No line has a term, a vote or a candidate. Only its winner logs the leader of a stream or a consumer.
+
+use super::end::{End, PROMPT};
+use super::{Memory, Server, implied, is_listener, prefix, rules};
+use crate::Cause;
+use crate::logs::cause::{Finding, finding};
+use crate::logs::event::{Event, Failure, What};
+use crate::logs::record::{Layout, Record};
+use crate::logs::scene::{MAX_READ, SLACK};
+use crate::logs::stamp::SECOND;
+use crate::logs::table::{Member, Reader, Said, Sentence};
+use crate::time::of_day;
+
+pub(in crate::logs) const READER: Reader = Reader {
+    format: "NATS log",
+    layouts: &[Layout::Nats],
+    sentences: SENTENCES,
+    member,
+    without_votes: "The logs hold no votes and no terms. NATS does not write them.",
+    disk_metric: "",
+    server: Some(&Server {
+        amend,
+        complete,
+        rules: &[rules::removed, rules::stopped, rules::process_ended, rules::restarted, gave_up],
+        notices_within_us: 0,
+        elects_within_us: 0,
+        named_by_files: false,
+        has_groups: true,
+        look_alike: "A transfer, a short pause, a short cut and a member that returns with a higher term look alike.",
+        advice,
+    }),
+    ..super::READER
+};
+
+/// A leader gives up at most 20 s after a cut, and the others need 3 s or more to elect.
+const GIVES_UP_WITHIN: i64 = 17 * SECOND;
+
+#[rustfmt::skip]
+const SENTENCES: &[Sentence] = &[
+    (What::Started, "Starting nats-server", &[]),
+    (What::Names, "Name: <me>", &[]),
+    (What::Names, "Listening for route connections on <me>", &[]),
+    (What::Stopping, "Initiating Shutdown...", &[]),
+    (What::Stopping, "Entering lame duck mode<_>", &[]),
+    (What::RemovedSelf, "JetStream being DISABLED, our server was removed from the cluster", &[]),
+    (What::Won, "Self is new JetStream cluster metadata leader", &[]),
+    (What::Follower, "JetStream cluster new metadata leader: <leader>", &[]),
+    (What::LostLeader, "JetStream cluster no metadata leader", &[]),
+    (What::NoLeader, "JetStream has not established contact with a meta leader", &[]),
+    (What::Won, "JetStream cluster new <_> leader for '<_>", &[]),
+    (What::NoLeader, "JetStream cluster <_>' has NO quorum, stalled<_>", &[]),
+    (What::Unreachable, "Error trying to connect to route<_>dial tcp <peer>: <error>", &[]),
+    (What::Unreachable, "Error trying to connect to route<_>lookup for host \"<peer>\": <error>", &[]),
+    // These follow an address.
+    (What::Reached, "Route connection created", &[]),
+    (What::Unreachable, "Router connection closed: Stale<_>", &[]),
+    (What::Unreachable, "TLS route handshake error: <error>", &[]),
+    (What::Unreachable, "Rejecting connection, <error>", &[]),
+];
+
+/// The text of ` [INF] text`, without the route that it may begin with.
+pub(super) fn message(after: &str) -> Option<&str> {
+    let (level, text) = (after.get(2..5)?, after.get(7..)?.trim_ascii());
+    // The old logger of HashiCorp's servers has `[ERR] raft: text`.
+    let is_hashicorps = level == "ERR" && text.split(' ').next().is_some_and(|word| word.ends_with(':'));
+    let said = text.split_once(" - rid:").and_then(|(_, rest)| rest.split_once(" - ")).map_or(text, |(_, said)| said);
+    (matches!(level, "INF" | "WRN" | "ERR" | "FTL" | "DBG" | "TRC") && !is_hashicorps).then_some(said)
+}
+
+/// Each line begins with the id of its process, which is no part of the collector's name for the writer.
+pub(super) fn without_pid(tag: &str) -> &str {
+    let (before, last) = tag.rsplit_once(' ').unwrap_or(("", tag));
+    let pid = last.strip_prefix('[').and_then(|last| last.strip_suffix(']'));
+    if pid.is_some_and(|pid| pid.parse::<u32>().is_ok()) { before.trim_end_matches([' ', ':', '|']) } else { tag }
+}
+
+/// `name`, `name/cluster`, or an address.
+fn member(text: &str) -> Member<'_> {
+    let text = text.trim_ascii();
+    if text.contains(':') {
+        return Member { address: if is_listener(text) { text } else { "" }.into(), ..Member::default() };
+    }
+    Member { id: text.split('/').next().unwrap_or_default().into(), ..Member::default() }
+}
+
+/// The memory holds the collector's tag and the name of the latest start.
+fn amend<'a>(memory: &mut Memory, record: &Record<'a>, said: &mut Said<'a>) {
+    let (message, event) = (record.message, &mut said.event);
+    if message.contains("metadata leader") || message.ends_with("meta leader") {
+        memory.put_in_group(event, "the metadata group");
+    } else if let Some((before, rest)) = message.split_once(" '").filter(|_| message.starts_with("JetStream cluster")) {
+        let kind = if before.contains("consumer") { "consumer" } else { "stream" };
+        memory.put_in_group(event, &format!("{kind} {}", rest.rsplit_once('\'').map_or(rest, |(name, _)| name)));
+    } else if !said.me.id.is_empty() {
+        memory.note = (record.tag.to_owned(), said.me.id.to_string());
+    } else if !said.me.address.is_empty() {
+        let (tag, name) = std::mem::take(&mut memory.note);
+        said.me = if tag == record.tag && !name.is_empty() {
+            Member { id: name.into(), ..member(message.rsplit(' ').next().unwrap_or_default()) }
+        } else {
+            Member::default()
+        };
+    } else if message.contains("lookup for host") {
+        // The line has no port, and a name without one would pass for a server's name.
+        said.peer = Member { address: format!("{}:6222", said.peer.id).into(), ..Member::default() };
+    } else if let Some((head, _)) = prefix(record).split_once(" - rid:") {
+        said.peer = member(head.rsplit(' ').next().unwrap_or_default());
+        if message.contains("Stale") {
+            event.failure = Failure::TimedOut;
+        }
+    }
+    if matches!(event.what, What::Reached | What::Unreachable) && said.peer.address.is_empty() {
+        let is_misconfigured = matches!(event.failure, Failure::ClusterId | Failure::Certificate);
+        event.what = if is_misconfigured { What::Rejected } else { What::Names };
+    }
+}
+
+/// Tells a leader's lines from a follower's, and drops the successor that a removed leader wishes for.
+fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
+    let (mut won, mut followed) = (None::<usize>, None);
+    for (position, &n) in own.iter().enumerate() {
+        let at = events[n].at;
+        match events[n].what {
+            What::Won => (won, followed) = (Some(n), None),
+            What::Started => (won, followed) = (None, None),
+            What::Follower => {
+                let mut soon = own[position..].iter().take(8).map(|&m| &events[m]);
+                if soon.any(|event| event.what == What::RemovedSelf && event.at < at + SECOND) {
+                    events[n].what = What::Names;
+                } else {
+                    (won, followed) = (None, events[n].leader);
+                }
+            }
+            What::LostLeader if won.take().is_some() => events[n].what = What::Follower,
+            What::LostLeader => {
+                added.push(Event { leader: followed.take(), ..events[n].clone() });
+                events[n].what = What::NoLeader;
+            }
+            What::NoLeader => {
+                // A stream's leader that hands over logs nothing, and may be alone much later.
+                let successor =
+                    |m: usize| events[m + 1..n].iter().take(10 * MAX_READ).find(|event| event.what == What::Won);
+                if won.take().is_some_and(|m| successor(m).is_none_or(|next| at < next.at + GIVES_UP_WITHIN)) {
+                    added.push(implied(What::SteppedDown, &events[n]));
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+/// The time at which the leader gave up tells a little: long after its successor won, or just before.
+fn gave_up<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
+    let own = end.led.own_end.filter(|own| matches!(own.what, What::SteppedDown | What::Follower))?;
+    let (name, at) = (end.name, of_day(own.at));
+    let heard = end.hears(own.at).filter(|heard| heard.at < own.at + SECOND);
+    let late = end.rival().map(|next| own.at - next.from);
+    let (cause, story) = match late {
+        Some(PROMPT..) if heard.is_some() => (
+            Cause::Paused,
+            format!("{name} noticed nothing until {at}, and then knew the new leader at once. A short cut fits too."),
+        ),
+        Some(PROMPT..=GIVES_UP_WITHIN) => (
+            Cause::NetworkCut,
+            format!("{name} gave up at {at}, after the others had elected, and heard no leader. A pause fits too."),
+        ),
+        _ if own.what == What::SteppedDown => {
+            (Cause::Unknown, format!("{name} had no quorum at {at}. No line says why."))
+        }
+        Some(late) if late > -SLACK && late <= 0 => match alone(end, own) {
+            Some(alone) => {
+                let (other, since) = (end.cluster.name(alone.me), of_day(alone.at));
+                let story = format!(
+                    "{name} gave up at {at}. {other} had had no leader since {since}, and probably came back with a \
+                     higher term."
+                );
+                let found = finding(Cause::Disrupted, false, story, [Some(alone), Some(own)]);
+                return Some(Finding { suspect: Some(alone.me), ..found });
+            }
+            None => (
+                Cause::Transfer,
+                format!(
+                    "{name} gave up at {at}, just before its successor won. A member that returns with a higher term \
+                     looks the same."
+                ),
+            ),
+        },
+        _ => return None,
+    };
+    Some(finding(cause, false, story, [Some(own), heard]))
+}
+
+/// The line since which another member had no leader, when the leader gave up.
+fn alone<'a>(end: &End<'_, 'a>, own: &Event) -> Option<&'a Event> {
+    (0..end.cluster.members.len()).filter(|&who| who != end.leader).find_map(|who| {
+        let mut earlier = end.cluster.before(who, own.at - PROMPT).take(MAX_READ);
+        earlier.find(|event| event.group != 0).filter(|event| event.what == What::NoLeader && event.at > end.led.from)
+    })
+}
+
+fn advice(cause: Cause, name: &str) -> Option<String> {
+    Some(match cause {
+        Cause::Transfer => {
+            "Find the step-down request. The advisories under $JS.EVENT.ADVISORY.API show it.".to_owned()
+        }
+        Cause::NetworkCut => {
+            format!("Check the routes of {name} at /routez, and the firewall rules on the cluster port.")
+        }
+        Cause::ConfigurationChange => format!("Find the peer-remove request that removed {name}."),
+        Cause::Unknown => "Run quorumscope watch nats to see the next change as it happens.".to_owned(),
+        _ => return None,
+    })
+}

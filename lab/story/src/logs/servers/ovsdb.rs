@@ -1,0 +1,223 @@
+//! ovsdb-server in clustered mode, as OVN runs it: Open vSwitch 3.1, and the pre-vote of later versions.
+//!
+//! The server logs no vote and no step-down, and it drops lines about elections if they come often.
+
+use super::end::{End, FAILOVER};
+use super::{Memory, Server, Sign, implied, is_listener, prefix, rules};
+use crate::Cause;
+use crate::logs::cause::{Finding, finding};
+use crate::logs::event::{Event, Failure, What};
+use crate::logs::record::{Layout, Record};
+use crate::logs::scene::SLACK;
+use crate::logs::stamp::SECOND;
+use crate::logs::table::{Member, Reader, Said, Sentence};
+use crate::time::of_day;
+
+pub(in crate::logs) const READER: Reader = Reader {
+    format: "ovsdb-server log",
+    layouts: &[Layout::Vlog],
+    sentences: SENTENCES,
+    member,
+    without_votes: "The logs hold no votes. ovsdb-server does not write them at the level info.",
+    disk_metric: "the lines \"Unreasonably long poll interval\"",
+    server: Some(&Server {
+        amend,
+        complete,
+        rules: &[
+            rules::removed,
+            rules::stopped,
+            rules::transferred,
+            rules::process_ended,
+            rules::restarted,
+            rules::stalled,
+            disrupted,
+            rules::unheard,
+            rules::cut_off,
+            rules::slept,
+        ],
+        // Its probes fail at most 4 s after a cut, and the others elect after 1 s at the earliest.
+        notices_within_us: 3 * SECOND,
+        elects_within_us: 0,
+        named_by_files: true,
+        has_groups: false,
+        look_alike: "A short stall fits, and so do lost packets.",
+        advice,
+    }),
+    ..super::READER
+};
+
+/// A start writes the first election of a single server less than this before its id.
+const STARTING: i64 = SECOND / 2;
+/// A server that joins applies the old changes of members within this time.
+const REPLAY: i64 = 10 * SECOND;
+
+#[rustfmt::skip]
+const SENTENCES: &[Sentence] = &[
+    (What::Started, "local server ID is <me>", &[]),
+    (What::Stopping, "terminating with signal <index> (<_>", &[]),
+    (What::Won, "term <term>: elected leader by <_>", &[]),
+    (What::PreCandidate, "term <was>: <_>starting election (pre-vote)", &[]),
+    (What::Candidate, "term <term>: <_>starting election<_>", &[]),
+    (What::Follows, "server <leader> is leader for term <term>", &[]),
+    (What::TransferBegun, "Transferring leadership to write a snapshot.", &[]),
+    (What::TakesOver, "received leadership transfer from <peer> in term <was>", &[]),
+    (What::Sign(Sign::HearsElection), "ignoring vote request received as leader", &[]),
+    (What::Sign(Sign::NotLeader), "rejected append_reply (not leader)", &[]),
+    (What::Sign(Sign::Ahead),
+        "rejecting term <was> <_> current term <term> received in append_request message from server <peer>", &[]),
+    (What::RemovedSelf, "<me> starting to leave cluster <_>", &[]),
+    (What::RemovedSelf, "<me> finished leaving cluster <_>", &[]),
+    (What::Removed, "request by <peer> to remove itself <_>succeeded<_>", &[]),
+    (What::Removed, "request by <_> to remove <peer> <_>succeeded<_>", &[]),
+    (What::Removed, "server <peer> removed from configuration", &[]),
+    (What::Added, "server <peer> added to configuration", &[]),
+    (What::SnapshotSent, "sending snapshot to server <peer>, <_>", &[]),
+    (What::Sign(Sign::Stalled), "Unreasonably long <took> poll interval<_>", &[]),
+    (What::Rejected, "SSL_accept: <error>", &[]),
+    (What::Rejected, "SSL_connect: <error>", &[]),
+    // These follow an address.
+    (What::Names, "learned server ID <peer>", &[]),
+    (What::Names, "learned remote address <peer>", &[]),
+    (What::Reached, "connected", &[]),
+    (What::Unreachable, "connection attempt <error>", &[]),
+    (What::Unreachable, "connection closed<error>", &[]),
+    (What::Unreachable, "connection dropped (<error>", &[]),
+    (What::Unreachable, "no response to <error>", &[]),
+    (What::Unreachable, "syntax <error>", &[]),
+    (What::Unreachable, "Parsing raft <error>", &[]),
+];
+
+/// The text of `|00032|raft|INFO|text`, without the address that it may begin with.
+pub(super) fn message(after: &str) -> Option<&str> {
+    let mut parts = after.splitn(5, '|').skip(1);
+    parts.next()?.parse::<u64>().ok()?;
+    let text = parts.nth(2)?;
+    let addressed = text.starts_with("tcp:") || text.starts_with("ssl:");
+    Some(text.split_once(": ").filter(|_| addressed).map_or(text, |(_, message)| message))
+}
+
+/// An id of four hex digits, or `tcp:ADDRESS`.
+fn member(text: &str) -> Member<'_> {
+    let text = text.trim_end_matches([':', ' ']);
+    if text.len() == 4 && text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        return Member { id: text.into(), ..Member::default() };
+    }
+    let address = text.strip_prefix("tcp:").or(text.strip_prefix("ssl:")).filter(|address| is_listener(address));
+    Member { address: address.unwrap_or_default().into(), ..Member::default() }
+}
+
+fn amend<'a>(memory: &mut Memory, record: &Record<'a>, said: &mut Said<'a>) {
+    let (prefix, event) = (prefix(record), &mut said.event);
+    let connection = prefix.rsplit('|').next().unwrap_or_default();
+    match event.what {
+        // An incoming connection tells its server's id in one line, and its address in the next.
+        What::Names if said.peer.id.is_empty() => {
+            if memory.note.0 == connection {
+                said.peer.id = memory.note.1.clone().into();
+            }
+        }
+        What::Names => {
+            memory.note = (connection.to_owned(), said.peer.id.to_string());
+            said.peer.address = member(connection).address;
+        }
+        What::Reached | What::Unreachable => {
+            said.peer = member(connection);
+            // Clients come from other ports.
+            if said.peer.address.is_empty() {
+                event.what = if event.failure == Failure::ClusterId { What::Rejected } else { What::Names };
+            }
+        }
+        What::Sign(Sign::Stalled) if prefix.contains("(log_fsync") => event.what = What::SlowSync,
+        What::Sign(Sign::Stalled) if !prefix.contains("|timeval|") => event.what = What::Names,
+        // A crash is logged as a signal too.
+        What::Stopping if !matches!(event.index.take(), Some(1 | 2 | 15)) => event.what = What::Names,
+        _ => {}
+    }
+}
+
+/// Adds the step-downs and the lost leaders that the lines imply.
+fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
+    let (mut leading, mut followed, mut started) = (None, None::<usize>, None);
+    for (position, &n) in own.iter().enumerate() {
+        let at = events[n].at;
+        match events[n].what {
+            What::Started => {
+                let mut earlier = own[position.saturating_sub(3)..position].iter().map(|&m| &events[m]);
+                let first = earlier.find(|e| (e.what.is_campaign() || e.what == What::Won) && at - e.at < STARTING);
+                match first.map(|first| first.at) {
+                    Some(first) => (events[n].at, events[n].last) = (first - 1, first - 1),
+                    None => (leading, followed) = (Some(false), None),
+                }
+                started = Some(at);
+            }
+            What::Added | What::Removed if started.is_some_and(|started| at < started + REPLAY) => {
+                events[n].what = What::Names;
+            }
+            What::Won => (leading, followed) = (Some(true), None),
+            What::Follows => {
+                added.push(implied(What::Follower, &events[n]));
+                (leading, followed) = (Some(false), Some(n));
+            }
+            What::TakesOver => followed = None,
+            What::TransferBegun | What::Sign(Sign::HearsElection) if leading.is_none() => {
+                added.push(implied(What::Sign(Sign::Leading), &events[n]));
+                leading = Some(true);
+            }
+            What::Sign(Sign::NotLeader) if leading == Some(true) => {
+                (events[n].what, leading) = (What::Follower, Some(false));
+            }
+            What::PreCandidate | What::Candidate => {
+                let cause = |what| Event { term: None, was: None, ..implied(what, &events[n]) };
+                if leading.replace(false) == Some(true) {
+                    added.push(cause(What::SteppedDown));
+                } else if let Some(m) = followed.take() {
+                    added.push(Event { leader: events[m].leader, was: events[m].term, ..cause(What::TimedOut) });
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+/// A member that was alone comes back with a higher term. It refuses the leader, which then must step down.
+fn disrupted<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
+    let (name, term) = (end.name, end.led.term?);
+    let own = end.led.own_end.filter(|own| own.what == What::Follower && own.term.is_none() && own.at <= end.over);
+    let at = own.map_or(end.over, |own| own.at + SLACK);
+    let refuses = |e: &&Event| e.what == What::Sign(Sign::Ahead) && (e.peer, e.was) == (Some(end.leader), Some(term));
+    let ahead = end.between(end.onset - FAILOVER, at).find(refuses);
+    // An ordinary election raises the term by one, and a split vote by two.
+    let jump = ahead.map_or(end.next.and_then(|next| next.term), |ahead| ahead.term)?.saturating_sub(term);
+    let story = match (ahead, own) {
+        (Some(ahead), _) if jump > 1 || own.is_some() => format!(
+            "{} refused {name} at {}, since it had reached term {} alone.",
+            end.cluster.name(ahead.me),
+            of_day(ahead.at),
+            term + jump
+        ),
+        (None, Some(own)) if jump > 1 => {
+            format!(
+                "{name} no longer led at {}, before any election had a winner: a higher term reached it.",
+                of_day(own.at)
+            )
+        }
+        _ => return None,
+    };
+    let found = finding(Cause::Disrupted, ahead.is_some() && jump > 2, story, [ahead, own]);
+    Some(Finding { suspect: ahead.map(|ahead| ahead.me), ..found })
+}
+
+fn advice(cause: Cause, name: &str) -> Option<String> {
+    Some(match cause {
+        Cause::Transfer => "A handover for a snapshot needs nothing. Otherwise find the ovs-appctl exit.".to_owned(),
+        Cause::NetworkCut | Cause::OneWayCut => format!(
+            "Connect to the cluster port (6643 or 6644 in OVN) from {name} and to {name}, and check the firewall rules."
+        ),
+        Cause::ConfigurationChange => format!("Find the cluster/leave or cluster/kick that removed {name}."),
+        Cause::Paused | Cause::Unknown => format!(
+            "Look at the CPU load of {name}, and for \"Unreasonably long poll interval\" in its log. If the database \
+             is large, raise the timer with ovs-appctl cluster/change-election-timer."
+        ),
+        _ => return None,
+    })
+}

@@ -1,0 +1,259 @@
+//! The rules for causes that several of these servers share.
+//!
+//! Each server lists the rules that its logs allow. A finding is sure only if the logs rule out the causes that look
+//! alike. `docs/systems.md` describes the rules for their users.
+
+use super::Sign;
+use super::end::{End, FAILOVER, PROMPT};
+use crate::Cause;
+use crate::logs::cause::{Finding, finding};
+use crate::logs::event::{Event, Failure, What, Who};
+use crate::logs::scene::SLACK;
+use crate::logs::stamp::SECOND;
+use crate::time::{duration, of_day};
+
+/// A handover takes less than this.
+pub(super) const HANDOVER: i64 = 2 * SECOND;
+
+/// The leader was removed.
+pub(super) fn removed<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
+    let line = end.between(end.onset - FAILOVER, end.over + HANDOVER).find(|event| match event.what {
+        What::RemovedSelf => event.me == end.leader && event.at <= end.over + SLACK,
+        What::Removed => event.peer == Some(end.leader),
+        _ => false,
+    })?;
+    // An operator may also remove a leader that has just failed.
+    let sure = line.at <= end.onset + SLACK;
+    let story = format!("A configuration change removed {} at {}.", end.name, of_day(line.at));
+    Some(finding(Cause::ConfigurationChange, sure, story, [Some(line)]))
+}
+
+/// The leader was told to stop.
+pub(super) fn stopped<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
+    let stop = end.own(end.led.from).take_while(|e| e.at <= end.onset + SLACK).find(|e| e.what == What::Stopping)?;
+    let handed = end.shortly_before(What::HandsOver, HANDOVER, |who| who == end.leader);
+    let how = if handed.is_some() { " and handed its leadership over" } else { "" };
+    let back = end.own(stop.at).find(|event| event.what == What::Started);
+    let again = back.map(|back| format!(" It started again {} later.", duration(back.at - stop.at)));
+    let story = format!("{} was told to stop at {}{how}.{}", end.name, of_day(stop.at), again.unwrap_or_default());
+    Some(finding(Cause::Shutdown, true, story, [Some(stop), handed, back]))
+}
+
+/// The leader handed over, or the winner was told to take over.
+pub(super) fn transferred<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
+    let (name, own) = (end.name, |who| who == end.leader);
+    let winner = |who| end.next.is_some_and(|next| next.leader == who) && who != end.leader;
+    let asked = end.shortly_before(What::TransferBegun, HANDOVER, own);
+    let handed = end.shortly_before(What::HandsOver, HANDOVER, own);
+    let taken = end.shortly_before(What::TakesOver, HANDOVER, winner);
+    let line = asked.or(handed).or(taken)?;
+    let mut story = match taken.map(|taken| taken.me).or(handed.and_then(|handed| handed.peer)) {
+        Some(to) => format!("{name} handed its leadership to {} at {}.", end.cluster.name(to), of_day(line.at)),
+        None => format!("{name} began to give up its leadership at {}.", of_day(line.at)),
+    };
+    if asked.is_some_and(|asked| asked.text.contains("to write a snapshot")) {
+        story += " It does this by itself before it writes a snapshot. This is no fault.";
+    }
+    let closed = end.failures(Failure::Closed, line.at - SLACK, line.at + SECOND).next();
+    if closed.is_some() {
+        story += " Its connections closed at once, so it was probably told to exit.";
+    }
+    let followed = taken.is_some() || end.rival().is_some_and(|next| next.from < line.at + HANDOVER);
+    let sure = asked.is_some() || (followed && end.is_logged(line.at - SECOND, line.at));
+    if !sure {
+        story += " A leader that is stopped or removed may do this too; the lines that would tell are missing.";
+    }
+    Some(finding(Cause::Transfer, sure, story, [asked, handed, taken, closed]))
+}
+
+/// The others found the leader's process gone, and its own log breaks off.
+pub(super) fn process_ended<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
+    let after = |at| end.own(at - SLACK).find(|event| event.what == What::Started || event.at > at + PROMPT);
+    let is_last = |closed: &&Event| match after(closed.at) {
+        Some(event) => event.what == What::Started,
+        None => !end.is_logged(closed.at, closed.at + SECOND),
+    };
+    let refused = end.failures(Failure::Closed, end.onset - FAILOVER, end.over + PROMPT).find(is_last);
+    let closed = refused.or(end.loss.filter(|loss| loss.failure == Failure::Closed).filter(is_last))?;
+    let (name, witness, start) = (end.name, end.cluster.name(closed.me), after(closed.at));
+    let peer = closed.peer.unwrap_or(end.leader);
+    let logged = start.is_some() && end.is_logged(closed.at - SECOND, closed.at);
+    // A server that logs no stop leaves nothing to rule out.
+    let logs_stop = end.cluster.reader.sentences.iter().any(|sentence| sentence.0 == What::Stopping);
+    // An election waits for a timeout. One that follows at once may be a handover that only the winner logs.
+    let at_once = end.loss.is_none() && end.won.is_some_and(|won| won < closed.at + SLACK);
+    let sure = peer == end.leader && !at_once && (logged || (!logs_stop && refused.is_some()));
+    let log = match (logs_stop, logged) {
+        _ if at_once => "The election followed at once, so it may have handed over first.",
+        (false, _) => "This server logs no signal, so a stop looks like a kill.",
+        (true, true) => "Its own log breaks off without a shutdown.",
+        (true, false) => "Without its log up to its next start, an orderly stop fits too.",
+    };
+    let back = start.map(|start| format!(" It started again at {}.", of_day(start.at))).unwrap_or_default();
+    let to = if peer == end.leader { "it" } else { end.cluster.name(peer) };
+    let at = of_day(closed.at);
+    let story = format!(
+        "The process of {name} ended: {witness} found its connection to {to} closed or refused at {at}. {log}{back}"
+    );
+    let fault = Some((closed.at.clamp(end.led.from, end.onset.max(end.led.from)), closed.at, String::new()));
+    Some(Finding { fault, ..finding(Cause::ProcessEnded, sure, story, [Some(closed), start]) })
+}
+
+/// The leader's log breaks off and goes on with a start. A host that dies closes no connection.
+pub(super) fn restarted<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
+    let early = end.led.own_end.filter(|own| own.what == What::Started && own.at <= end.over);
+    // A log of many groups is silent about one of them for long, so a later start tells nothing.
+    let late = || end.own(end.onset - SLACK).next().filter(|e| e.what == What::Started && !end.server.has_groups);
+    let start = early.or_else(late).filter(|_| end.is_logged(end.onset - SECOND, end.onset))?;
+    let sure = early.is_some() && end.next.is_some_and(|next| next.line.what == What::Won) && !end.server.has_groups;
+    let doubt = if sure { "" } else { ": its process or its host died, or it hung and was killed later" };
+    let story = format!(
+        "The log of {} breaks off without a shutdown{doubt}. It started again at {}.",
+        end.name,
+        of_day(start.at)
+    );
+    Some(finding(Cause::ProcessEnded, sure && end.won.is_some(), story, [Some(start)]))
+}
+
+/// The leader says that it stood still while the others missed it.
+pub(super) fn stalled<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
+    let woke = end.own(end.onset - PROMPT).next()?;
+    let mut waking = end.own(woke.at).take_while(|event| event.at <= woke.at + SECOND);
+    let stall = waking.find(|e| e.what == What::Sign(Sign::Stalled) && e.at - e.took <= end.onset - PROMPT)?;
+    let (took, until) = (duration(stall.took), of_day(stall.at));
+    let story =
+        format!("{} stood still for up to {took}, until {until}. A pause, a load and a slow disk fit.", end.name);
+    let fault = Some(((stall.at - stall.took).max(end.led.from), stall.at, format!("stalled for up to {took}")));
+    Some(Finding { fault, ..finding(Cause::Paused, false, story, [Some(stall)]) })
+}
+
+/// The leader gave up because the processes of half of the members had ended.
+pub(super) fn quorum_lost<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
+    let own = end.led.own_end.filter(|own| own.what == What::SteppedDown)?;
+    end.rival().is_none_or(|next| next.from > own.at + end.server.notices_within_us).then_some(())?;
+    let lines = || end.between(own.at - FAILOVER, own.at + SECOND).filter(|event| event.me == end.leader);
+    let gone = |who: Who| {
+        let last = lines().rfind(|e| e.peer == Some(who) && matches!(e.what, What::Unreachable | What::Reached));
+        last.filter(|last| last.what == What::Unreachable && last.failure == Failure::Closed)
+    };
+    let gone: Vec<&Event> = (0..end.cluster.members.len()).filter_map(gone).collect();
+    let listed = end.cluster.before(end.leader, own.at).find(|event| event.what == What::Voters);
+    let voters = listed.map_or(end.cluster.members.len(), |event| event.voters.len());
+    let names = end.cluster.names(gone.iter().filter_map(|event| event.peer));
+    let story = format!(
+        "{} stepped down at {} without a quorum: its connections to {names} were closed or refused.",
+        end.name,
+        of_day(own.at)
+    );
+    (!gone.is_empty() && 2 * gone.len() >= voters)
+        .then(|| finding(Cause::QuorumLost, listed.is_some(), story, gone.into_iter().chain([own]).map(Some)))
+}
+
+/// The leader's own lines of a timeout or a lost quorum, around the end.
+fn troubles<'a>(end: &End<'_, 'a>, until: i64) -> impl Iterator<Item = &'a Event> + use<'a> {
+    let own_end = end.led.own_end;
+    let is_trouble = move |event: &&Event| match event.what {
+        What::Unreachable | What::Sign(Sign::Failed) => event.failure == Failure::TimedOut,
+        What::SteppedDown => own_end.is_some_and(|own| own.at == event.at),
+        _ => false,
+    };
+    end.own(end.onset - PROMPT).take_while(move |event| event.at <= until).filter(is_trouble)
+}
+
+/// The leader heard the election at once, and yet connections timed out.
+pub(super) fn unheard<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
+    let (won, soon) = (end.rival()?.from, end.server.notices_within_us);
+    let heard = end.hears(end.onset - SLACK).filter(|heard| heard.at <= won + soon.min(2 * SECOND))?;
+    let woke = end.own(heard.at).take_while(|e| e.at < heard.at + SECOND).any(|e| e.what == What::Sign(Sign::Waited));
+    // A leader that has just woken hears the election too, and then the others reach it.
+    let is_lasting = |failure: &&Event| {
+        let mut later = end.between(failure.at, failure.at.max(heard.at) + SECOND + PROMPT);
+        !later.any(|e| e.what == What::Reached && (e.me, e.peer) == (failure.me, failure.peer) && e.last > failure.at)
+    };
+    let theirs = end.failures(Failure::TimedOut, end.onset - FAILOVER / 2, won + 2 * soon).find(is_lasting);
+    let own = troubles(end, won + soon).find(|event| event.what != What::SteppedDown).filter(is_lasting);
+    let timeout = theirs.or(own).filter(|_| !woke)?;
+    let story = format!(
+        "{} ran and heard of the election at {}, but the others did not hear it. A connection of {} timed out at {}.",
+        end.name,
+        of_day(heard.at),
+        end.cluster.name(timeout.me),
+        of_day(timeout.at),
+    );
+    // A cut that has just healed looks the same at first.
+    let mut later = end.failures(Failure::TimedOut, heard.at + SECOND, won + 2 * soon).filter(is_lasting);
+    let alone = end.own(heard.at + SECOND).take_while(|event| event.at < won + 2 * soon);
+    let sure = end.next.is_some_and(|next| next.line.what == What::Won)
+        && (later.next().is_some() || alone.into_iter().any(|event| event.what == What::NoLeader));
+    Some(finding(Cause::OneWayCut, sure, story, [Some(heard), Some(timeout)]))
+}
+
+/// The leader ran, and heard no other member. One that wakes from a pause hears them at once.
+pub(super) fn cut_off<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
+    let heard = end.hears(end.onset - SLACK);
+    let trouble = troubles(end, end.over + FAILOVER).next()?;
+    heard.is_none_or(|heard| heard.at > trouble.at + SECOND).then_some(())?;
+    let soon = end.server.notices_within_us;
+    let apart = end.rival().filter(|next| {
+        (next.from - trouble.at).abs() <= 2 * soon
+            && trouble.at <= next.from + soon
+            && heard.is_none_or(|heard| heard.at > next.from + PROMPT)
+            && end.is_logged(trouble.at, trouble.at.max(next.from) + SECOND)
+    });
+    let stepped = end.led.own_end.filter(|own| own.what == What::SteppedDown && own.at <= trouble.at + 2 * soon);
+    // A leader that misses one follower has not lost its quorum.
+    stepped.or(apart.map(|_| trouble))?;
+    let noticed = match stepped {
+        Some(own) => format!("heard no quorum, and stepped down at {}", of_day(own.at)),
+        None => format!("and its connection timed out at {}", of_day(trouble.at)),
+    };
+    let doubt = match apart {
+        Some(_) => "It did not hear the election of the others. The logs do not tell the direction of the cut.",
+        None => "The others may also have stalled or ended.",
+    };
+    let theirs = end.failures(Failure::TimedOut, end.onset - soon, end.over + 2 * soon).next();
+    let story = format!("{} ran, {noticed}. {doubt}", end.name);
+    Some(finding(Cause::NetworkCut, apart.is_some(), story, [Some(trouble), stepped, theirs]))
+}
+
+/// The leader noticed nothing, and later heard the others at once.
+pub(super) fn slept<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
+    let (next, woke) = (end.rival()?, end.own(end.onset - SLACK).next()?);
+    let heard = end.hears(woke.at).filter(|heard| heard.at <= woke.at + SECOND)?;
+    let waited = end.own(woke.at).take_while(|e| e.at < woke.at + SECOND).find(|e| e.what == What::Sign(Sign::Waited));
+    if woke.what == What::Started || (woke.at <= next.from + PROMPT && waited.is_none()) {
+        return None;
+    }
+    let sure = woke.at > next.from + end.server.notices_within_us && end.is_logged(end.onset - SECOND, woke.at);
+    let doubt = match sure {
+        true => "A leader that runs and is cut off notices that sooner.",
+        false => "A short cut fits too.",
+    };
+    let story = format!(
+        "{} logged no sign of the change until {}, and then heard the others. {doubt}",
+        end.name,
+        of_day(woke.at)
+    );
+    let fault = sure.then(|| (end.onset, woke.at, "silent".to_owned()));
+    Some(Finding { fault, ..finding(Cause::Paused, sure, story, [Some(woke), Some(heard), waited]) })
+}
+
+pub(super) fn unknown<'a>(end: &End<'_, 'a>) -> Finding<'a> {
+    let (name, heard) = (end.name, end.hears(end.onset - SLACK));
+    let story = match end.rival() {
+        _ if !end.scene.has_log() => format!(
+            "The log of {name} is missing for this time. A pause, a slow disk, a cut and a dead host look alike to \
+             the others."
+        ),
+        _ if end.own(end.onset - SLACK).next().is_none() && !end.is_logged(end.onset, end.over) => {
+            format!("The log of {name} ends before the change. Its host may have died, or it may hang.")
+        }
+        Some(next) if heard.is_some_and(|heard| heard.at <= next.from + SLACK) => format!(
+            "{name} ran and heard the election at once. No line says why {} stood; one broken link is enough.",
+            end.cluster.name(next.leader)
+        ),
+        _ => format!("No line says why. {}", end.server.look_alike),
+    };
+    let own = end.led.own_end.filter(|own| own.at < end.over + 2 * FAILOVER && own.what != What::Won);
+    finding(Cause::Unknown, false, story, [end.loss, own])
+}
