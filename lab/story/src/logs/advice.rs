@@ -66,6 +66,10 @@ pub(super) fn wanted(scene: &Scene, found: &Finding) -> Option<String> {
     let covers = |who: &Who| {
         cluster.members[*who].log.is_some_and(|(first, last)| first <= scene.onset - BEFORE && last >= scene.lost)
     };
+    if found.cause == Cause::Transfer && !found.sure {
+        let name = scene.name;
+        return Some(format!("Add the whole log of {name}, from a minute before {at} to a minute after it."));
+    }
     let order = found.suspect.into_iter().chain([scene.leader]).chain(scene.next.map(|next| next.leader));
     let unlogged = |who: &Who| cluster.members[*who].log.is_none();
     let all = order.chain(0..cluster.members.len());

@@ -2,8 +2,10 @@
 
 mod bad_input;
 mod collectors;
+mod excerpts;
 mod import;
 mod partial;
+mod pasted;
 mod reports;
 mod samples;
 mod servers;

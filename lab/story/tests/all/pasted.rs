@@ -1,0 +1,287 @@
+//! What people paste: a few lines, of one member, in some wrapper. `tests/samples/pasted/` has one file of each kind.
+
+use quorumscope_story::{Cause, Logs, Story, is_log, report};
+
+use crate::{Files, edit, fault, keep, load, read, row, rows};
+
+fn sample(name: &str) -> String {
+    std::fs::read_to_string(format!("{}/../../tests/samples/pasted/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap()
+}
+
+fn open(text: &str) -> Story {
+    read(&[("incident.log".to_owned(), text)])
+}
+
+/// The report in one line, since it wraps.
+fn told(story: &Story) -> String {
+    report::text(story).split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[track_caller]
+fn tells(story: &Story, sentences: &[&str]) {
+    let told = told(story);
+    for sentence in sentences {
+        assert!(told.contains(sentence), "no \"{sentence}\" in:\n{}", report::text(story));
+    }
+}
+
+fn each_line(text: &str, change: impl Fn(&str) -> String) -> String {
+    text.lines().map(|line| change(line) + "\n").collect()
+}
+
+/// Lines of hashicorp/raft that begin with their second.
+fn hclog(module: &str, lines: &[&str]) -> String {
+    let line =
+        |line: &&str| line.split_once(' ').map(|(s, text)| format!("2031-05-06T07:08:{s}Z [INFO]  {module}: {text}\n"));
+    lines.iter().filter_map(line).collect()
+}
+
+#[test]
+fn no_leader_tells_who_campaigns_whom_it_cannot_reach_and_the_missing_votes() {
+    let story = open(&sample("no-leader.log"));
+    assert!(told(&story).starts_with(
+        "No leader for 7.4 s: a41c07be asked for pre-votes 6 times, and both other voters refuse its connections."
+    ));
+    tells(&story, &["needs 2 votes of 3 and has 1, so it lacks 1.", "Next: Start 5d8e2f90 and e7305b6a."]);
+    assert!(!told(&story).contains("level info") && !told(&story).contains("may have one"));
+    assert!(told(&story).ends_with("Add the log of e7305b6a, from a minute before 09:10:01.204 on."));
+}
+
+#[test]
+fn no_leader_names_the_error_of_the_connections() {
+    let errors = [
+        ("i/o timeout", "get no answer", "firewall"),
+        ("lookup etcd-1 on 192.0.2.53:53: i/o timeout", "cannot resolve the name", "DNS"),
+        ("x509: certificate has expired or is not yet valid", "fails on a certificate", "authority"),
+        ("cluster ID mismatch", "its cluster id is not that of", "bootstrapped as different clusters"),
+    ];
+    for (error, reason, advice) in errors {
+        let leaderless =
+            open(&sample("no-leader.log").replace("connect: connection refused", error)).leaderless.unwrap();
+        assert!(leaderless.explanation.contains(reason) && leaderless.next.contains(advice), "{leaderless:?}");
+        assert!(leaderless.explanation.ends_with("the others may have one."));
+    }
+}
+
+#[test]
+fn no_leader_tells_who_refuses_and_why() {
+    let round = |s: u32| {
+        let stands = format!("entering candidate state: node=\"Node at elm:8300 [Candidate]\" term={s}");
+        let refuses = "rejecting vote request since our last index is greater: candidate=elm:8300 last-index=9";
+        let timeout = "Election timeout reached, restarting election";
+        let lines = [("elm", timeout), ("elm", &stands), ("fir", refuses)];
+        lines.map(|(host, text)| format!("{host} | {}", hclog("agent.server.raft", &[&format!("{s}.000 {text}")])))
+    };
+    let story = open(&[round(10), round(17)].concat().concat());
+    tells(&story, &["elm stood in terms 10 to 17", "fir refused elm 2 times, because the log of elm is behind"]);
+}
+
+#[test]
+fn a_member_that_is_cut_off_does_not_end_a_leader_that_the_others_keep() {
+    let files = fault("etcd-3.4-cut-both-ways");
+    let back = files[0].1.rfind("is starting a new election").unwrap();
+    let time = files[0].1[..back].rsplit_once("\"ts\":\"").unwrap().1[..23].to_owned();
+    let story = read(&keep(&files, |line| line[22..45] <= *time));
+    assert!(story.leaderless.is_none() && story.leaders.last().unwrap().until.is_none());
+    tells(&story, &["m1 knows no leader from", "but the others have one."]);
+}
+
+#[test]
+fn a_lost_leader_does_not_lead_on() {
+    let story = open(&sample("leader-lost.log"));
+    assert_eq!(rows(&story), [row(8, "a41c07be", Some((Cause::Unknown, false)))]);
+    tells(
+        &story,
+        &["lost its leader a41c07be at 11:30:05.000 and stood in terms 9 to 12", "knows no leader when its log ends"],
+    );
+}
+
+#[test]
+fn a_line_that_only_a_leader_writes_shows_a_leader() {
+    let story = open(&sample("change-missed.log"));
+    assert!(told(&story).starts_with("safe-0 led until 2031-04-08 16:02:37.815"));
+    tells(&story, &["safe-2 reached safe-0 with a higher term", "safe-2 had refused connections"]);
+}
+
+#[test]
+fn a_stop_counts_without_the_old_leaders_election() {
+    let story = open(&sample("stop-missed.log"));
+    assert_eq!(rows(&story), [row(20, "oak", Some((Cause::Shutdown, true))), row(21, "yew", None)]);
+}
+
+#[test]
+fn a_higher_term_is_a_cause_and_names_the_member_to_look_at() {
+    let story = open(&sample("higher-term.log"));
+    assert_eq!(rows(&story), [row(40, "a41c07be", Some((Cause::Disrupted, false)))]);
+    tells(&story, &["the higher term 43", "lagged behind and was refused a vote 3 times", "Next: Look at e7305b6a"]);
+    assert!(story.to_settle.starts_with("Add the log of e7305b6a"));
+}
+
+#[test]
+fn a_stall_just_before_a_change_is_told() {
+    let story = open(&sample("slow-sync.log"));
+    assert_eq!(rows(&story)[0], row(90, "a41c07be", Some((Cause::SlowDisk, false))));
+    tells(&story, &["took 1.4 s and ended 1.6 s before the change", "slow fdatasync", "Next: Look at etcd_disk_wal"]);
+    let long_before = open(&sample("slow-sync.log").replace("04:12:40.150", "04:12:10.150"));
+    assert_eq!(rows(&long_before)[0].2, Some((Cause::Unknown, false)));
+}
+
+fn handover(old: &str, new: &str) -> [crate::Row; 2] {
+    [row(17, old, Some((Cause::Transfer, false))), row(18, new, None)]
+}
+
+#[test]
+fn a_year_is_assumed_only_if_no_file_tells_it() {
+    let journal = sample("journal-no-year.log");
+    for text in [journal.clone(), journal.replace("Oct  6", "Oct 6"), journal.replace("etcd[812]", "etcd")] {
+        assert_eq!(rows(&open(&text)), handover("alder", "birch"));
+        tells(&open(&text), &["the year 2000 is assumed"]);
+    }
+    let dated =
+        "2031-10-06 08:15:22.900000 I | raft: raft.node: e7305b6a8f4c19d2 elected leader 5d8e2f90c1b7a344 at term 18\n";
+    let story = read(&[("journal".to_owned(), journal.as_str()), ("cedar.log".to_owned(), dated)]);
+    assert!(story.end - story.begin < 1_000_000 && !told(&story).contains("assumed"));
+}
+
+#[test]
+fn a_quote_sign_is_no_member() {
+    let text = sample("pasted-quote.log");
+    let (story, plain) = (open(&text), open(&text.replace("\n> ", "\n")));
+    assert_eq!(story, plain);
+    assert!(
+        matches!(&rows(&story)[..], [(_, old, Some((Cause::Paused, _))), (_, new, None)] if [old, new] == ["a41c07be", "5d8e2f90"])
+    );
+    tells(&story, &["incident.log has 2 lines that are not of a server's log, the first at line 1"]);
+}
+
+#[test]
+fn the_newest_line_may_come_first() {
+    let story = open(&sample("pasted-newest-first.log"));
+    tells(&story, &["9 min 30 s transfer (not sure)", "it is read from the end"]);
+}
+
+#[test]
+fn a_long_file_with_the_newest_line_first_says_so() {
+    let line = |n: u32| {
+        format!("{{\"ts\":{}.5,\"msg\":\"a1 became leader at term {n} {:900}\"}}\n", 1_797_634_418 + n / 2, "")
+    };
+    let mut logs = Logs::default();
+    (1..2500).rev().for_each(|n| logs.push(line(n).as_bytes()));
+    assert!(logs.finish().problems[0].contains("newest line first, and is too long to turn"));
+}
+
+#[test]
+fn members_that_follow_each_other_are_as_two_files() {
+    let text = sample("pasted-sections.log");
+    let (first, second) = text.split_once("second member:\n").unwrap();
+    let apart = read(&[("1".to_owned(), first), ("2".to_owned(), second)]);
+    let bare = |text: &str| {
+        text.lines().filter(|line| line.starts_with('{')).map(|line| format!("{line}\n")).collect::<String>()
+    };
+    for text in [text.clone(), bare(&text), bare(second) + &bare(first)] {
+        let story = open(&text);
+        assert_eq!((rows(&story), story.problems.len()), (rows(&apart), 0));
+        tells(&story, &["a41c07be sent no heartbeat for 1.8 s", "a slow disk fits too"]);
+    }
+}
+
+#[test]
+fn each_wrapper_of_a_sentence_is_read() {
+    let logfmt = sample("wrapper-logfmt.log");
+    let wrappers: [fn(&str, &str, &str) -> String; 9] = [
+        |host, time, text| format!("{host} | [2031/09/09 {time} +02:00] [INFO] [raft.go:70] [\"{text}\"] [key=1]"),
+        |host, time, text| format!("{host} | [2031-09-09 {time}] [info] [raft] {text}"),
+        |host, time, text| format!("{host} | I0909 {time}    1 raft.go:70] {text}"),
+        |host, time, text| format!("{host} | 2031/09/09 {time} raft.go:70: INFO: {text}"),
+        |host, time, text| format!("{host} | INFO[2031-09-09T{time}Z] {text}   module=raft"),
+        |host, time, text| format!("{host} | 2031-09-09T{time}Z  info  raft/raft.go:70  {text}  {{\"key\": 1}}"),
+        |host, time, text| format!(r#"{host} | {{"level":"info","msg":"{text}","time":"2031-09-09T{time}Z"}}"#),
+        |host, time, text| format!(r#"{{"pod":"{host}","line":"2031-09-09 {time} I | raft: {text}"}}"#),
+        |host, time, text| format!("2031-09-09 {time}\t{host}\t{{\"ts\":\"2031-09-09T{time}Z\",\"msg\":\"{text}\"}}"),
+    ];
+    assert_eq!(rows(&open(&logfmt)), handover("alder", "birch"));
+    for wrap in wrappers {
+        let text = each_line(&logfmt, |line| wrap(&line[25..30], &line[62..77], line.split('"').nth(3).unwrap()));
+        assert_eq!(rows(&open(&text)), handover("alder", "birch"), "{text}");
+        assert!(is_log(text.as_bytes()));
+    }
+}
+
+#[test]
+fn colours_go_however_their_escape_is_shown() {
+    for escape in ["\x1b", "^[", "\\x1b", "#033", "\u{fffd}", ""] {
+        assert_eq!(rows(&open(&sample("wrapper-colour.log").replace('\x1b', escape))), handover("alder-1", "birch-1"));
+    }
+}
+
+#[test]
+fn a_csv_is_read_with_or_without_its_head() {
+    let text = sample("wrapper-csv.csv");
+    for text in [&text, text.split_once('\n').unwrap().1, &text.replace("\",\"", "\";\"")] {
+        let story = open(text);
+        tells(&story, &["elm ran, heard no quorum, and stepped down", "fir lost its leader", "won term 9"]);
+        assert_eq!(story.problems, [""; 0]);
+    }
+}
+
+#[test]
+fn the_place_in_the_source_may_precede_hashicorps_module() {
+    let text = sample("stop-missed.log");
+    assert_eq!(rows(&open(&text.replace("]  agent", "]  raft/raft.go:88: agent"))), rows(&open(&text)));
+}
+
+#[test]
+fn the_last_line_of_a_paste_needs_no_line_feed() {
+    for name in ["journal-no-year.log", "change-missed.log", "leader-lost.log"] {
+        assert_eq!(open(sample(name).trim_end()), open(&sample(name)), "{name}");
+    }
+}
+
+#[test]
+fn a_member_is_called_after_its_address_and_not_after_the_file() {
+    let lines =
+        ["01.000 election won: term=4 tally=2", "01.000 entering leader state: leader=\"Node at ADDRESS [Leader]\""];
+    for (address, name) in [("192.0.2.7:8300", "192.0.2.7:8300"), ("safe-0.example.test:8201", "safe-0")] {
+        assert_eq!(rows(&open(&hclog("raft", &lines).replace("ADDRESS", address))), [row(4, name, None)]);
+    }
+}
+
+#[test]
+fn advice_names_the_products_own_command() {
+    let timeout = ["01.000 Election timeout reached, restarting election"];
+    for (module, command) in [("nomad.raft", "`nomad "), ("storage.raft", "`vault "), ("agent.server.raft", "`consul ")]
+    {
+        assert!(open(&hclog(module, &timeout)).to_settle.contains(command), "{module}");
+    }
+    assert!(!told(&read(&nomad())).contains("defragmentation"));
+}
+
+fn nomad() -> Files {
+    load([1, 2, 3].map(|n| format!("nomad/m{n}.log")))
+}
+
+#[test]
+fn nomads_run_gives_each_leader_and_each_cause() {
+    let story = read(&nomad());
+    let causes = [Cause::ProcessEnded, Cause::Paused, Cause::NetworkCut, Cause::Shutdown, Cause::Transfer];
+    let endings = causes.into_iter().chain([Cause::ConfigurationChange]).map(|cause| Some((cause, true))).chain([None]);
+    let leaders = [1, 3, 1, 2, 1, 2, 3].map(|n| format!("m{n}.global"));
+    let expected = (2..).zip(leaders).zip(endings).map(|((term, name), ending)| row(term, &name, ending));
+    assert_eq!(rows(&story), Vec::from_iter(expected));
+    tells(&story, &["nomad.operator: transferred leadership"]);
+}
+
+#[test]
+fn a_campaign_of_the_next_fault_does_not_show_that_the_old_leader_was_alone() {
+    // m1 steps down and follows m2 without a line. Its next campaign comes after m2 has stopped.
+    let quiet = |line: &str| ("13:21:05.5".."13:21:40").contains(&line.get(15..27).unwrap_or_default());
+    let files = edit(&nomad(), |n, line| match quiet(line) && (n == 0 || line.contains("failed to")) {
+        true => String::new(),
+        false => format!("{line}\n"),
+    });
+    let story = read(&files);
+    let ending = story.leaders[2].ending.as_ref().unwrap();
+    assert_eq!((ending.cause, ending.sure), (Cause::NetworkCut, false));
+    assert!(!ending.explanation.contains("still alone"));
+    assert!(ending.lines.iter().all(|id| !story.lines[id.0 as usize].text.contains("T13:21:4")));
+}
