@@ -90,6 +90,7 @@ fn ordered<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
         What::Configured | What::Voters if scene.cluster.members[leader].anonymous => false,
         What::Configured => event.me == leader && !event.voters.is_empty() && !event.voters.contains(&leader),
         // A member that catches up applies old lists.
+        What::Voters if scene.led.own_end.is_some_and(|end| end.what == What::Started) => false,
         What::Voters => event.me == leader && !event.voters.contains(&leader),
         _ => false,
     });

@@ -49,13 +49,16 @@ fn uses_pre_vote(cluster: &Cluster) -> bool {
 ///
 /// hashicorp/raft logs no handover. Its only sign is a campaign that no timeout precedes.
 fn campaigns(events: &mut [Event], own: &[usize], pre_vote: bool, added: &mut Vec<Event>) {
-    let (mut timeout, mut term) = (None, None);
+    let (mut timeout, mut term, mut stands) = (None, None, false);
     for &n in own {
+        stands &= !matches!(events[n].what, What::Follower | What::Won | What::Started);
         match events[n].what {
             What::TimedOut => timeout = Some(n),
             What::Campaign => {
                 let was = events[n].term.and_then(|term| term.checked_sub(1));
-                let handed = timeout.is_none();
+                // A candidate that stands again was not told to; its timeout was filtered out.
+                let handed = timeout.is_none() && !stands;
+                stands = true;
                 if let Some(timeout) = timeout.take() {
                     events[timeout].was = was;
                 } else if handed {

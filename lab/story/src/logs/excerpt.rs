@@ -131,7 +131,8 @@ pub(super) fn arrange(entries: &mut Vec<Entry>) -> Arranged {
         sections = if tag.is_empty() { sections } else { 0 };
         for (&from, &to) in starts.iter().zip(starts.iter().skip(1).chain([&lines.len()])) {
             let order = order(&lines[from..to], naming);
-            arranged.sorted |= order.is_some();
+            // A server's threads also write a little out of order.
+            arranged.sorted |= order.is_some() && (from + 1..to).any(|n| lines[n].is_behind(lines[n - 1]));
             for (slot, n) in order.unwrap_or_else(|| (0..to - from).collect()).into_iter().enumerate() {
                 places[group[from + n]] = (group[from + slot], sections);
             }
@@ -202,8 +203,8 @@ fn starts(lines: &[&Entry], naming: Naming) -> Vec<usize> {
 /// The lines of one section in the order of time, if they are out of order by accident.
 fn order(lines: &[&Entry], naming: Naming) -> Option<Vec<usize>> {
     let jumps: Vec<usize> = (1..lines.len()).filter(|&n| lines[n].is_behind(lines[n - 1])).collect();
-    let &jump = jumps.first()?;
     let writers: BTreeSet<&str> = lines.iter().filter_map(|entry| naming.writer(entry)).collect();
+    let Some(&jump) = jumps.first() else { return (writers.len() <= 1).then(|| by_time(lines)) };
     let joined = match writers.first() {
         Some(writer) => writers.len() > 1 || lines.iter().any(|entry| naming.calls_peer(entry, writer)),
         None => jumps.len() < MAX_JOINED && lines.len() > 4 * jumps.len(),
@@ -214,9 +215,10 @@ fn order(lines: &[&Entry], naming: Naming) -> Option<Vec<usize>> {
     let behind = lines[jump..].iter().filter(|entry| entry.is_behind(lines[jump - 1])).count();
     let terms = lines.iter().filter_map(|entry| entry.step()).map(|(term, _)| term);
     let clock = jumps.len() == 1 && repeated > 0 && behind >= MIN_REPEATED && terms.is_sorted();
-    if joined || twice || clock {
-        return None;
-    }
+    (!joined && !twice && !clock).then(|| by_time(lines))
+}
+
+fn by_time(lines: &[&Entry]) -> Vec<usize> {
     // A line of whole seconds was written after the line before it.
     let times = lines.iter().scan(At::MIN, |last, entry| {
         let late = if entry.parsed.record.stamp.coarse { SECOND - 1 } else { 0 };
@@ -225,5 +227,5 @@ fn order(lines: &[&Entry], naming: Naming) -> Option<Vec<usize>> {
     });
     let mut order: Vec<(At, usize)> = times.zip(0..).collect();
     order.sort_unstable();
-    Some(order.into_iter().map(|(_, n)| n).collect())
+    order.into_iter().map(|(_, n)| n).collect()
 }

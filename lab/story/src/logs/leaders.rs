@@ -9,8 +9,8 @@ use super::cluster::Cluster;
 use super::detail::Detail;
 use super::event::{Event, Failure, What, Who};
 use super::leaderless;
-use super::scene::{BEFORE, MAX_READ};
 use super::servers::Sign;
+use super::scene::{BEFORE, MAX_READ, SLACK};
 use super::stamp::SECOND;
 use crate::At;
 
@@ -198,12 +198,16 @@ fn before_all<'a>(cluster: &'a Cluster, first: Option<&Led>) -> Option<Led<'a>> 
 
 /// The writer of a leader's line, unless its log shows that the line only lingers after its leadership.
 fn own(cluster: &Cluster, event: &Event) -> Option<Who> {
-    let leads = |role: &Event| gives_up(role) && (role.leader.is_none() || event.at <= role.latest() + SECOND);
+    // A candidate that becomes a follower writes the same line as a leader.
+    let stated = |role: &Event| role.what != What::Follower || event.what == What::Resigned;
+    let leads = |role: &Event| gives_up(role) && (stated(role) || event.at <= role.latest() + SLACK);
     first_role(cluster, event.me).is_none_or(leads).then_some(event.me)
 }
 
 fn first_role(cluster: &Cluster, who: Who) -> Option<&Event> {
-    let tells = |what: What| what.sets_role() || matches!(what, What::HigherTerm | What::TimedOut | What::Follows);
+    let tells = |what: What| {
+        what.sets_role() || matches!(what, What::HigherTerm | What::TimedOut | What::Follows | What::LostLeader)
+    };
     cluster.since(who, At::MIN).find(|event| tells(event.what))
 }
 
@@ -241,7 +245,8 @@ fn own_end<'a>(cluster: &'a Cluster, led: &Led) -> Option<&'a Event> {
     if led.line.what == What::Won {
         own.by_ref().take(MAX_READ).find(|&event| std::ptr::eq(event, led.line));
     }
-    let end = own.find(|event| ends(event.what))?;
+    let end =
+        own.find(|event| ends(event.what) || (event.what == What::LostLeader && event.leader == Some(event.me)))?;
     let soon = own.take_while(|event| event.at - end.at < HANDOVER && event.what != What::Started);
     let handed =
         || soon.into_iter().find(|event| matches!(event.what, What::HigherTerm | What::Follower | What::RemovedSelf));

@@ -222,7 +222,9 @@ impl<'a> Scene<'a> {
 fn takeover<'a>(cluster: &'a Cluster, led: &Led, next: &Led) -> Option<&'a Event> {
     let mut own =
         cluster.before(next.leader, next.from).take(MAX_READ).take_while(|event| event.at > next.from - BEFORE);
-    own.find(|event| event.what == What::TakesOver && led.term.is_none_or(|term| event.was == Some(term)))
+    let near = |event: &Event| led.until.is_some_and(|until| (event.at - until).abs() < TOGETHER);
+    let fits = |event: &Event| led.term.map_or_else(|| near(event), |term| event.was == Some(term));
+    own.find(|event| event.what == What::TakesOver && event.me != led.leader && fits(event))
 }
 
 /// Whether the leader had taken itself out of the voters just before its `end`.

@@ -108,9 +108,11 @@ pub(super) fn writers(gathered: &Gathered, ours: &[usize], files: &[String]) -> 
             let possible: Vec<Who> = members.difference(&peers[&n]).copied().collect();
             let idle: Vec<Who> = possible.iter().copied().filter(|who| !busy.contains(who)).collect();
             // An excerpt may name only some members, and not its writer.
-            let mentions_all = members.len() >= 3 || events.iter().any(|event| !event.voters.is_empty());
+            let own = || events.iter().filter(|event| event.source == n);
+            let listed =
+                || own().any(|event| !event.voters.is_empty()) && own().all(|event| event.what != What::RemovedSelf);
             if let (&[who], _) | (_, &[who]) = (&possible[..], &idle[..])
-                && mentions_all
+                && ((members.len() >= 3 && ours.len() > 1) || listed())
             {
                 found.insert(n, who);
             }

@@ -78,10 +78,7 @@ fn no_leader_tells_who_refuses_and_why() {
 
 #[test]
 fn a_member_that_is_cut_off_does_not_end_a_leader_that_the_others_keep() {
-    let files = fault("etcd-3.4-cut-both-ways");
-    let back = files[0].1.rfind("is starting a new election").unwrap();
-    let time = files[0].1[..back].rsplit_once("\"ts\":\"").unwrap().1[..23].to_owned();
-    let story = read(&keep(&files, |line| line[22..45] <= *time));
+    let story = read(&keep(&fault("etcd-3.4-cut-both-ways"), |line| line[22..43] < *"2026-12-25T22:13:33.6"));
     assert!(story.leaderless.is_none() && story.leaders.last().unwrap().until.is_none());
     tells(&story, &["m1 knows no leader from", "but the others have one."]);
 }
