@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::READERS;
 use super::event::{Event, NOBODY, What, Who, Worth};
 use super::gather::{Gathered, MAX_MEMBERS, Names, Source};
-use super::mixed;
 use super::table::Reader;
 use super::writers::{self, UNIQUE_ID, resolve};
+use super::{hearsay, mixed};
 use crate::{At, Lane, Story};
 
 /// A thread may write a line or two late. More lines behind the time show a clock that was set back.
@@ -125,7 +125,7 @@ pub(super) fn assemble(mut gathered: Gathered, story: &mut Story) -> Option<Clus
     events.retain(|event| ours.binary_search(&event.source).is_ok());
     let mixed = mixed::separate(&mut events, &gathered, story);
     let Gathered { sources, names, .. } = &gathered;
-    drop_hearsay(&mut events, names);
+    hearsay::place(&mut events, &gathered);
     let mut roster = Roster { names, keys: Vec::new(), full: false };
     let telling: BTreeSet<usize> = events.iter().filter(|e| e.what != What::ClockJump).map(|e| e.source).collect();
     let (mut lanes, mut families) = (BTreeMap::new(), BTreeMap::new());
@@ -150,18 +150,6 @@ pub(super) fn assemble(mut gathered: Gathered, story: &mut Story) -> Option<Clus
     drop_duplicates(&mut cluster, sources, &lanes, story);
     story.formats.push(cluster.reader.format.to_owned());
     Some(cluster)
-}
-
-/// Clients also log a new leader and the lack of one. These lines make no member of their writer, if others tell more.
-/// A leader's name makes no member either, if it may belong to one that has a lane under its address.
-fn drop_hearsay(events: &mut Vec<Event>, names: &Names) {
-    let is_hearsay = |event: &Event| matches!(event.what, What::NoLeader | What::Announced);
-    let servers: BTreeSet<usize> = events.iter().filter(|event| !is_hearsay(event)).map(|event| event.source).collect();
-    events.retain(|event| !is_hearsay(event) || servers.is_empty() || servers.contains(&event.source));
-    for event in events.iter_mut().filter(|event| event.what == What::Announced) {
-        let labelled = names.labels.iter().find(|&(_, &name)| Some(name) == event.leader).map(|(&who, _)| who);
-        event.leader = labelled.or(event.leader.filter(|_| servers.is_empty()));
-    }
 }
 
 fn to_lanes(event: &mut Event, writer: Option<Who>, roster: &mut Roster) -> Option<()> {

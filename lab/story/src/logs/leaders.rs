@@ -9,8 +9,8 @@ use super::cluster::Cluster;
 use super::detail::Detail;
 use super::event::{Event, Failure, What, Who};
 use super::leaderless;
-use super::servers::Sign;
 use super::scene::{BEFORE, MAX_READ, SLACK};
+use super::servers::Sign;
 use super::stamp::SECOND;
 use crate::At;
 

@@ -23,6 +23,7 @@ mod fields;
 mod frame;
 mod gather;
 mod hashicorp;
+mod hearsay;
 mod hints;
 mod leaderless;
 mod leaders;

@@ -172,7 +172,9 @@ pub(super) fn split(line: &str, is_record: impl Fn(&str) -> bool) -> Vec<&str> {
         // A message may quote a date or an object. Other starts are rare in a message.
         let plain = right.starts_with(['2', '{']);
         let first = || if right.starts_with('{') { right.split_inclusive("}{").next() } else { Some(right) };
-        if closed && is_record(left) && (!plain || first().is_some_and(&is_record)) {
+        // A paste may begin within a record.
+        let is_rest = from == 0 && left.ends_with("\"}") && right.starts_with('{');
+        if closed && (is_rest || is_record(left)) && (!plain || first().is_some_and(&is_record)) {
             parts.push(left);
             (from, misses) = (start, 0);
         } else {

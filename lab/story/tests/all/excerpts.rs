@@ -69,7 +69,8 @@ fn names(lane: &Lane) -> impl Iterator<Item = &String> {
 
 /// Each leadership of each group, with its story.
 fn leaders(story: &Story) -> Vec<(&Story, &Leadership)> {
-    story.leaders.iter().map(|led| (story, led)).collect()
+    let groups = story.other_groups.iter().chain([story]);
+    groups.flat_map(|story| story.leaders.iter().map(move |led| (story, led))).collect()
 }
 
 impl Sample {
@@ -89,7 +90,7 @@ impl Sample {
         };
         let during = led.from <= real.until.unwrap_or(whole.end) + LINGERS
             && real.from <= led.until.unwrap_or(story.end) + 1_000_000;
-        same && led.term.zip(real.term).map_or(during, |(term, real)| term == real)
+        same && story.group == whole.group && led.term.zip(real.term).map_or(during, |(term, real)| term == real)
     }
 
     fn check(&self, file: usize, start: usize, length: usize, damage: usize) -> Result<(), String> {
@@ -115,8 +116,7 @@ impl Sample {
         for &(whole, led) in &real {
             let line = &whole.lines[led.lines[0].0 as usize];
             let within = line.file as usize == file && (start + 1..=start + length).contains(&(line.number as usize));
-            let begins = BEGINS.iter().any(|words| line.text.contains(words));
-            if within && begins && !told.iter().any(|&told| self.is(file, told, (whole, led))) {
+            if within && !told.iter().any(|&told| self.is(file, told, (whole, led))) {
                 return fail(format!("the leader of term {:?} is not told", led.term));
             }
         }

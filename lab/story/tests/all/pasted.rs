@@ -282,3 +282,22 @@ fn a_campaign_of_the_next_fault_does_not_show_that_the_old_leader_was_alone() {
     assert!(!ending.explanation.contains("still alone"));
     assert!(ending.lines.iter().all(|id| !story.lines[id.0 as usize].text.contains("T13:21:4")));
 }
+
+#[test]
+fn consuls_name_for_a_new_leader_is_a_leader_once() {
+    let lines = [
+        "01.000 failed to contact quorum of nodes, stepping down",
+        "01.000 entering follower state: follower=\"Node at 192.0.2.1:8300 [Follower]\" leader=",
+        "03.000 New leader elected: payload=yew",
+        "09.000 rejecting vote request since we have a leader: from=192.0.2.3:8300 leader=192.0.2.2:8300",
+    ];
+    let leaders = |lines| Vec::from_iter(rows(&open(&hclog("agent.server", lines))).into_iter().map(|row| row.1));
+    assert_eq!(leaders(&lines[..3]), ["192.0.2.1:8300", "yew"]);
+    assert_eq!(leaders(&lines), ["192.0.2.1:8300", "192.0.2.2:8300"]);
+}
+
+#[test]
+fn a_paste_may_begin_within_a_record() {
+    let text = sample("higher-term.log").replacen('\n', "", 1);
+    tells(&open(&text[200..]), &["refused a vote 2 times", "incident.log:1 is no line of a server's log"]);
+}

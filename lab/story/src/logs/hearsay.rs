@@ -1,0 +1,44 @@
+//! Places the lines in which an application passes on what it has heard: a new leader's name, or that there is none.
+//!
+//! Clients write these lines too, and the Raft library calls the same leader by its address.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::event::{Event, NOBODY, What, Who};
+use super::gather::Gathered;
+use super::scene::MAX_READ;
+use super::stamp::SECOND;
+
+/// A leader announces itself within this time of its victory.
+const ANNOUNCES: i64 = 5 * SECOND;
+
+/// Drops the lines of clients, if servers tell more, and gives each name its member. `events` are in the order of
+/// their lines.
+pub(super) fn place(events: &mut Vec<Event>, Gathered { names, sources, .. }: &Gathered) {
+    let is_hearsay = |event: &Event| matches!(event.what, What::NoLeader | What::Announced);
+    let servers: BTreeSet<usize> = events.iter().filter(|event| !is_hearsay(event)).map(|event| event.source).collect();
+    events.retain(|event| !is_hearsay(event) || servers.is_empty() || servers.contains(&event.source));
+    // `None` stands for a winner that no line names. Its victory tells all.
+    let mut members: BTreeMap<Who, Option<Who>> = names.labels.iter().map(|(&who, &name)| (name, Some(who))).collect();
+    let victories: BTreeMap<_, _> = events.iter().filter(|e| e.what == What::Won).map(|e| (e.at, e.me)).collect();
+    for (n, event) in events.iter().enumerate().filter(|(_, event)| event.what == What::Announced) {
+        let Some(name) = event.leader.filter(|name| !members.contains_key(name)) else { continue };
+        let host = sources.iter().find(|source| source.tag.split(' ').next() == Some(&names.texts[name]));
+        let won = victories.range(event.at - ANNOUNCES..=event.latest() + SECOND).next_back();
+        let own = |other: &&Event| other.source == event.source;
+        // It names that leader in the line before, or later when it misses it or refuses a vote because of it.
+        let before = events[..n].iter().rev().take(MAX_READ).filter(own).find(|other| other.what.sets_role());
+        let later = events[n + 1..].iter().take(MAX_READ).filter(own);
+        let mut later = later.take_while(|other| other.what != What::Announced && !other.what.sets_role());
+        let named = before.filter(|role| event.at - role.at < ANNOUNCES).and_then(|role| role.leader);
+        let member = match (host, won) {
+            (Some(host), _) => Some(host.writers.first().copied()),
+            (None, Some((_, &winner))) => Some(Some(winner).filter(|&winner| winner != NOBODY)),
+            (None, None) => named.or_else(|| later.find_map(|other| other.leader)).map(Some),
+        };
+        members.extend(member.map(|member| (name, member)));
+    }
+    for event in events.iter_mut().filter(|event| event.what == What::Announced) {
+        event.leader = event.leader.and_then(|name| members.get(&name).copied().unwrap_or(Some(name)));
+    }
+}
