@@ -163,7 +163,9 @@ fn cells(text: &str, separator: char) -> Vec<String> {
 pub(super) fn split(line: &str, is_record: impl Fn(&str) -> bool) -> Vec<&str> {
     let (mut parts, mut from, mut misses) = (Vec::new(), 0, 0);
     for start in (1..line.len()).filter_map(|at| start_of_record(line, at)) {
-        if start <= from || misses == MAX_FALSE_STARTS {
+        // The objects in a list have other keys than the record.
+        let is_item = line[..start].ends_with("},") && line.get(start..start + 5) != line.get(from..from + 5);
+        if start <= from || misses == MAX_FALSE_STARTS || is_item {
             continue;
         }
         let (left, right) = (without_marks(line[from..start].trim_end_matches([' ', '>', ','])), &line[start..]);

@@ -31,7 +31,11 @@ const HARMLESS: [(&str, Damage); 8] = [
         let rows = lines.iter().map(|line| format!("info,\"{}\"", line.replace('"', "\"\"")));
         ["level,message".to_owned()].into_iter().chain(rows).collect()
     }),
-    ("two on a line", |lines| lines.chunks(2).map(|two| two.join(" ")).collect()),
+    ("two on a line", |lines| {
+        // The lines of a stack trace are no records.
+        let is_record = |line: &String| !line.starts_with(['\t', 'j']);
+        lines.chunks(2).map(|two| two.join(if two.iter().all(is_record) { " " } else { "\n" })).collect()
+    }),
 ];
 /// The damages that lose the order of lines with equal times.
 const LOSSY: [(&str, Damage); 3] = [
@@ -104,6 +108,10 @@ impl Sample {
             Err(format!("{why}: {name}, lines {} to {last}, {kind}\n{}", start + 1, report::text(&story)))
         };
         for &led in &told {
+            // A new RabbitMQ node leads a store of its own, which the whole story leaves out.
+            if led.0.group.contains("metadata store") && led.1.term <= Some(2) {
+                continue;
+            }
             let mut same = real.iter().filter(|&&real| self.is(file, led, real)).peekable();
             if same.peek().is_none() {
                 return fail(format!("the leader of term {:?} is invented", led.1.term));
