@@ -148,7 +148,9 @@ impl Lines {
         let is_record = |text: &str| {
             let piece = Piece::new(text);
             let parsed = piece.parse(&self.tables, Some(ASSUMED));
-            parsed.is_some_and(|parsed| parsed.said.is_some() || parsed.record.message.trim().contains(' '))
+            parsed.is_some_and(|Parsed { reader, record, .. }| {
+                record.message.trim().contains(' ') || (reader.is_some() && !record.message.trim().is_empty())
+            })
         };
         let parts = paste::split(&text, is_record);
         if parts.len() > 1 && line.end == End::Cut {

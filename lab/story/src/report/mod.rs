@@ -4,6 +4,7 @@
 
 mod groups;
 mod render;
+mod unchanged;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -95,6 +96,7 @@ fn answer(story: &Story) -> String {
         let empty = story.lanes.is_empty() && story.marks.is_empty() && story.values.is_empty();
         sentences.push(if empty { "The input tells no story." } else { "The input names no leader." }.to_owned());
     }
+    sentences.extend(unchanged::findings(story));
     if !story.problems.is_empty() {
         sentences.push(format!("The input has {}; see the end.", count(story.problems.len(), "problem")));
     }

@@ -9,8 +9,8 @@ use quorumscope_story::{Lane, Leadership, Story, report};
 
 use crate::{Files, etcd, hashicorp, read, rows, sweep};
 
-/// An excerpt may show a leader this long after its end: a follower misses it, or its requests time out.
-const LINGERS: i64 = 30_000_000;
+/// An excerpt may show a leader this long after its end: RabbitMQ's leader notices a cut after 45 s.
+const LINGERS: i64 = 60_000_000;
 /// A line with these words states that a leadership has ended.
 const ENDS: [&str; 4] = ["quorum is not active", "quorum of nodes, stepping down", " lost leader ", "has newer term"];
 /// A line with these words states that one has begun.

@@ -301,3 +301,13 @@ fn a_paste_may_begin_within_a_record() {
     let text = sample("higher-term.log").replacen('\n', "", 1);
     tells(&open(&text[200..]), &["refused a vote 2 times", "incident.log:1 is no line of a server's log"]);
 }
+
+#[test]
+fn without_a_change_the_first_line_tells_the_trouble() {
+    let line = "Jul 20 17:50:43 u2 etcd[5]: request sent was ignored (cluster ID mismatch: peer[5d8e2f90c1b7a344]=2e, local=7c)\n";
+    let story = open(&line.repeat(3));
+    tells(&story, &["names no leader. Most often, 3 times: u2 found that 5d8e2f90 has another cluster id."]);
+    assert!(story.to_settle.contains("bootstrapped as different clusters"));
+    let won = r#"{"ts":"2031-03-04T09:10:09.204Z","msg":"a41c07be93d2f615 became leader at term 13"}"#;
+    tells(&open(&(sample("no-leader.log") + won)), &["in term 13. The first campaign came 8.0 s before it."]);
+}

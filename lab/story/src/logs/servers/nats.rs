@@ -130,6 +130,8 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
                 if soon.any(|event| event.what == What::RemovedSelf && event.at < at + SECOND) {
                     events[n].what = What::Names;
                 } else {
+                    // An excerpt may end before the line of the removal.
+                    events[n].leader.take_if(|_| won.is_some() && position + 1 == own.len());
                     (won, followed) = (None, events[n].leader);
                 }
             }
