@@ -211,7 +211,7 @@ fn order(lines: &[&Entry], naming: Naming) -> Option<Vec<usize>> {
     };
     let earlier: BTreeSet<&str> = lines[..jump].iter().map(|entry| entry.parsed.record.text).collect();
     let twice = earlier.contains(lines[jump].parsed.record.text) && !lines[jump].parsed.record.stamp.coarse;
-    let repeated = lines[jump..].iter().any(|entry| entry.at() > lines[0].at() + MAX_DISORDER);
+    let repeated = lines[jump..].iter().any(|entry| entry.at() > lines[0].at());
     let behind = lines[jump..].iter().filter(|entry| entry.is_behind(lines[jump - 1])).count();
     let terms = lines.iter().filter_map(|entry| entry.step()).map(|(term, _)| term);
     let clock = jumps.len() == 1 && repeated && behind >= MIN_REPEATED && terms.is_sorted();

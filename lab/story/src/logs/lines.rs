@@ -95,15 +95,15 @@ impl Lines {
     pub fn read(&mut self, line: &Framed) {
         if line.number > PROBED_LINES
             && !self.file.damaged
-            && let Some(parsed) = wrapper::plain(&self.tables, line.text, self.near)
+            && let Some(parsed) = &mut wrapper::plain(&self.tables, line.text, self.near)
         {
-            return self.keep(parsed, line.number, line.end, 0);
+            return self.keep(parsed, line.number, line.end);
         }
         for held in self.pieces(line) {
-            if let Some(parsed) = self.parse(&held) {
+            if let Some(parsed) = &mut self.parse(&held) {
                 self.file.damaged |= parsed.said.is_some() && (parsed.wrapped || held.piece.text != line.text.trim());
-                self.learn(&parsed);
-                self.keep(parsed, held.number, held.end, 0);
+                self.learn(parsed);
+                self.keep(parsed, held.number, held.end);
             }
         }
     }
@@ -133,7 +133,7 @@ impl Lines {
         }
         entries.retain_mut(|entry| self.assign(&mut entry.parsed, entry.number));
         self.file.arranged = excerpt::arrange(&mut entries);
-        entries.into_iter().for_each(|entry| self.add(entry.parsed, entry.number, entry.section));
+        entries.iter_mut().for_each(|entry| self.add(&mut entry.parsed, entry.number, entry.section));
         Some(frame)
     }
 
@@ -241,23 +241,23 @@ impl Lines {
         whole
     }
 
-    fn keep(&mut self, mut parsed: Parsed, number: u64, end: End, section: usize) {
-        if self.is_whole(&parsed, number, end) && self.assign(&mut parsed, number) {
-            self.add(parsed, number, section);
+    fn keep(&mut self, parsed: &mut Parsed, number: u64, end: End) {
+        if self.is_whole(parsed, number, end) && self.assign(parsed, number) {
+            self.add(parsed, number, 0);
         }
     }
 
-    fn add(&mut self, Parsed { reader, record, mut said, .. }: Parsed, number: u64, section: usize) {
-        let Some(reader) = reader else { return };
+    fn add(&mut self, Parsed { reader, record, said, .. }: &mut Parsed, number: u64, section: usize) {
+        let Some(reader) = *reader else { return };
         if let Some((said, server)) = said.as_mut().zip(READERS[reader].server) {
-            (server.amend)(&mut self.memory, &record, said);
+            (server.amend)(&mut self.memory, record, said);
         }
         self.file.records += 1;
         self.file.backwards +=
             self.file.latest.replace(record.stamp.at).map_or(0, |at| at.cmp(&record.stamp.at) as i64);
         self.near = Some(record.stamp.at);
         self.gathered.section = section;
-        self.gathered.add(self.file.index, number, reader, &record, said);
+        self.gathered.add(self.file.index, number, reader, record, said.take());
     }
 
     /// Says what was repaired or left out in the file that `frame` has cut.

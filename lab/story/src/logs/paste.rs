@@ -200,7 +200,12 @@ fn start_of_record(line: &str, at: usize) -> Option<usize> {
     let before = ["raft", "time=\"", "["].iter().find_map(|word| before.strip_suffix(word)).unwrap_or(before);
     // A record may end with an empty value, so a date may follow an equals sign.
     let is_value = before.ends_with('=') && (before.len() < at || bytes[at] != b'2');
-    if is_value || before.trim_end().ends_with([':', '[', '(']) || before.ends_with("=\"") || before.ends_with(":\"") {
+    if is_value
+        || before.ends_with('\t')
+        || before.trim_end().ends_with([':', '[', '('])
+        || before.ends_with("=\"")
+        || before.ends_with(":\"")
+    {
         return None;
     }
     let is_name = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);

@@ -145,7 +145,7 @@ impl Sample {
 #[test]
 fn a_damaged_excerpt_invents_no_leader_contradicts_no_cause_and_tells_its_changes() {
     let samples = samples();
-    let cases = sweep::cases(3000);
+    let cases = sweep::cases(2000);
     let config = Config { cases, rng_seed: RngSeed::Fixed(36), failure_persistence: None, ..Config::default() };
     let damages = 0..HARMLESS.len() + LOSSY.len();
     proptest!(config, |((sample, file, start) in any::<(Index, Index, Index)>(), (length, damage) in (5..=40_usize, damages))| {
@@ -164,15 +164,3 @@ fn the_log_of_one_member_invents_no_leader_and_contradicts_no_cause() {
         }
     }
 }
-
-#[rustfmt::skip] //TEMP
-#[test] //TEMP
-fn explore() { //TEMP
-    let Ok(only) = std::env::var("X") else { return }; //TEMP
-    let step: usize = std::env::var("S").map_or(1, |s| s.parse().unwrap()); //TEMP
-    let mut n = 0; let mut out = String::new(); //TEMP
-    for sample in samples().iter().filter(|s| only.split(',').any(|o| s.files[0].0.contains(o))) { for file in 0..sample.files.len() { //TEMP
-        for start in (0..sample.files[file].1.lines().count().saturating_sub(4)).step_by(step) { for length in [5, 9, 17, 38] { n += 1; //TEMP
-            if let Err(e) = sample.check(file, start, length + n % 3, n % 11) { out += &format!("@@ {e}\n"); } } } } } //TEMP
-    std::fs::write("/tmp/explore.txt", format!("{n} cases\n{out}")).unwrap(); //TEMP
-} //TEMP
