@@ -1,11 +1,18 @@
-//! Says what to look at after each cause.
+//! Says what to look at after each cause, and what would settle the whole story.
 
 use super::cause::Finding;
-use super::event::{What, Who};
-use super::scene::{BEFORE, Scene};
+use super::cluster::Cluster;
+use super::detail::Detail;
+use super::event::{Event, Failure, What, Who};
+use super::leaderless;
+use super::leaders::Led;
+use super::scene::{BEFORE, MAX_READ, Scene};
 use super::system::System;
-use crate::Cause;
 use crate::time::of_day;
+use crate::{Cause, Story};
+
+/// The last failed connections that are checked for a later success.
+const MAX_BROKEN: usize = 32;
 
 /// Advises the reader on the next thing to check.
 pub(super) fn advice(scene: &Scene, found: &Finding, system: &System) -> String {
@@ -76,4 +83,54 @@ pub(super) fn wanted(scene: &Scene, found: &Finding) -> Option<String> {
     let who = all.clone().take(1).find(|who| !covers(who)).or_else(|| all.clone().find(unlogged));
     let name = cluster.name(who.or_else(|| all.clone().find(|who| !covers(who))).filter(|_| !found.sure)?);
     Some(format!("Add the log of {name}, from a minute before {at} to a minute after it."))
+}
+
+/// The one log or command that would settle what is open. The latest unsure cause has left its own in the story.
+pub(super) fn to_settle(cluster: &Cluster, leaders: &[Led], story: &Story) -> String {
+    let (system, last) = (System::of(cluster), leaders.last());
+    let is_unlogged = |who: &Who| cluster.members[*who].log.is_none();
+    let recent = || {
+        cluster.events.iter().rev().take_while(|event| last.is_none_or(|led| event.at > led.from + BEFORE || !led.won))
+    };
+    let is_mended = |line: &Event| {
+        let mut later = cluster.since(line.me, line.at).filter(|event| event.peer == line.peer);
+        line.failure != Failure::ClusterId && later.any(|event| event.what == What::Reached)
+    };
+    let broken = recent().take(MAX_READ).filter(|event| match (event.what, event.failure) {
+        (What::Rejected, Failure::Certificate | Failure::ClusterId) => true,
+        (What::Unreachable, Failure::Closed) => event.refused,
+        (What::Unreachable, failure) => failure != Failure::Other,
+        _ => false,
+    });
+    let broken = broken.take(MAX_BROKEN).find(|line| line.last > story.end - 2 * BEFORE && !is_mended(line));
+    let refused = recent().take(MAX_READ).find(|event| {
+        let reasoned = matches!(event.detail, Detail::HasLeader | Detail::LogBehind | Detail::Stranger);
+        event.what == What::Heard && reasoned && event.at > story.end - 2 * BEFORE
+    });
+    let alone = leaderless::stretches(cluster, last).iter().find(|stretch| !stretch.open).map(|stretch| stretch.who);
+    if cluster.mixed {
+        "Give each member a file of its own.".to_owned()
+    } else if let Some(leaderless) = &story.leaderless {
+        let peers = cluster.events.iter().rev().filter(|event| matches!(event.what, What::Unreachable | What::Refused));
+        let all = last.map(|led| led.leader).into_iter().chain(peers.filter_map(|event| event.peer));
+        let wanted = all.chain(0..cluster.members.len()).find(is_unlogged).map(|who| cluster.name(who));
+        let since = of_day(leaderless.since);
+        wanted.map_or_else(|| system.ask(), |name| format!("Add the log of {name}, from a minute before {since} on."))
+    } else if !story.to_settle.is_empty() {
+        story.to_settle.clone()
+    } else if let Some(who) = refused.and_then(|event| event.peer).filter(is_unlogged) {
+        format!(
+            "Add the log of {}. It asks for votes and gets none, and its log tells why it stands.",
+            cluster.name(who)
+        )
+    } else if let Some(who) = alone {
+        format!("Check that {} is among the voters, and that the leader reaches it.", cluster.name(who))
+    } else if let Some(line) = broken.filter(|_| leaders.len() < 2) {
+        let peer = line.peer.map_or("the others", |peer| cluster.name(peer));
+        system.mend(line.failure, line.refused, cluster.name(line.me), peer)
+    } else if last.is_some_and(|led| led.until.is_none()) {
+        String::new()
+    } else {
+        system.ask()
+    }
 }

@@ -19,6 +19,8 @@ pub(super) struct Cluster {
     pub members: Vec<Member>,
     /// In the order of time.
     pub events: Vec<Event>,
+    /// The collectors' names for the writers, which may name the program.
+    pub tags: BTreeSet<String>,
     /// The file of each source.
     pub files: Vec<usize>,
     /// Some clock is corrected by an estimate that may be seconds off.
@@ -144,8 +146,10 @@ pub(super) fn assemble(mut gathered: Gathered, story: &mut Story) -> Option<Clus
     cover(&mut members, &events, sources, &lanes, gathered.horizons[Worth::Plot as usize]);
     label(&mut members, &gathered, &lanes, story);
     let files = sources.iter().map(|source| source.file).collect();
+    let tags = ours.iter().map(|&n| sources[n].tag.clone()).collect();
     let thinned = gathered.horizons[Worth::Evidence as usize];
-    let mut cluster = Cluster { reader: READERS[reader], members, events, files, rough_clocks: false, mixed, thinned };
+    let mut cluster =
+        Cluster { reader: READERS[reader], members, events, tags, files, rough_clocks: false, mixed, thinned };
     cluster.sort();
     drop_duplicates(&mut cluster, sources, &lanes, story);
     story.formats.push(cluster.reader.format.to_owned());

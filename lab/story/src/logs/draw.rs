@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::advice::{advice, wanted};
+use super::advice::{advice, to_settle, wanted};
 use super::cluster::Cluster;
 use super::event::{Event, Failure, What, Who, Worth};
 use super::leaders::{self, Led};
@@ -321,10 +321,10 @@ fn election_safety(cluster: &Cluster, leaders: &[Led], quotes: &mut Quotes) -> O
 fn missing(cluster: &Cluster, leaders: &[Led], story: &mut Story) {
     let members = |test: &dyn Fn(Who) -> bool| cluster.names((0..cluster.members.len()).filter(|&who| test(who)));
     let has = |what: What| cluster.events.iter().any(|event| event.what == what);
-    // Servers write a step-down as a warning.
-    let is_info = |what: What| {
-        (what.sets_role() && !matches!(what, What::SteppedDown))
-            || matches!(what, What::Follows | What::Asked | What::Voted)
+    let levels = ["\"info\"", "INFO", "[INF]", "info]", "=info", " I | ", "DEBUG", "\"I\""];
+    let is_info = |event: &Event| {
+        let is_role = event.what.sets_role() && event.what != What::SteppedDown;
+        is_role || matches!(event.what, What::Follows | What::Asked) || levels.iter().any(|it| event.text.contains(it))
     };
     let unlogged = members(&|who| cluster.members[who].log.is_none());
     let zoneless = members(&|who| cluster.members[who].zoneless);
@@ -335,7 +335,7 @@ fn missing(cluster: &Cluster, leaders: &[Led], story: &mut Story) {
         cluster.events.iter().any(|event| event.coarse).then(|| "Some lines have whole seconds only.".to_owned()),
         (has(What::Won) && !has(What::GotVote) && story.arrows.is_empty() && cluster.members.len() > 1)
             .then(|| cluster.reader.without_votes.to_owned()),
-        (!cluster.events.iter().any(|event| is_info(event.what))).then(|| {
+        (!cluster.events.iter().any(is_info)).then(|| {
             "No line tells of a new role. If the logs hold only warnings, collect them at the level info.".to_owned()
         }),
         (leaders.is_empty() && story.leaderless.is_none())
@@ -366,32 +366,5 @@ fn missing(cluster: &Cluster, leaders: &[Led], story: &mut Story) {
         story.problems.push(format!(
             "The terms start again at {at}: the cluster was built anew, or the files are of two clusters."
         ));
-    }
-}
-
-/// The one log or command that would settle what is open. The latest unsure cause has left its own in the story.
-fn to_settle(cluster: &Cluster, leaders: &[Led], story: &Story) -> String {
-    let system = System::of(cluster);
-    let named = |event: &Event| event.peer.filter(|&peer| cluster.members[peer].log.is_none());
-    let is_broken = |event: &&Event| matches!(event.what, What::Unreachable | What::Rejected | What::Refused);
-    let lasting = |event: &&Event| matches!(event.failure, Failure::Name | Failure::Certificate | Failure::ClusterId);
-    let mut broken = cluster.events.iter().rev().filter(is_broken);
-    if cluster.mixed {
-        "Give each member a file of its own.".to_owned()
-    } else if let Some(leaderless) = &story.leaderless {
-        let unlogged = (0..cluster.members.len()).find(|&who| cluster.members[who].log.is_none());
-        let old = leaders.last().map(|led| led.leader).filter(|&who| cluster.members[who].log.is_none());
-        let wanted = old.or_else(|| broken.find_map(named)).or(unlogged).map(|who| cluster.name(who));
-        let since = of_day(leaderless.since);
-        wanted.map_or_else(|| system.ask(), |name| format!("Add the log of {name}, from a minute before {since} on."))
-    } else if !story.to_settle.is_empty() {
-        story.to_settle.clone()
-    } else if leaders.last().is_some_and(|led| led.until.is_none()) {
-        String::new()
-    } else if let Some(line) = broken.find(lasting) {
-        let peer = line.peer.map_or("the others", |peer| cluster.name(peer));
-        system.mend(line.failure, line.refused, cluster.name(line.me), peer)
-    } else {
-        system.ask()
     }
 }

@@ -19,6 +19,9 @@ use crate::{At, Fact, Leaderless};
 /// A member without a leader says so again within this time: Consul's election timeout is up to 10 s.
 const REPEATS: i64 = 30 * SECOND;
 
+/// ZooKeeper doubles its wait for votes up to a minute.
+const COMPLAINS: i64 = 70 * SECOND;
+
 /// The time at the end of a member's log in which it knows no leader.
 pub(super) struct Stretch<'a> {
     pub who: Who,
@@ -63,7 +66,10 @@ pub(super) fn stretch(cluster: &Cluster, who: Who) -> Option<Stretch<'_>> {
         }
         followed |= event.what == What::Follower && last.is_none() && !cluster.reader.followers_name_leaders;
         let says = matches!(event.what, What::TimedOut | What::NoLeader | What::NoVoter) || event.what.is_campaign();
-        if says || (last.is_some() && matches!(event.what, What::LostLeader | What::SteppedDown)) {
+        let repeats = if event.what == What::NoLeader { COMPLAINS } else { REPEATS };
+        if says && first.is_some_and(|first: &Event| first.at - event.last > repeats) {
+            break;
+        } else if says || (last.is_some() && matches!(event.what, What::LostLeader | What::SteppedDown)) {
             (first, last) = (Some(event), last.or(Some(event)));
         }
         // etcd names the lost leader after the lines of its first campaign.
@@ -89,7 +95,16 @@ pub(super) fn explain(cluster: &Cluster, leaders: &[Led], quotes: &mut Quotes) -
     let mut all = stretches(cluster, leaders.last());
     // One campaign that ends as a follower is what the loser of an election logs.
     all.retain(|stretch| !stretch.open || leaders.is_empty() || stretch.last.last > stretch.first.at + SECOND);
-    let since = all.iter().map(|stretch| stretch.first.at).min()?.max(ended);
+    // There may have been a leader between the end of one log and the first campaign in another.
+    all.sort_by_key(|stretch| Reverse(stretch.last.last));
+    let mut since = all.first()?.first.at;
+    all.retain(|stretch| {
+        let adjoins = stretch.last.last >= since - BEFORE;
+        since = if adjoins { since.min(stretch.first.at) } else { since };
+        adjoins
+    });
+    all.sort_by_key(|stretch| stretch.who);
+    let since = since.max(ended);
     let end = |it: &Stretch| cluster.members[it.who].log.filter(|_| !it.open).map_or(it.last.last, |(_, end)| end);
     let until = all.iter().map(end).max()?.max(since);
     let system = System::of(cluster);
@@ -105,8 +120,11 @@ pub(super) fn explain(cluster: &Cluster, leaders: &[Led], quotes: &mut Quotes) -
     facts.extend(refusals(cluster, since));
     let main = facts.iter().rev().filter_map(|fact| Some((fact.who, fact.reason.as_ref()?))).max_by_key(|(_, it)| it.0);
     let told = all.iter().find(|stretch| main.is_some_and(|(who, _)| who == stretch.who)).unwrap_or(&all[0]);
-    let length =
-        if until > since { format!("for {}", duration(until - since)) } else { format!("at {}", of_day(since)) };
+    let length = if until >= since + SECOND {
+        format!("for {}", duration(until - since))
+    } else {
+        format!("at {}", of_day(since))
+    };
     let mut explanation = format!("No leader {length}: {}", facts.iter().find(|fact| fact.who == told.who)?.text);
     if let Some((_, (_, clause, _))) = main {
         explanation = format!("{}, and {clause}.", explanation.trim_end_matches('.'));
@@ -118,7 +136,7 @@ pub(super) fn explain(cluster: &Cluster, leaders: &[Led], quotes: &mut Quotes) -
     let others = (0..cluster.members.len()).filter(|&who| all.iter().all(|it| it.who != who) && !is_down(who)).count();
     if all.iter().all(|stretch| stretch.open) {
         explanation += " The later lines do not tell whether it found one.";
-    } else if 2 * others > cluster.members.len() || cluster.members.len() == 1 {
+    } else if 2 * others >= cluster.members.len() || cluster.members.len() == 1 {
         let name = cluster.name(told.who);
         explanation += &format!(" {name} knows no leader when its log ends; the others may have one.");
     }
@@ -173,9 +191,9 @@ fn voters(cluster: &Cluster, stretch: &Stretch, own: &[&Event]) -> Option<BTreeS
         BTreeSet::from_iter(peers.chain([stretch.who]))
     };
     // The log may end within the last round.
-    let whole = own.iter().rposition(|event| event.what != What::Asked).map(|end| asked(&own[..end]));
+    let whole = own.iter().rposition(|event| event.what != What::Asked).filter(|&end| asked(&own[..end]).len() > 1);
     let listed = || cluster.before(stretch.who, At::MAX).take(MAX_READ).find(|event| !event.voters.is_empty());
-    whole.filter(|voters| voters.len() > 1).or_else(|| Some(listed()?.voters.iter().copied().collect()))
+    whole.map(|_| asked(own)).or_else(|| Some(listed()?.voters.iter().copied().collect()))
 }
 
 /// The most telling error of each peer that `who` has not reached since.

@@ -206,14 +206,15 @@ fn own(cluster: &Cluster, event: &Event) -> Option<Who> {
 
 fn first_role(cluster: &Cluster, who: Who) -> Option<&Event> {
     let tells = |what: What| {
-        what.sets_role() || matches!(what, What::HigherTerm | What::TimedOut | What::Follows | What::LostLeader)
+        what.sets_role()
+            || matches!(what, What::HigherTerm | What::TimedOut | What::Follows | What::LostLeader | What::Resigned)
     };
     cluster.since(who, At::MIN).find(|event| tells(event.what))
 }
 
 /// Whether a leader may end its term with this line.
 fn gives_up(event: &Event) -> bool {
-    matches!(event.what, What::Stopping | What::SteppedDown | What::HigherTerm | What::Follower)
+    matches!(event.what, What::Stopping | What::SteppedDown | What::HigherTerm | What::Follower | What::Resigned)
 }
 
 /// When the followers lost a last leader of which no later line knows.

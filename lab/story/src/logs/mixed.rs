@@ -20,7 +20,10 @@ const MIN_REPLACEMENT: i64 = 2 * SECOND;
 ///
 /// `events` are in the order of their lines.
 pub(super) fn separate(events: &mut Vec<Event>, gathered: &Gathered, story: &mut Story) -> bool {
-    let mixed = &alternating(events, gathered) | &contradicting(events, gathered);
+    let mut mixed = &alternating(events, gathered) | &contradicting(events, gathered);
+    // ZooKeeper and Ceph name the writer in each line.
+    let unsigned: BTreeSet<usize> = events.iter().filter(|event| !event.signed).map(|event| event.source).collect();
+    mixed.retain(|&source| unsigned.contains(&source) || READERS[gathered.sources[source].reader].server.is_none());
     sign_reasons(events);
     events.retain(|event| event.signed || !mixed.contains(&event.source));
     // An excerpt may begin after the victory.

@@ -109,7 +109,7 @@ fn without_place(text: &str) -> String {
         let (file, rest) = text.split_once(':').filter(|(file, _)| file.contains(".log") && !file.contains(' '))?;
         Some(format!("{file}: {}", without_number(rest)?.trim_start()))
     };
-    place().unwrap_or_else(|| text.to_owned())
+    place().unwrap_or_else(|| text.replacen(" |20", " | 20", 1))
 }
 
 fn head(text: &str) -> Option<Columns> {

@@ -200,6 +200,9 @@ impl<'a> Scene<'a> {
         let winner = self.cluster.name(next.leader);
         let term = next.term.map_or("the next term".to_owned(), |term| format!("term {term}"));
         let Some((event, lost)) = missed else {
+            if !next.won && next.term.is_none() {
+                return format!("The next leader that the lines show is {winner}.");
+            }
             return format!(
                 "{winner} won {term}{}.",
                 if next.won { format!(" at {}", of_day(next.from)) } else { String::new() }

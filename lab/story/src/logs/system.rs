@@ -36,7 +36,8 @@ const PRODUCTS: [(&str, &[&str], &str, &str); 12] = [
 
 impl System {
     pub fn of(cluster: &Cluster) -> Self {
-        let has = |word: &&str| cluster.events.iter().take(MAX_READ).any(|event| event.text.contains(word));
+        let lines = || cluster.events.iter().take(MAX_READ).map(|event| &*event.text);
+        let has = |word: &&str| lines().chain(cluster.tags.iter().map(String::as_str)).any(|text| text.contains(word));
         let product =
             PRODUCTS.iter().find(|(format, words, ..)| *format == cluster.reader.format && words.iter().any(has));
         let (status, prefix) = (product.map(|product| product.2), product.map_or("", |product| product.3));

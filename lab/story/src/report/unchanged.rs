@@ -26,7 +26,10 @@ fn trouble(story: &Story) -> Option<String> {
     for mark in &story.marks {
         let is_trouble =
             mark.kind == MarkKind::Slow || (mark.kind == MarkKind::Contact && !mark.text.ends_with("again."));
-        if is_trouble || (story.leaders.is_empty() && mark.kind == MarkKind::Election) {
+        // An election that gave the leader is no trouble.
+        let is_vain = mark.kind == MarkKind::Election
+            && story.leaders.first().is_none_or(|led| mark.at > led.from + LONG_ELECTION_US);
+        if is_trouble || is_vain {
             let count = counts.entry(&mark.text).or_default();
             *count = count.saturating_add(mark.count);
         }

@@ -311,3 +311,24 @@ fn without_a_change_the_first_line_tells_the_trouble() {
     let won = r#"{"ts":"2031-03-04T09:10:09.204Z","msg":"a41c07be93d2f615 became leader at term 13"}"#;
     tells(&open(&(sample("no-leader.log") + won)), &["in term 13. The first campaign came 8.0 s before it."]);
 }
+
+#[test]
+fn campaigns_that_are_minutes_apart_are_not_one_time_without_a_leader() {
+    let text = sample("no-leader.log");
+    let story = open(&(text.replace("T09:10", "T09:04") + &text));
+    assert!(told(&story).starts_with("No leader for 7.4 s"));
+}
+
+#[test]
+fn refusals_alone_name_the_member_to_look_at() {
+    let story = open(&String::from_iter(sample("higher-term.log").split_inclusive('\n').take(3)));
+    assert!(story.to_settle.starts_with("Add the log of e7305b6a.") && !told(&story).contains("level info"));
+}
+
+#[test]
+fn a_leadership_that_the_application_lost_is_told() {
+    let lines = ["01.000 cluster leadership lost", "02.000 heartbeat timeout reached, starting election: last-leader="];
+    let story = open(&each_line(&hclog("server", &lines), |line| format!("May 6 07:08:02 elm nomad[7]: {line}")));
+    assert_eq!(rows(&story), [(None, "elm".to_owned(), Some((Cause::Unknown, false)))]);
+    assert!(story.leaderless.unwrap().next.contains("`nomad "));
+}

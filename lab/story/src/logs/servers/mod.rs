@@ -182,7 +182,10 @@ pub(super) fn awaits_reason(record: &Record, said: &Said) -> bool {
 
 /// Whether a line is a part of a Java stack trace.
 pub(super) fn is_stack_trace(line: &str) -> bool {
-    line.contains(".java:") || line.contains("(Native Method)") || zookeeper::exception(line).is_some()
+    line.contains(".java:")
+        || line.contains("(Native Method)")
+        || line.contains("(Unknown Source)")
+        || zookeeper::exception(line).is_some()
 }
 
 /// Completes the events of one group.
