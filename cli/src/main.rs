@@ -1,7 +1,7 @@
 //! `quorumscope`: one binary for everything that runs natively.
 //!
 //! Exit codes: 0, success; 1, an expectation or a property failed; 2, bad input; 3, an error of the environment; 4,
-//! *undecided*: nothing failed, but a check ran out of its budget.
+//! *undecided*: nothing failed, but a check ran out of its budget or cannot judge the input.
 
 mod completions;
 mod exhaust;
@@ -44,7 +44,7 @@ Exit codes:
   1  an expectation or a property failed
   2  bad input
   3  an error of the environment, such as a file that cannot be written
-  4  undecided: nothing failed, but a check ran out of its budget";
+  4  undecided: nothing failed, but a check ran out of its budget or cannot judge the input";
 
 /// A laboratory for consensus protocols
 #[derive(Debug, Parser)]

@@ -185,13 +185,13 @@ export class Picture {
 
   /** While a large cluster plays, its links are drawn anew every two seconds at most. */
   drawLinks(frame, selected, playing) {
-    const { sites, links, cuts } = this.layout;
+    const { sites, links, cuts, alone } = this.layout;
     const path = (pairs) => pairs.map(([from, to]) => curve(this.plan.nodes[from - 1], this.plan.nodes[to - 1])).join("");
     const period = playing && !this.plan.roomy ? Math.floor(frame.time / 2000) : frame.time;
     if (!playing || period !== this.period) [this.period, this.wired] = [period, this.version];
-    ifChanged(this.wires[0], `${this.wired} ${cuts} ${selected}`, () => {
+    ifChanged(this.wires[0], `${this.wired} ${cuts} ${alone} ${selected}`, () => {
       const pairs = [...new Map(links.map(([a, b]) => (a < b ? [a * 1000 + b, [a, b]] : [b * 1000 + a, [b, a]]))).values()];
-      const isSevered = ([a, b]) => cuts.some((cut) => cut.includes(sites[a - 1].zone) !== cut.includes(sites[b - 1].zone));
+      const isSevered = ([a, b]) => alone.includes(a) || alone.includes(b) || cuts.some((cut) => cut.includes(sites[a - 1].zone) !== cut.includes(sites[b - 1].zone));
       const whole = pairs.filter((pair) => !isSevered(pair));
       const own = whole.filter((pair) => pair.some((node) => selected === `n${node}`));
       [whole, pairs.filter(isSevered), own].forEach((some, index) => this.wires[index].setAttribute("d", path(some)));

@@ -147,6 +147,28 @@ export function openChosen({ target }, add) {
   if (files.length > 0) open(files, add ? shown : []);
 }
 
+export function openPasted(event, word) {
+  event.preventDefault();
+  const earlier = event.submitter?.value === "add" ? shown : [];
+  const text = event.target.querySelector("textarea").value;
+  const number = earlier.filter(({ name }) => name.startsWith(word)).length + 1;
+  // A selection mostly ends before the line feed, and a last line without one would count as truncated.
+  const blob = new Blob([text, text.endsWith("\n") ? "" : "\n"]);
+  const before = shown;
+  // The box is gone with the new story, and the focus must not go with it.
+  open([{ name: number > 1 ? `${word}-${number}` : word, blob }], earlier).then(() => shown !== before && requestAnimationFrame(() => focus(".answer")));
+}
+
+export function submitByKey(event) {
+  if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) event.target.form.requestSubmit();
+}
+
+export const chosenOption = ({ target }) => target.selectedIndex;
+
+export function focus(selector) {
+  document.querySelector(selector)?.focus();
+}
+
 export function openExample() {
   open(Promise.all(EXAMPLE.map((name) => download(`example/${name}`))));
 }

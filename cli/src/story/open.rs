@@ -91,7 +91,8 @@ fn nothing_read(problems: &[String]) -> Failure {
 }
 
 fn verdict(story: &Story) -> ExitCode {
-    let any = |holds| story.checks.iter().any(|check| check.holds == holds);
+    let checks = || [story].into_iter().chain(&story.other_groups).flat_map(|group| &group.checks);
+    let any = |holds| checks().any(|check| check.holds == holds);
     match (any(Some(false)), any(None)) {
         (true, _) => ExitCode::FAILURE,
         (false, true) => ExitCode::from(4),

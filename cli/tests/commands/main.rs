@@ -17,6 +17,7 @@ mod stories;
 #[path = "../../../tests/sweep.rs"]
 mod sweep;
 mod traces;
+mod verdicts;
 
 fn quorumscope(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_quorumscope")).args(arguments).output().expect("the binary starts")

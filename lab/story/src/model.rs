@@ -345,12 +345,17 @@ pub struct Value {
     pub value: String,
 }
 
+impl Value {
+    /// The variable that says whether a member votes: `true` or `false`. A member that always votes lacks it.
+    pub const VOTER: &str = "voter";
+}
+
 /// The result of a check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Check {
     /// The property: `election safety`, `linearizability`.
     pub name: String,
-    /// Whether it holds; `None` if the check ran out of its budget.
+    /// Whether it holds; `None` if the check ran out of its budget, or cannot judge this input.
     pub holds: Option<bool>,
     /// The result, in one or two sentences.
     pub text: String,

@@ -30,13 +30,22 @@ pub struct App {
     on: Callback<Message>,
     /// The selection has changed since the last render.
     reveal: bool,
+    /// The element that gets the focus after the next render.
+    focus: Option<&'static str>,
 }
 
 impl App {
     fn act(&mut self, action: Action) {
         let watched = |model: &Model| model.view.as_ref().map_or((0, None), |view| (view.tick_ms(), view.selected));
         let (period_before, selected_before) = watched(&self.model);
+        let shows_box = |model: &Model| model.pasting || model.view.is_none();
+        let (showed_box, is_toggle) = (shows_box(&self.model), matches!(action, Action::TogglePaste));
         self.model.apply(action);
+        match (showed_box, shows_box(&self.model)) {
+            (false, true) => self.focus = Some("#pasted"),
+            (true, false) if is_toggle => self.focus = Some("[data-testid=paste]"),
+            _ => {}
+        }
         let (period_ms, selected) = watched(&self.model);
         if period_ms != period_before {
             js::tick_every(period_ms);
@@ -50,22 +59,25 @@ impl Component for App {
     type Properties = ();
 
     fn create(context: &Context<Self>) -> Self {
-        Self { model: Model::default(), on: context.link().callback(|message| message), reveal: false }
+        Self { model: Model::default(), on: context.link().callback(|message| message), reveal: false, focus: None }
     }
 
     fn update(&mut self, _: &Context<Self>, message: Message) -> bool {
-        match (message, &self.model.view) {
+        match (message, self.model.view.as_ref().zip(self.model.whole.as_ref())) {
             (Message::Act(action), _) => self.act(action),
             (Message::CancelReading, _) => {
                 js::cancel();
                 self.act(Action::Say(None));
             }
-            (Message::SaveStory, Some(view)) => {
-                js::save("story.json", &serde_json::to_string(&view.index.story).unwrap_or_default());
+            (Message::SaveStory, Some((_, whole))) => {
+                js::save("story.json", &serde_json::to_string(&whole.story).unwrap_or_default());
             }
-            (Message::SaveReport, Some(view)) => js::save("report.md", &report::markdown(&view.index.story)),
-            (Message::Continue, Some(view)) => match laboratory(&view.index.story, view.cursor) {
-                Ok(address) => js::open_tab(&address),
+            (Message::SaveReport, Some((_, whole))) => js::save("report.md", &report::markdown(&whole.story)),
+            (Message::Continue, Some((view, _))) => match laboratory(&view.index.story, view.cursor) {
+                Ok((address, about)) => {
+                    js::open_tab(&address);
+                    self.act(Action::Say(Some(Notice::Continued(about))));
+                }
                 Err(reason) => self.act(Action::Say(Some(Notice::Problems(vec![crate::words::no_what_if(&reason)])))),
             },
             (Message::SaveStory | Message::SaveReport | Message::Continue, None) => {}
@@ -81,12 +93,14 @@ impl Component for App {
         if std::mem::take(&mut self.reveal) {
             js::reveal();
         }
+        self.focus.take().into_iter().for_each(js::focus);
     }
 }
 
-/// The address at which the laboratory simulates the cluster from this point on.
-fn laboratory(story: &Story, at: At) -> Result<String, String> {
+/// The address at which the laboratory simulates the cluster from this point on, and how its run differs.
+fn laboratory(story: &Story, at: At) -> Result<(String, String), String> {
     let toml = quorumscope_story::import::what_if(story, at).map_err(|error| error.to_string())?;
     let scenario = Scenario::from_toml(&toml).map_err(|error| error.to_string())?;
-    Ok(format!("index.html{}", share::encode(&Link::to(scenario))))
+    let about = scenario.about.clone();
+    Ok((format!("index.html{}", share::encode(&Link::to(scenario))), about))
 }

@@ -9,6 +9,9 @@ use quorumscope_story::{At, Axis, LaneId, LineId, Span, SpanKind, Story, Value};
 /// Overlapping faults and operations of one lane get this many tracks. Further ones share the last.
 pub const MAX_TRACKS: u8 = 4;
 
+/// A message looks for its place among this many marks of its instant.
+const MAX_AT_ONCE: usize = 64;
+
 /// A shared index. Two are equal if they are the same one, so that a component compares its story at no cost.
 #[derive(Clone)]
 pub struct Index(Rc<Lookups>);
@@ -70,6 +73,21 @@ pub fn is_role(kind: SpanKind) -> bool {
     }
 }
 
+/// Orders the events of one instant: a message follows the mark that tells of it, and precedes its effect.
+fn place_at_instant(story: &Story, event: Event) -> usize {
+    let arrow = match event {
+        Event::Mark(n) => return 2 * n + 1,
+        Event::Span(_) => return usize::MAX,
+        Event::Arrow(n) => &story.arrows[n],
+    };
+    let first = story.marks.partition_point(|mark| mark.at < arrow.sent);
+    let marks = (first..).zip(&story.marks[first..]).take_while(|(_, mark)| mark.at == arrow.sent).take(MAX_AT_ONCE);
+    let of = |lane| marks.clone().filter(move |(_, mark)| mark.lane == Some(lane));
+    let tells = of(arrow.from).find(|(_, mark)| mark.lines.iter().any(|line| arrow.lines.contains(line)));
+    let effect = of(arrow.to).last().filter(|_| arrow.received == Some(arrow.sent) && of(arrow.from).next().is_none());
+    tells.map(|(n, _)| 2 * n + 2).or(effect.map(|(n, _)| 2 * n)).unwrap_or(usize::MAX)
+}
+
 impl Content {
     /// Adds a span, and returns its track.
     fn place(&mut self, position: usize, span: &Span) -> Option<u8> {
@@ -101,7 +119,7 @@ impl Index {
         let lasting = story.spans.iter().enumerate().filter(|(_, span)| !is_role(span.kind));
         events.extend(lasting.map(|(n, span)| (span.from, Event::Span(n))));
         events.extend(story.arrows.iter().enumerate().map(|(n, arrow)| (arrow.sent, Event::Arrow(n))));
-        events.sort();
+        events.sort_by_cached_key(|(at, event)| (*at, place_at_instant(&story, *event), *event));
 
         // A story of steps may end after its last step, to give the last state a width.
         let mut stops = vec![story.begin, if story.axis == Axis::Step { story.begin } else { story.end }];

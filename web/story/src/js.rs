@@ -17,6 +17,17 @@ extern "C" {
     /// Reads the files of the event's input field. With `add`, they join the files already shown.
     #[wasm_bindgen(js_name = openChosen)]
     pub fn open_chosen(event: &Event, add: bool);
+    /// Reads the text of the event's form. Its button says whether the text joins the files already shown.
+    #[wasm_bindgen(js_name = openPasted)]
+    pub fn open_pasted(event: &Event, name: &str);
+    /// Sends the form of the event's field at Ctrl+Enter.
+    #[wasm_bindgen(js_name = submitByKey)]
+    pub fn submit_by_key(event: &Event);
+    /// The position of the chosen option in the event's list.
+    #[wasm_bindgen(js_name = chosenOption)]
+    pub fn chosen_option(event: &Event) -> usize;
+    /// Moves the keyboard's focus to the first element that fits.
+    pub fn focus(selector: &str);
     #[wasm_bindgen(js_name = openExample)]
     pub fn open_example();
     /// Removes the story's files from the browser's storage.

@@ -27,6 +27,10 @@ const CONTEXT_STEPS: f64 = 12.0;
 pub struct Model {
     pub view: Option<View>,
     pub notice: Option<Notice>,
+    /// The story with all its groups. The view shows one of them.
+    pub whole: Option<Index>,
+    /// Whether the box for pasted lines is open above a story. Without a story it always shows.
+    pub pasting: bool,
 }
 
 /// The content of the banner.
@@ -42,6 +46,8 @@ pub enum Notice {
     Offline(String),
     /// The file of this name belongs in the laboratory.
     Trace(String),
+    /// The laboratory continues the story with this description.
+    Continued(String),
 }
 
 /// A story and the user's place in it.
@@ -100,6 +106,9 @@ pub enum Action {
         update: bool,
     },
     Kept(bool),
+    TogglePaste,
+    /// Shows a group: 0 is the story's own, and the others follow.
+    Group(usize),
     Resize(f64),
     ResizeStrip(f64),
     Select(Finding),
@@ -166,6 +175,7 @@ impl Model {
     pub fn apply(&mut self, action: Action) {
         match action {
             Action::Say(notice) => self.notice = notice,
+            Action::TogglePaste => self.pasting = !self.pasting,
             Action::Offline(text) => self.notice = Some(Notice::Offline(text)),
             Action::Show { index, .. } if index.is_empty() => {
                 let problems = &index.story.problems;
@@ -174,28 +184,37 @@ impl Model {
             }
             Action::Show { index, live, update } => match &mut self.view {
                 Some(view) if update => {
+                    self.whole = Some(index.clone());
                     view.update(index, live);
-                    self.notice.take_if(|notice| !matches!(notice, Notice::Trace(_)));
+                    self.notice.take_if(|notice| !matches!(notice, Notice::Trace(_) | Notice::Continued(_)));
                 }
                 view => {
+                    self.whole = Some(index.clone());
                     *view = Some(View::new(
                         index,
                         live,
                         view.as_ref().map_or((800.0, 800.0), |old| (old.width, old.strip)),
                     ));
-                    self.notice = None;
+                    (self.notice, self.pasting) = (None, false);
                 }
             },
+            Action::Group(group) => {
+                let (Some(whole), Some(view)) = (&self.whole, &mut self.view) else { return };
+                let other = group.checked_sub(1).and_then(|place| whole.story.other_groups.get(place));
+                let index = other.map_or_else(|| whole.clone(), |story| Index::new(story.clone()));
+                *view = View { kept: view.kept, ..View::new(index, view.live, (view.width, view.strip)) };
+            }
             other => self.view.iter_mut().for_each(|view| view.apply(&other)),
         }
     }
 }
 
 impl View {
-    /// Opens on the first violation, or else on the whole story.
+    /// Opens on the first violation, or else on the whole story. If it ends without a leader, the cursor is there.
     fn new(index: Index, live: bool, (width, strip): (f64, f64)) -> Self {
         let story = &index.story;
-        let cursor = if live { story.end } else { story.leaders.first().map_or(story.begin, |first| first.from) };
+        let first = story.leaders.first().map_or(story.begin, |first| first.from);
+        let cursor = if live || story.leaderless.is_some() { story.end } else { first };
         let violation = story.checks.iter().position(|check| check.holds == Some(false)).filter(|_| !live);
         let window = Window::whole(story);
         let mut view = Self {
@@ -261,7 +280,7 @@ impl View {
 
     fn apply(&mut self, action: &Action) {
         match *action {
-            Action::Say(_) | Action::Offline(_) | Action::Show { .. } => {}
+            Action::Say(_) | Action::Offline(_) | Action::Show { .. } | Action::TogglePaste | Action::Group(_) => {}
             Action::Kept(is_kept) => self.kept = Some(is_kept),
             Action::Resize(width) => self.width = width,
             Action::ResizeStrip(width) => self.strip = width,

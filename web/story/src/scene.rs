@@ -394,7 +394,7 @@ pub fn shorten(text: &str, room: f64) -> String {
 
 /// A lane's name in `room` pixels of bold letters. Members' names tend to differ at their ends, so the middle goes.
 pub fn name(name: &str, room: f64) -> String {
-    let (letters, most) = (name.chars().count(), (room / (LETTER_PX * 1.15)) as usize);
+    let (letters, most) = (name.chars().count(), (room / (LETTER_PX * 1.35)) as usize);
     if letters <= most {
         return name.into();
     }

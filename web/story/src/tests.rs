@@ -5,7 +5,7 @@ use quorumscope_story::{
     Story, Value,
 };
 
-use crate::index::Index;
+use crate::index::{Event, Index};
 use crate::model::{Action, Finding, Model, Notice, Surface, View};
 use crate::scene::{self, MAX_LANES, MAX_SHAPES, Owner, Scene};
 use crate::window::{Scale, Window};
@@ -127,7 +127,7 @@ fn ticks_are_round_and_have_the_digits_that_they_need() {
 
 #[test]
 fn a_long_name_keeps_its_end() {
-    assert_eq!(scene::name("etcd-control-plane-2", 80.0), "etcd…ane-2");
+    assert_eq!(scene::name("etcd-control-plane-2", 80.0), "etc…ne-2");
 }
 
 #[test]
@@ -223,4 +223,37 @@ fn leading_on_stops_at_the_next_change_of_leader_at_every_speed() {
         assert_eq!((view.cursor, view.playing, view.selected), (40 * SECOND, false, Some(Finding::Leader(0))));
     }
     assert_eq!(after(change(100), [Action::LeadOn, Action::LeadOn]).cursor, 40 * SECOND);
+}
+
+#[test]
+fn at_one_instant_a_vote_comes_before_the_victory() {
+    let told = |lane, line| Mark { lines: vec![LineId(line)], ..mark(lane, 5, MarkKind::Election) };
+    let (from, to, text) = (LaneId(0), LaneId(1), "vote".to_owned());
+    let arrows = vec![Arrow { from, to, sent: 5, received: Some(5), text, lines: vec![LineId(0)] }];
+    let order = |marks| {
+        let index = Index::new(Story { marks, arrows: arrows.clone(), ..change(60) });
+        index.events.iter().map(|(_, event)| *event).collect::<Vec<_>>()
+    };
+    assert_eq!(order(vec![told(0, 0), told(1, 1)]), [Event::Mark(0), Event::Arrow(0), Event::Mark(1)]);
+    assert_eq!(order(vec![told(1, 1)]), [Event::Arrow(0), Event::Mark(0)]);
+}
+
+#[test]
+fn the_box_for_pasted_lines_stays_open_until_they_give_a_story() {
+    let mut model = Model::default();
+    for action in [show(change(60), false), Action::TogglePaste, show(Story::default(), false), show(change(70), true)]
+    {
+        model.apply(action);
+    }
+    assert!(model.pasting);
+    model.apply(show(change(60), false));
+    assert!(!model.pasting);
+}
+
+#[test]
+fn each_group_of_a_story_has_a_view_of_its_own() {
+    let whole = || Story { other_groups: vec![change(70)], ..change(60) };
+    let view = after(whole(), [Action::Kept(true), Action::Select(Finding::Leader(1)), Action::Group(1)]);
+    assert_eq!((view.story().end, view.selected, view.kept), (70 * SECOND, None, Some(true)));
+    assert_eq!(after(whole(), [Action::Group(1), Action::Group(0)]).story().end, 60 * SECOND);
 }

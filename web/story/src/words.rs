@@ -1,20 +1,31 @@
 //! The page's own texts. The story brings its own sentences.
 
-use quorumscope_story::{At, Axis, Cause, Check, Ending, MarkKind, Offset, Span, SpanKind, Story, time};
+use quorumscope_story::{At, Axis, Cause, Check, Ending, MarkKind, Offset, Span, SpanKind, Story, report, time};
 
 pub const TITLE: &str = "Your cluster's story";
 pub const LIVE: &str = "Live";
 /// The bar's labels, for a narrow and for a wide window.
 pub const OPEN: (&str, &str) = ("Open", "Open files");
+pub const PASTE: (&str, &str) = ("Paste", "Paste lines");
 pub const CONTINUE: (&str, &str) = ("Continue", "Continue in the laboratory");
 pub const CONTINUE_HINT: &str = "Simulate this cluster from the cursor on, in a new tab";
 
 pub const QUESTION: &str = "Why did the leader change?";
-pub const PROMISE: &str = "Open the logs of your cluster's members. See who led, when, and which lines show why.";
+pub const PROMISE: &str =
+    "Open the logs of your cluster's members. See who led, why it changed, or why there is no leader.";
 pub const DROP: &str = "Drop files or folders anywhere on this page";
 pub const CHOOSE_FILES: &str = "Choose files";
 pub const CHOOSE_FOLDER: &str = "Choose a folder";
 pub const EXAMPLE: &str = "Open an example";
+pub const PASTE_HERE: &str = "Paste lines of a log";
+pub const OR_PASTE_HERE: &str = "Or paste lines of a log";
+pub const PASTE_HINT: &str = "A few lines of one member are enough to begin.";
+/// The name that the story gives to such lines in place of a file's.
+pub const PASTED: &str = "pasted";
+pub const READ: &str = "Read the lines";
+pub const READ_ALONE: &str = "Read as a new story";
+pub const READ_KEY: &str = "Ctrl+Enter";
+pub const ADD_PASTED: &str = "Add to this story";
 pub const MANUAL: &str = "How to collect and read logs";
 pub const PRIVATE: &str =
     "Your browser reads the files, and keeps a copy until you tell it to forget them. Nothing leaves it.";
@@ -24,7 +35,8 @@ pub const FORGET: &str = "Forget them";
 pub const FORMATS: [(&str, &str); 5] = [
     (
         "Server logs",
-        "etcd and hashicorp/raft (Consul, Nomad, Vault): text or JSON, from journald or Kubernetes, or gzip",
+        "etcd, Consul, Nomad, Vault, MongoDB, ZooKeeper, ovsdb-server, Ceph monitors, NATS JetStream and RabbitMQ: \
+         text or JSON, from journald or Kubernetes, or gzip",
     ),
     ("Histories", "Jepsen and Porcupine, checked for linearizability"),
     ("Counterexamples", "TLC and ITF (Quint, Apalache), state by state"),
@@ -46,6 +58,9 @@ pub const ANSWER: &str = "Findings";
 pub const PROBLEMS: &str = "Problems with the input";
 pub const VIOLATIONS: &str = "Violations";
 pub const LEADERS: &str = "Leaders, and why each stopped";
+pub const NO_LEADER: &str = "Why is there no leader?";
+pub const NEXT_STEP: &str = "Next: ";
+pub const TO_SETTLE: &str = "What would settle it";
 pub const CHECKS: &str = "Checks";
 pub const MISSING: &str = "What the input does not tell";
 pub const CLOCKS: &str = "Clocks";
@@ -75,6 +90,7 @@ pub const ZOOM_OUT: &str = "Show more time";
 pub const FIT: &str = "Show all";
 pub const STATE: &str = "State at the cursor";
 pub const EVENTS: &str = "Events near the cursor";
+pub const NO_EVENTS: &str = "This story lists no events.";
 pub const CHANGED: &str = " (changed)";
 pub const IDLE: &str = "Nothing is under way.";
 
@@ -112,18 +128,29 @@ pub fn no_what_if(reason: &str) -> String {
 
 /// The answer in one line.
 pub fn headline(story: &Story) -> String {
-    if let Some(check) = story.checks.iter().find(|check| check.holds == Some(false)) {
-        return format!("Violated: {}", check.name);
+    let verdict = report::of_checks(story);
+    if !verdict.is_empty() {
+        // The list of checks has the reasons.
+        let firsts = verdict.iter().filter_map(|sentences| sentences.split(". ").next());
+        return firsts.map(|sentence| sentence.trim_end_matches('.')).collect::<Vec<_>>().join(". ");
+    }
+    if let Some(leaderless) = &story.leaderless {
+        return format!("No leader for the last {}", length(story.axis, leaderless.since, story.end));
     }
     match story.leaders.len() {
-        0 if !story.checks.is_empty() && story.checks.iter().all(|check| check.holds == Some(true)) => {
-            "Every check holds".into()
-        }
-        0 => story.formats.join(", "),
-        1 => "One leader was elected".into(),
+        0 => "The input names no leader".into(),
+        1 => "The input shows one leader".into(),
         2 => "The leader changed once".into(),
         leaders => format!("The leader changed {} times", leaders - 1),
     }
+}
+
+pub fn groups(n: usize) -> String {
+    format!("{} in these logs", count(n, "group"))
+}
+
+pub fn group(story: &Story) -> String {
+    format!("{}: {}", story.group, headline(story))
 }
 
 /// The formats, and the time that they cover.
@@ -146,6 +173,11 @@ pub fn length(axis: Axis, from: At, until: At) -> String {
 pub fn instant(story: &Story, at: At) -> String {
     let is_short = story.axis == Axis::Wall && story.end.abs_diff(story.begin) < 86_400_000_000;
     if is_short { time::of_day(at) } else { time::format(story.axis, at) }
+}
+
+/// The time of a value that the input told before the cursor. A log tells an index only now and then.
+pub fn told_at(story: &Story, at: At, cursor: At) -> Option<String> {
+    (story.axis != Axis::Step && at < cursor).then(|| format!(" at {}", instant(story, at)))
 }
 
 pub fn reign(story: &Story, from: At, until: Option<At>) -> String {

@@ -62,7 +62,7 @@ impl World {
     pub fn act(&mut self, action: Action) {
         let now = self.sim.now;
         let lasts = match action {
-            Action::Crash(_, lasts) | Action::Pause { lasts, .. } => lasts,
+            Action::Crash(_, lasts) | Action::Isolate(_, lasts) | Action::Pause { lasts, .. } => lasts,
             Action::Stall(_, fault) => fault.lasts,
             Action::Lie(..)
             | Action::Upgrade(_)
@@ -100,7 +100,14 @@ impl World {
                 self.sim.at(now, Due::Start(node));
             }
             Action::Cut(zones) => self.cuts.extend(Some(zones).filter(|zones| !self.cuts.contains(zones))),
-            Action::Heal => self.cuts.clear(),
+            Action::Isolate(node, lasts) => {
+                self.isolated.retain(|(_, end)| end.is_none_or(|end| now < end));
+                self.isolated.push((node, (lasts != FOREVER).then(|| now + lasts)));
+            }
+            Action::Heal => {
+                self.cuts.clear();
+                self.isolated.clear();
+            }
             Action::Start { replicas, zone } => {
                 let number = self.script.agents.len() as u32 + 1;
                 self.script.agents.push(Spec { replicas, zone, data: Vec::new(), ..named::agent(number) });

@@ -42,6 +42,7 @@ pub use clients::Service;
 pub use lies::Lie;
 pub use script::Script;
 pub use tell::Line;
+pub(crate) use tell::NO_LEADER;
 pub(crate) use world::World;
 
 use crate::sim::{self, World as _, counters};
@@ -162,7 +163,7 @@ impl Coverage {
             Line::Node(_, Event::Fenced(..)) => &mut self.fenced,
             Line::Node(_, Event::Refused(Refusal::OtherDisk(_))) => &mut self.disks_refused,
             Line::Did(script::Action::Lie(..)) => &mut self.lies,
-            Line::Did(_) | Line::Node(..) | Line::Refused(_) => return,
+            Line::Did(_) | Line::Node(..) | Line::Refused(_) | Line::NoLeader => return,
             Line::Decided(decision) => match decision {
                 Decision::Joined(_) => &mut self.joins,
                 Decision::Suspected(_) => &mut self.suspicions,

@@ -112,6 +112,9 @@ pub enum Invitation {
     Foreign,
 }
 
+/// In an [`Action`], this stands for the node that leads the cluster group when the action happens.
+pub const LEADER: NodeId = NodeId(u32::MAX);
+
 /// A fault, or a command of the operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
@@ -121,7 +124,9 @@ pub enum Action {
     Restart(NodeId),
     /// No message passes between these zones and the others, until [`Action::Heal`]. Clients reach all zones.
     Cut(Zones),
-    /// Every [`Action::Cut`] ends.
+    /// No message passes between this node and the others, for this time or until [`Action::Heal`]. Clients reach it.
+    Isolate(NodeId, Span),
+    /// Every [`Action::Cut`] and [`Action::Isolate`] ends.
     Heal,
     /// The operator starts one more counter. It gets a client that writes and one that reads.
     Start {
@@ -170,4 +175,21 @@ pub enum Action {
     Stall(NodeId, Stall),
     /// A node forges packets. It may be a stranger, or a node of the other level.
     Lie(NodeId, Lie),
+}
+
+impl Action {
+    /// The place of [`LEADER`], if the action has it.
+    pub(crate) fn leader(&mut self) -> Option<&mut NodeId> {
+        match self {
+            Self::Crash(node, _)
+            | Self::Isolate(node, _)
+            | Self::Pause { node, .. }
+            | Self::Stall(node, _)
+            | Self::Quarantine(node)
+            | Self::Leave(node)
+            | Self::Demote(node)
+            | Self::LoseDisk(node) => Some(node).filter(|node| **node == LEADER),
+            _ => None,
+        }
+    }
 }

@@ -8,7 +8,10 @@ use quorumscope_federation::node::Event;
 
 use super::regions::ABROAD;
 use super::script::{Action, Invitation};
-use crate::sim::length;
+use crate::sim::{FOREVER, length};
+
+/// The words of [`Line::NoLeader`].
+pub(crate) const NO_LEADER: &str = "no node leads, so the step for the leader does not happen";
 
 /// One line of a time line. A placement takes a further line for each node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +24,8 @@ pub enum Line {
     Node(NodeId, Event),
     /// The answer to a command of the operator.
     Refused(Refusal),
+    /// A step names the leader, and there is none.
+    NoLeader,
 }
 
 impl Display for Line {
@@ -30,6 +35,7 @@ impl Display for Line {
             Self::Decided(decision) => write!(f, "log     {decision}"),
             Self::Node(node, event) => write!(f, "{:<7} {event}", node.to_string()),
             Self::Refused(refusal) => write!(f, "log     refuses the operator: {refusal}"),
+            Self::NoLeader => write!(f, "script  {NO_LEADER}"),
         }
     }
 }
@@ -43,6 +49,8 @@ impl Display for Action {
                 let names: Vec<String> = zones.iter().map(|zone| zone.to_string()).collect();
                 write!(f, "the network cuts {} off from the other zones", names.join(" and "))
             }
+            Self::Isolate(node, FOREVER) => write!(f, "the network cuts {node} off from the other nodes"),
+            Self::Isolate(node, lasts) => write!(f, "the network cuts {node} off for {}", length(lasts)),
             Self::Heal => f.write_str("the network heals"),
             Self::Start { .. } => f.write_str("the operator starts an agent"),
             Self::Pause { node, lasts, .. } => write!(f, "{node} pauses for {}", length(lasts)),

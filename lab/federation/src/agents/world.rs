@@ -54,6 +54,8 @@ pub(crate) struct World {
     pub checker: Rc<RefCell<Checker>>,
     /// The zones that are cut off.
     pub cuts: Vec<Zones>,
+    /// The nodes that are cut off, each with the end of its cut.
+    pub isolated: Vec<(NodeId, Option<Time>)>,
     pub border: Border,
     pub coverage: Coverage,
     /// The messages and bytes that each node has sent, while they are counted.
@@ -95,7 +97,11 @@ impl sim::World for World {
         self.on_node(node, None);
     }
 
-    fn on_step(&mut self, action: Action) {
+    fn on_step(&mut self, mut action: Action) {
+        if let Some(node) = action.leader() {
+            let Some(leader) = self.leader(Group::Cluster) else { return self.note(Line::NoLeader) };
+            *node = leader;
+        }
         self.note(Line::Did(action));
         self.act(action);
     }
@@ -118,6 +124,7 @@ impl World {
             clients: Vec::new(),
             checker: Rc::new(RefCell::new(checker)),
             cuts: Vec::new(),
+            isolated: Vec::new(),
             border: Border::default(),
             coverage: Coverage::default(),
             meter: None,
@@ -153,10 +160,16 @@ impl World {
         self.script.founders.get((node.0 as usize).checked_sub(1)?).or(self.script.founders.last()).copied()
     }
 
+    /// The nodes that are cut off from all others now.
+    pub fn alone(&self) -> impl Iterator<Item = NodeId> {
+        self.isolated.iter().filter(|(_, end)| end.is_none_or(|end| self.sim.now < end)).map(|(node, _)| *node)
+    }
+
     /// Whether a cut lies between two nodes.
     pub fn are_apart(&self, one: NodeId, other: NodeId) -> bool {
+        let is_alone = one != other && self.alone().any(|node| node == one || node == other);
         let (Some((one, _)), Some((other, _))) = (self.site(one), self.site(other)) else { return false };
-        self.cuts.iter().any(|cut| cut.contains(one) != cut.contains(other))
+        is_alone || self.cuts.iter().any(|cut| cut.contains(one) != cut.contains(other))
     }
 
     pub fn note(&mut self, line: Line) {
@@ -371,7 +384,7 @@ impl World {
                 stages.iter().all(|voters| has_majority(voters)) && with(&[Vote::Gaining]).iter().all(runs)
             }
         };
-        self.sim.endless && !(whole && self.cuts.is_empty())
+        self.sim.endless && !(whole && self.cuts.is_empty() && self.alone().next().is_none())
     }
 
     /// The first thing that keeps the run from ending.

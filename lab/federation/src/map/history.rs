@@ -251,7 +251,7 @@ impl History {
                     now > self.start || matches!(decision, Decision::Placed { .. } | Decision::Pending(..))
                 }
                 Line::Node(node, event) => self.on_event(*node, event, now) && now > self.start,
-                Line::Did(_) | Line::Refused(_) => true,
+                Line::Did(_) | Line::Refused(_) | Line::NoLeader => true,
             };
             self.log.extend(is_news.then_some(entry));
         }
@@ -364,6 +364,7 @@ fn entry(time: u32, line: &Line) -> Entry {
         Line::Decided(decision) => ("decision", decision.to_string().lines().take(1).collect()),
         Line::Node(node, event) => ("event", format!("{node} {event}")),
         Line::Refused(refusal) => ("refusal", format!("the cluster refuses: {refusal}")),
+        Line::NoLeader => ("refusal", crate::agents::NO_LEADER.to_owned()),
     };
     Entry { time, kind, text }
 }

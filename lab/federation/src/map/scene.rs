@@ -52,6 +52,8 @@ pub struct Layout {
     /// The watcher and the watched node.
     links: Vec<(u32, u32)>,
     cuts: Vec<Vec<u32>>,
+    /// The nodes that are cut off from all others.
+    alone: Vec<u32>,
     topology: &'static str,
 }
 
@@ -167,6 +169,7 @@ impl Layout {
             sites: sites.collect(),
             links: watches(live).map(|(watcher, watched, _)| (watcher.0, watched.0)).collect(),
             cuts: live.cuts.iter().map(numbers).collect(),
+            alone: live.alone().map(|node| node.0).collect(),
             topology: match cluster.topology() {
                 Topology::Mesh => "mesh",
                 Topology::HubAndSpoke => "hub-and-spoke",

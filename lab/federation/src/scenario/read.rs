@@ -14,7 +14,7 @@ use toml::Spanned;
 use super::file::{self, File, Word};
 use super::lesson;
 use super::{Expectation, Fact, MAX_BYTES, MAX_TIME, Place, Scenario, ScenarioError, TICK};
-use crate::agents::script::{Action, Invitation, When, Zones};
+use crate::agents::script::{Action, Invitation, LEADER, When, Zones};
 use crate::agents::{Script, named};
 use crate::sim::{FOREVER, Stall};
 
@@ -219,6 +219,14 @@ impl Names {
         numbered(word, 'n', count).map(NodeId).ok_or_else(|| wrong(word, format!("name a node from n1 to n{count}")))
     }
 
+    /// A node, or the leader of the moment.
+    fn victim(&self, word: &Word) -> Read<NodeId> {
+        match word.get_ref().as_str() {
+            "leader" => Ok(LEADER),
+            _ => self.node(word).map_err(|Wrong(at, message)| Wrong(at, message + ", or leader")),
+        }
+    }
+
     fn agent(&self, word: &Word) -> Read<AgentId> {
         let unknown = || wrong(word, format!("there is no such agent: the scenario has {}, from a1 on", self.agents));
         numbered(word, 'a', self.agents).map(|number| AgentId(number.into())).ok_or_else(unknown)
@@ -242,7 +250,7 @@ impl Names {
 
     /// The nodes of a node, a zone or a region.
     fn nodes(&self, word: &Word) -> Read<Vec<NodeId>> {
-        if !word.get_ref().starts_with(['z', 'r']) {
+        if !is_area(word) {
             return Ok(vec![self.node(word)?]);
         }
         let area = self.area(word)?;
@@ -278,7 +286,12 @@ impl Names {
         let step = table.get_ref();
         let lasts = optional(&step.lasts, time)?.map(|time| Span(time.0));
         let each = |word: &Word, action: &dyn Fn(NodeId) -> Action| -> Read<Vec<Action>> {
-            Ok(self.nodes(word)?.into_iter().map(action).collect())
+            let nodes = if is_area(word) { self.nodes(word)? } else { vec![self.victim(word)?] };
+            Ok(nodes.into_iter().map(action).collect())
+        };
+        let cut = |word: &Word| match is_area(word) {
+            true => Ok(vec![Action::Cut(self.area(word)?)]),
+            false => each(word, &|node| Action::Isolate(node, lasts.unwrap_or(FOREVER))),
         };
         let pause = |word: &Word| {
             let lasts = lasts.ok_or_else(|| wrong(word, "a pause needs a length, such as for = \"2s\""))?;
@@ -298,25 +311,25 @@ impl Names {
         };
         let given = [
             optional(&step.crash, |word| each(word, &|node| Action::Crash(node, lasts.unwrap_or(FOREVER))))?,
-            optional(&step.restart, |word| each(word, &Action::Restart))?,
+            optional(&step.restart, |word| Ok(self.nodes(word)?.into_iter().map(Action::Restart).collect()))?,
             optional(&step.pause, pause)?,
             optional(&step.stall, stall)?,
-            optional(&step.cut, |word| Ok(vec![Action::Cut(self.area(word)?)]))?,
+            optional(&step.cut, cut)?,
             step.heal.then(|| vec![Action::Heal]),
             step.migrate.as_ref().map(migrate).transpose()?,
             step.start.as_ref().map(start).transpose()?,
             optional(&step.end, |word| Ok(vec![Action::End(self.agent(word)?)]))?,
-            optional(&step.leave, |word| Ok(vec![Action::Leave(self.node(word)?)]))?,
-            optional(&step.quarantine, |word| Ok(vec![Action::Quarantine(self.node(word)?)]))?,
+            optional(&step.leave, |word| Ok(vec![Action::Leave(self.victim(word)?)]))?,
+            optional(&step.quarantine, |word| Ok(vec![Action::Quarantine(self.victim(word)?)]))?,
             optional(&step.join, |word| Ok(vec![Action::Join(one_of(word, &INVITATIONS)?)]))?,
             optional(&step.promote, |word| Ok(vec![Action::Promote(self.node(word)?)]))?,
-            optional(&step.demote, |word| Ok(vec![Action::Demote(self.node(word)?)]))?,
-            optional(&step.lose_disk, |word| Ok(vec![Action::LoseDisk(self.node(word)?)]))?,
+            optional(&step.demote, |word| Ok(vec![Action::Demote(self.victim(word)?)]))?,
+            optional(&step.lose_disk, |word| Ok(vec![Action::LoseDisk(self.victim(word)?)]))?,
         ];
-        if let Some(lasts) =
-            step.lasts.as_ref().filter(|_| [&step.crash, &step.pause, &step.stall].iter().all(|it| it.is_none()))
-        {
-            return Err(wrong(lasts, "only `crash`, `pause` and `stall` have a length: remove `for`"));
+        let has_length = [&step.crash, &step.pause, &step.stall].iter().any(|it| it.is_some())
+            || step.cut.as_ref().is_some_and(|word| !is_area(word));
+        if let Some(lasts) = step.lasts.as_ref().filter(|_| !has_length) {
+            return Err(wrong(lasts, "only `crash`, `pause`, `stall` and a node's `cut` have a length: remove `for`"));
         }
         let mut given = given.into_iter().flatten();
         let actions = given.next().filter(|_| given.next().is_none());
@@ -357,6 +370,11 @@ impl Names {
         }
         Ok(Expectation { from, by, facts })
     }
+}
+
+/// Whether a word names a zone or a region.
+fn is_area(word: &Word) -> bool {
+    word.get_ref().starts_with(['z', 'r'])
 }
 
 fn replicas(given: &Option<Spanned<u32>>) -> Read<u8> {

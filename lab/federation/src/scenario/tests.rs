@@ -74,6 +74,27 @@ fn only_a_valid_invitation_admits_a_node_and_that_node_replaces_a_voter() {
 }
 
 #[test]
+fn a_step_may_name_the_leader_and_may_cut_off_one_node() {
+    let cluster = "nodes = 6\nuntil = '1s'\nagent = [{ data = 'n4' }]\n";
+    let leader = |player: &Player| player.live.leader(Group::Cluster).unwrap();
+    for fault in ["crash = 'leader', for = '3s'", "pause = 'leader', for = '3s'", "cut = 'leader'"] {
+        let mut player = player(&format!("{cluster}step = [{{ at = '3s', {fault} }}]"));
+        player.run_until(Time(2_999_000));
+        let old = leader(&player);
+        player.run_until(Time(5_900_000));
+        assert_ne!(leader(&player), old, "{fault}");
+    }
+    let expect = "expect = [{ at = '6900ms', node = 'n4', is = 'down' }, { at = '6900ms', node = 'n1', is = 'up' }, \
+                  { at = '9s', node = 'n4', is = 'up', agent = 'a1', writes = 'answered' }]";
+    for steps in ["{ at = '3s', cut = 'n4', for = '4s' }", "{ at = '3s', cut = 'n4' }, { at = '7s', heal = true }"] {
+        let player = played(&format!("{cluster}step = [{steps}]\n{expect}"));
+        assert!(player.expectations().all(|(_, met)| met.is_some()) && player.live.violation().is_none(), "{steps}");
+    }
+    let early = played(&format!("{cluster}step = [{{ at = '1ms', crash = 'leader' }}]"));
+    assert!(early.live.sim.lines.iter().any(|(_, line)| line.to_string().contains("no node leads")));
+}
+
+#[test]
 fn a_slow_disk_delays_writes_and_a_hung_one_costs_a_voter_its_lease() {
     let player = played(
         r#"

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{At, Axis, LaneId, LaneKind, Leadership, LineId, MarkKind, Span, SpanKind, Story};
+use crate::{At, Axis, Check, LaneId, LaneKind, Leadership, LineId, MarkKind, Span, SpanKind, Story};
 use serde_json::{Map, Value};
 
 use super::draft::{Draft, number};
@@ -24,6 +24,9 @@ const SENDERS: [&str; 5] = ["from", "src", "source", "msource", "sender"];
 const RECEIVERS: [&str; 6] = ["to", "dst", "dest", "mdest", "receiver", "destination"];
 const KINDS: [&str; 3] = ["type", "kind", "mtype"];
 
+/// The name of the check that stands for the model checker's own result.
+pub(crate) const COUNTEREXAMPLE: &str = "the model's property";
+
 /// States in order, with values as ITF writes them.
 #[derive(Default)]
 pub(crate) struct Behaviour<'a> {
@@ -31,6 +34,8 @@ pub(crate) struct Behaviour<'a> {
     /// The state that follows the last one, if the behaviour is a lasso, and the text that says so.
     pub(crate) lasso: Option<(At, &'a str)>,
     pub(crate) damaged: Vec<&'a str>,
+    /// Whether the tool found a violation; `None` if the file does not tell.
+    pub(crate) is_counterexample: Option<bool>,
 }
 
 pub(crate) struct State<'a> {
@@ -62,7 +67,28 @@ pub(crate) fn draw(document: &Document, behaviour: &Behaviour<'_>) -> Result<Sto
         draft.mark(None, end, MarkKind::Step, &format!("Back to state {back}: the behaviour repeats forever."), line);
     }
     safety.into_iter().for_each(|safety| safety.finish(&mut draft));
+    let result = own_result(behaviour, &mut draft);
+    draft.story.checks.push(result);
     draft.finish()
+}
+
+/// The result of the tool that wrote the file. Neither format names the property.
+fn own_result(behaviour: &Behaviour<'_>, draft: &mut Draft<'_>) -> Check {
+    let text = match behaviour.is_counterexample {
+        Some(true) => "The file is the model checker's counterexample. Only the checker's output names the property.",
+        Some(false) => "The file's status says that its tool found no violation in this run.",
+        None => "The file does not say whether it is a counterexample. The output of the tool that wrote it does.",
+    };
+    // A file that is cut off ends before its violation.
+    let is_whole = behaviour.damaged.is_empty() && draft.story.problems.is_empty();
+    let last = behaviour.states.last().filter(|_| behaviour.is_counterexample == Some(true) && is_whole);
+    Check {
+        name: COUNTEREXAMPLE.into(),
+        holds: behaviour.is_counterexample.map(|is| !is),
+        text: text.into(),
+        at: last.map(|state| state.number),
+        lines: last.map(|state| draft.quote(state.text)).into_iter().collect(),
+    }
 }
 
 /// The variables of a state. A record that holds functions counts as one variable for each field.

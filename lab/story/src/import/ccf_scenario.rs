@@ -42,7 +42,8 @@ const DIFFERENCES: &str = "An expectation may fail where the cores differ. Our n
     dispatch_single delivers all messages of its link.";
 
 /// Why the assertions after some point are left out: from there on the two cores rightly differ.
-const AFTER_PRE_VOTE: &str = "it depends on pre-votes, which this scenario cannot make";
+const AFTER_PRE_VOTE: &str = "it depends on pre-votes, which this scenario cannot make; CCF's driver has them unless the \
+    script begins with pre_vote_enabled,false";
 const AFTER_RETIREMENT: &str = "it comes after a node was removed, and our core does that without CCF's retirement";
 const AFTER_STEP_DOWN: &str = "it depends on a leader that steps down without a quorum, which needs running clocks";
 
@@ -72,6 +73,12 @@ struct Script<'a> {
     sole_leader: Option<String>,
     /// The node that timed out last.
     rival: Option<String>,
+    /// Whether new nodes begin without pre-vote. The driver's default was off in November 2025, and is on now.
+    lacks_pre_vote: bool,
+    /// The nodes that began with pre-vote.
+    pre_voters: BTreeSet<String>,
+    /// Those of them that have timed out. The cores differ once their requests arrive.
+    asking: BTreeSet<String>,
     /// Why assertions no longer apply.
     differs: Option<&'static str>,
 }
@@ -168,9 +175,9 @@ impl<'a> Script<'a> {
                 self.differs = Some(AFTER_PRE_VOTE);
                 return Err(Omission::NoCounterpart(reason(command)));
             }
+            ("pre_vote_enabled", ["false"]) => self.lacks_pre_vote = true,
             // These only print.
-            ("" | "state_one" | "state_all" | "summarise_log" | "summarise_logs_all" | "summarise_messages", _)
-            | ("pre_vote_enabled", ["false"]) => {}
+            ("" | "state_one" | "state_all" | "summarise_log" | "summarise_logs_all" | "summarise_messages", _) => {}
             _ => return Err(Omission::NoCounterpart(reason(command))),
         }
         Ok(())
@@ -192,6 +199,7 @@ impl<'a> Script<'a> {
     fn create(&mut self, name: &'a str) -> String {
         if !self.nodes.contains(&name) && self.nodes.len() <= MAX_NODES {
             self.nodes.push(name);
+            self.pre_voters.extend(self.node(name).ok().filter(|_| !self.lacks_pre_vote));
         }
         self.node(name).unwrap_or_default()
     }
@@ -252,6 +260,9 @@ impl<'a> Script<'a> {
             let silence = self.silence_ms.remove(node).unwrap_or(0) + ms;
             if silence >= ELECTION_MS {
                 self.step(format!("timeout = {node}"));
+                if self.pre_voters.contains(node) && self.sole_leader.as_ref() != Some(node) {
+                    self.asking.insert(node.clone());
+                }
                 self.sole_leader.take_if(|leader| leader != node);
                 self.rival = Some(node.clone());
             } else {
@@ -267,13 +278,25 @@ impl<'a> Script<'a> {
 
     /// Delivers or drops the held messages: all, those of a sender, or those from a sender to a receiver.
     fn messages(&mut self, verb: &str, names: &[&str]) -> Result<(), Omission> {
+        self.after_timeouts();
         let end = |place: usize| names.get(place).map_or(Ok("\"all\"".into()), |name| self.node(name));
         self.step(format!("{verb} = {{ from = {}, to = {} }}", end(0)?, end(1)?));
         Ok(())
     }
 
+    /// In CCF the messages of a node that asks are pre-votes, and here they are requests for votes.
+    fn after_timeouts(&mut self) {
+        self.differs = self.differs.or((!self.asking.is_empty()).then_some(AFTER_PRE_VOTE));
+    }
+
     fn expect_role(&mut self, name: &str, role: &str) -> Result<(), Omission> {
         let node = self.node(name)?;
+        if role == "candidate" && self.differs.is_none() && self.asking.contains(&node) {
+            // A candidate before any answer shows a script for a driver without pre-vote.
+            self.lacks_pre_vote = true;
+            self.pre_voters.clear();
+            self.asking.clear();
+        }
         if role == "leader" {
             self.sole_leader = self.sole_leader.take().or_else(|| self.rival.take_if(|rival| *rival == node));
         } else if self.sole_leader.as_ref() == Some(&node) {
@@ -301,6 +324,7 @@ impl<'a> Script<'a> {
 
     /// Ends the hold, delivers what it held, and lets messages flow for a while. The step takes place during that.
     fn flow_with(&mut self, step: String) {
+        self.after_timeouts();
         self.end_hold();
         self.step("deliver = { from = \"all\", to = \"all\" }".into());
         if !step.is_empty() {

@@ -1,6 +1,9 @@
 //! Tells a file's format from its first bytes. A file that has none of these formats goes to the readers of logs.
 
-use super::slices::Notation::{Edn, Json};
+use crate::Story;
+
+use super::slices::Notation::{self, Edn, Json};
+use super::slices::bare;
 
 /// Parts of lines that only Jepsen writes: a call, or the name of a logger in a file or on the console.
 const JEPSEN_SIGNS: [&str; 6] =
@@ -57,7 +60,11 @@ impl Format {
         if first.starts_with(['[', '(']) {
             first = Edn.items(first).next()?;
         }
-        if [Edn, Json].iter().any(|notation| ["process", "f"].iter().all(|key| notation.field(first, key).is_some())) {
+        let is_operation = |notation: &Notation| {
+            let is_call = notation.field(first, "type").is_some_and(|kind| bare(kind) == "invoke");
+            is_call || ["process", "f"].iter().all(|key| notation.field(first, key).is_some())
+        };
+        if [Edn, Json].iter().any(is_operation) {
             return Some(Self::Jepsen);
         }
         Json.fields(text).find_map(|(key, value)| match key {
@@ -100,6 +107,13 @@ impl Format {
             lines.any(sets_protocol).then_some(Self::OwnScenario)
         }
     }
+}
+
+/// Whether a story comes only from traces, histories and counterexamples.
+pub(crate) fn has_no_log(story: &Story) -> bool {
+    use Format::{CcfTrace, EtcdTrace, Itf, Jepsen, Otlp, Porcupine, ShiViz, Tlc};
+    let drawn = [EtcdTrace, CcfTrace, Otlp, Jepsen, Porcupine, ShiViz, Itf, Tlc].map(Format::name);
+    !story.formats.is_empty() && story.formats.iter().all(|format| drawn.contains(&format.as_str()))
 }
 
 /// Whether this is a host and its vector clock, as `n1 {"n1":1}`.

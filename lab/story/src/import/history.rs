@@ -1,6 +1,6 @@
 //! The operations of clients, as Jepsen and Porcupine record them, and how they are drawn.
 
-use crate::{At, LaneId, LineId, SpanKind};
+use crate::{At, Check, LaneId, LineId, SpanKind};
 
 use super::draft::{Draft, cut};
 use super::linearizability;
@@ -86,10 +86,15 @@ impl<'a> History<'a> {
             self.draft.span(operation.lane, times, kind, &operation.text, operation.lines());
         }
         match self.operations.iter().find(|operation| operation.action.is_none()) {
-            Some(other) => self.draft.story.missing.push(format!(
-                "Linearizability is unchecked: \"{}\" is no read, write or compare-and-set of a register.",
-                cut(&other.text)
-            )),
+            Some(other) => {
+                let text = format!(
+                    "The history is not checked: \"{}\" is no read, write or compare-and-set of a register. Give it to \
+                     a checker that knows this workload, such as Elle or Porcupine.",
+                    cut(&other.text)
+                );
+                let (name, lines) = (linearizability::NAME.into(), other.lines());
+                self.draft.story.checks.insert(0, Check { name, holds: None, text, at: None, lines });
+            }
             None if self.operations.is_empty() => {}
             None => {
                 let mut check = linearizability::check(&self.operations, caller);

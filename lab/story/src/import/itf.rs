@@ -8,11 +8,14 @@ use serde_json::{Map, Value, json};
 
 use super::behaviour::{Behaviour, State};
 use super::draft::plain;
+use super::reader::Document;
 use super::slices::Notation::Json;
+use super::slices::bare;
 
-pub(crate) fn read(text: &str) -> Behaviour<'_> {
-    let mut behaviour = Behaviour::default();
-    let trace = text.trim_start();
+pub(crate) fn read(document: &Document) -> Behaviour<'_> {
+    let trace = document.text.trim_start();
+    let mut behaviour =
+        Behaviour { is_counterexample: is_counterexample(trace, &document.name), ..Behaviour::default() };
     for (number, text) in (0..).zip(Json.list(trace, "states")) {
         let Ok(mut variables) = serde_json::from_str::<Map<String, Value>>(text) else {
             behaviour.damaged.push(text);
@@ -30,6 +33,18 @@ pub(crate) fn read(text: &str) -> Behaviour<'_> {
     behaviour
 }
 
+/// Quint writes a status. Apalache tells it only by the name of the file.
+fn is_counterexample(trace: &str, path: &str) -> Option<bool> {
+    let meta = |key| Json.field(Json.field(trace, "#meta")?, key).map(bare);
+    let name = path.rsplit(['/', '\\']).next().unwrap_or(path);
+    let is_named = ["violation", "counterexample"].iter().any(|word| name.starts_with(word));
+    match meta("status") {
+        Some("violation") => Some(true),
+        Some("ok") => Some(false),
+        _ => (is_named && meta("description").is_some_and(|text| text.contains("Apalache"))).then_some(true),
+    }
+}
+
 pub(crate) fn write(behaviour: &Behaviour<'_>, source: &str) -> String {
     let state = |(index, state): (usize, &State<'_>)| {
         let mut meta = json!({ "index": index });
@@ -41,6 +56,9 @@ pub(crate) fn write(behaviour: &Behaviour<'_>, source: &str) -> String {
         "vars": behaviour.states.iter().take(1).flat_map(|state| state.variables.keys()).collect::<Vec<_>>(),
         "states": behaviour.states.iter().enumerate().map(state).collect::<Vec<_>>(),
     });
+    if behaviour.is_counterexample == Some(true) {
+        trace["#meta"]["status"] = "violation".into();
+    }
     let index = |number: At| behaviour.states.iter().position(|state| state.number == number);
     behaviour.lasso.and_then(|(back, _)| index(back)).into_iter().for_each(|index| trace["loop"] = index.into());
     trace.to_string()

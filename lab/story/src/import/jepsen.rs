@@ -16,6 +16,9 @@ use super::reader::Document;
 use super::slices::Notation::{self, Edn, Json};
 use super::slices::bare;
 
+/// The function of a transaction.
+const TRANSACTION: &str = "txn";
+
 /// A call or an answer, as slices of the file.
 #[derive(Clone, Copy)]
 struct Entry<'a> {
@@ -36,6 +39,10 @@ pub(crate) fn read(documents: &[Document], start: Option<At>) -> Vec<Result<Stor
     files.sort_by_key(|(_, (entries, _))| entries.first().map(|it| (it.elapsed.is_some(), it.wall.is_some())));
     let mut stories = Vec::new();
     while let Some((document, (entries, damaged))) = files.pop() {
+        if let Some(refusal) = refusal(&document.name, &entries, &damaged) {
+            stories.push(Err(refusal));
+            continue;
+        }
         let is_copy = |other: &[Entry<'_>]| !other.is_empty() && calls(other) == calls(&entries);
         let copies: Vec<_> = files.extract_if(.., |(_, (other, _))| is_copy(other)).collect();
         let logged = copies.iter().map(|(_, (other, _))| other).chain([&entries]).find_map(|all| all.first()?.wall);
@@ -112,11 +119,33 @@ fn entry(notation: Notation, map: &str) -> Option<Entry<'_>> {
         text: map,
         process: bare(field("process")?),
         outcome: outcome(field("type")?)?,
-        f: bare(field("f")?),
+        // Elle's transactions need no function.
+        f: field("f").map(bare).or_else(|| is_transaction(notation, field("value")?).then_some(TRANSACTION))?,
         key: field("key"),
         value: field("value").unwrap_or(NIL),
         elapsed: field("time").and_then(|time| time.parse::<At>().ok()).map(|nanoseconds| nanoseconds / 1_000),
         wall: None,
+    })
+}
+
+/// Whether a value is a list of operations, as `[[:append 7 1] [:r 7 nil]]`.
+fn is_transaction(notation: Notation, value: &str) -> bool {
+    notation.items(value).next().is_some_and(|first| first.starts_with('['))
+}
+
+/// Why a file gives no operation at all, if its first entry tells.
+fn refusal(name: &str, entries: &[Entry<'_>], damaged: &[&str]) -> Option<String> {
+    if let Some(first) = damaged.first().filter(|_| entries.is_empty()) {
+        let notation = if first.trim_start_matches(['{', ' ', '\n']).starts_with('"') { Json } else { Edn };
+        let lacks = |key: &&str| notation.is_closed(first) && notation.field(first, key).is_none();
+        let key = ["process", "type", "f"].into_iter().find(lacks)?;
+        return Some(format!(
+            "{name} seems to be a Jepsen history, but :{key} is missing; give each entry a :process, a :type and an :f."
+        ));
+    }
+    let is_answer = |entry: &Entry<'_>| entry.outcome.is_some() && entry.process.parse::<u64>().is_ok();
+    (!entries.is_empty() && entries.iter().all(is_answer)).then(|| {
+        format!("{name} seems to be a Jepsen history, but it has no :invoke; open the history with its calls.")
     })
 }
 
@@ -241,7 +270,7 @@ fn wraps(pairs: &[Pair<'_>]) -> usize {
         let values = std::iter::successors(Some(call.value), |value| Some(pair(value)?.1));
         values.take(4).count().saturating_sub(1 + usize::from(call.f == "cas"))
     };
-    pairs.iter().map(depth).min().unwrap_or(0).min(2)
+    pairs.iter().map(|pair| if pair.call.0.f == TRANSACTION { 0 } else { depth(pair) }).min().unwrap_or(0).min(2)
 }
 
 /// The number of threads. After an unknown outcome a thread goes on as the process with this much added to its number.

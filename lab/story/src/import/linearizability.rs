@@ -21,6 +21,9 @@ use quorumscope_lab::check::linearizable::{self, History, Verdict};
 use super::draft::cut;
 use super::history::{Action, NIL, Operation, Outcome};
 
+/// The name of the check.
+pub(crate) const NAME: &str = "linearizability";
+
 /// The steps of one search. The problem is NP-complete, so the search must end somewhere.
 const MAX_STEPS: u64 = 100_000_000;
 
@@ -70,7 +73,7 @@ pub(crate) fn check(operations: &[Operation], caller: &str) -> Check {
     }
     let (finding, initial) = best.unwrap_or((Finding::Holds, NIL));
     let count: usize = registers.values().map(Vec::len).sum();
-    let mut check = Check { name: "linearizability".into(), holds: None, text: String::new(), at: None, lines: vec![] };
+    let mut check = Check { name: NAME.into(), holds: None, text: String::new(), at: None, lines: vec![] };
     match finding {
         Finding::Holds => {
             check.holds = Some(true);

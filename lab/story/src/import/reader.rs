@@ -9,6 +9,7 @@ use crate::{At, Logs, Story};
 use flate2::write::MultiGzDecoder;
 
 use super::format::Format;
+use super::guess::guess;
 use super::{behaviour, ccf_trace, etcd_trace, itf, jepsen, merge, otlp, porcupine, saved, shiviz, tlc};
 
 /// How much text of traces, histories and saved stories is held, over all files. A story takes a few times the memory
@@ -197,7 +198,9 @@ impl Reader {
         if let Some(format) = Format::of(&String::from_utf8_lossy(&head)) {
             self.content = Content::Held(format, Vec::new());
         } else {
-            self.logs.get_or_insert_default().begin_file(&self.name);
+            let logs = self.logs.get_or_insert_default();
+            logs.begin_file(&self.name);
+            logs.if_no_log(guess(&head));
             self.content = Content::Log;
         }
         self.take(&head);
@@ -251,7 +254,7 @@ fn read(documents: &[Document], history_start: Option<At>) -> Vec<Result<Story, 
         Format::ShiViz => vec![shiviz::read(documents)],
         Format::Jepsen => jepsen::read(documents, history_start),
         Format::Porcupine => each(porcupine::read),
-        Format::Itf => each(|document| behaviour::draw(document, &itf::read(&document.text))),
+        Format::Itf => each(|document| behaviour::draw(document, &itf::read(document))),
         Format::Tlc => each(|document| behaviour::draw(document, &tlc::read(&document.text))),
         Format::CcfScenario => elsewhere("quorumscope trace convert --to scenario` and then `quorumscope run"),
         Format::OwnTrace => elsewhere("quorumscope trace show"),

@@ -14,7 +14,8 @@ use super::itf::show;
 use super::slices::Notation::Json;
 
 pub(crate) fn read(text: &str) -> Behaviour<'_> {
-    let mut behaviour = Behaviour::default();
+    // TLC dumps a trace only after an error.
+    let mut behaviour = Behaviour { is_counterexample: Some(true), ..Behaviour::default() };
     let trace = Json.field(text.trim_start(), "counterexample").unwrap_or(text.trim_start());
     let mut states = BTreeMap::new();
     for text in Json.list(trace, "state") {

@@ -1,14 +1,16 @@
 //! Writes a moment of a story as a scenario of the laboratory.
 //!
-//! The scenario begins with the members, terms and log lengths of that moment. A run cannot begin with a leader, so the
-//! leader's timer runs out first and it stands for the next term. Comments in the scenario say what differs from the
-//! story. This module writes text and does not link the simulator.
+//! The scenario begins with the voters, terms and log lengths of that moment. A run cannot begin with a leader, so the
+//! leader's timer runs out first and it stands for the next term. At a change of leader, `replay` adds its cause. The
+//! scenario's description says what differs from the story. This module writes text and does not link the simulator.
 
 use std::fmt::Write as _;
 
-use crate::{At, LaneId, LaneKind, Span, SpanKind, Story, time};
+use crate::{At, LaneId, LaneKind, Leadership, Span, SpanKind, Story, Value, time};
 
+use super::draft::cut;
 use super::format::Format;
+use super::replay::Change;
 
 /// The laboratory names its nodes `n1` to `n99`.
 pub(crate) const MAX_NODES: usize = 99;
@@ -31,6 +33,7 @@ pub enum WhatIfError {
 struct Member<'a> {
     lane: LaneId,
     name: &'a str,
+    votes: bool,
     term: Option<u64>,
     length: Option<u64>,
     /// How much of the leader's log it has, as a leader last reported.
@@ -43,29 +46,78 @@ struct Member<'a> {
 /// # Errors
 /// If the story tells of no Raft members, or of more than the laboratory has.
 pub fn what_if(story: &Story, at: At) -> Result<String, WhatIfError> {
-    let at = at.min(story.end).max(story.begin);
+    let cursor = at.min(story.end).max(story.begin);
+    let change = Change::at(story, cursor);
+    if let Some(change) = &change {
+        let before = change.old.until.unwrap_or(cursor).saturating_sub(1).max(change.old.from);
+        let (members, absent) = members(story, before, Some(change.old.leader))?;
+        let node = |lane| members.iter().position(|it| it.lane == lane).map(|place| format!("n{}", place + 1));
+        if let Some((steps, sentence)) = change.steps(node, members.len()) {
+            let start = Start { at: before, leading: Some(change.old), replays: true };
+            return Ok(write(story, &start, members, absent.into_iter().chain([sentence]).collect(), &steps));
+        }
+    }
+    let (members, absent) = members(story, cursor, None)?;
+    let leading = story.leaders.iter().rfind(|it| it.from <= cursor && it.until.is_none_or(|until| cursor < until));
+    let fault = match change {
+        Some(change) => format!("The cause of the change of leader ({}) is not played again.", change.cause()),
+        None => "No cut, pause or slow disk of the story goes on.".to_owned(),
+    };
+    let start = Start { at: cursor, leading, replays: false };
+    Ok(write(story, &start, members, absent.into_iter().chain([fault]).collect(), ""))
+}
+
+/// The moment that a scenario begins with.
+struct Start<'a> {
+    at: At,
+    leading: Option<&'a Leadership>,
+    /// Whether the scenario plays the end of that leadership again.
+    replays: bool,
+}
+
+/// The voters of a moment, and a sentence about the other members. The `leader` counts as a voter.
+fn members(story: &Story, at: At, leader: Option<LaneId>) -> Result<(Vec<Member<'_>>, Option<String>), WhatIfError> {
     let lanes = (0..).map(LaneId).zip(&story.lanes).filter(|(_, lane)| lane.kind == LaneKind::Member);
-    let mut members: Vec<_> = lanes.filter_map(|(id, lane)| member(story, id, &lane.name, at)).collect();
+    let (mut members, mut absent) = (Vec::new(), Vec::new());
+    for (id, lane) in lanes {
+        let voter = member(story, id, &lane.name, at).filter(|member| member.votes || leader == Some(id));
+        voter.map_or_else(|| absent.push(lane.name.as_str()), |voter| members.push(voter));
+    }
     if members.iter().all(|member| member.term.is_none() && member.role.is_none()) {
         return Err(WhatIfError::NoMembers);
     }
     if members.len() > MAX_NODES {
         return Err(WhatIfError::TooManyMembers(members.len()));
     }
-    let leading = story.leaders.iter().rfind(|it| it.from <= at && it.until.is_none_or(|until| at < until));
+    let sentence = format!("Left out, without a vote at that time: {}.", cut(&absent.join(", ")));
+    Ok((members, (!absent.is_empty()).then_some(sentence)))
+}
+
+/// `differences` are sentences for the description, and `steps` follow the first election.
+fn write(
+    story: &Story,
+    start: &Start<'_>,
+    mut members: Vec<Member<'_>>,
+    differences: Vec<String>,
+    steps: &str,
+) -> String {
+    let leads = |member: &Member<'_>| start.leading.is_some_and(|it| it.leader == member.lane);
     // Only a leader keeps match indexes current. It reports 0 for a member that has not answered it yet.
-    let leader = members.iter().find(|member| leading.is_some_and(|it| it.leader == member.lane));
-    if let Some(whole) = leader.and_then(|leader| leader.matched).filter(|index| *index > 0) {
+    if let Some(whole) = members.iter().find(|it| leads(it)).and_then(|it| it.matched).filter(|index| *index > 0) {
         for member in &mut members {
             member.length = member.matched.filter(|index| *index > 0).map(|index| index.min(whole));
         }
     }
+    if start.replays {
+        // The fault has begun by now. Its traces would keep the leader from winning.
+        let term = members.iter().find(|it| leads(it)).and_then(|it| it.term);
+        let has_few = 2 * members.iter().filter(|it| leads(it) || !it.is_down()).count() <= members.len();
+        for member in &mut members {
+            (member.term, member.role) = (term, member.role.filter(|_| !leads(member) && !has_few));
+        }
+    }
     let nodes = || (1..).zip(&members);
-    let names: Vec<_> = nodes().map(|(node, member)| format!("n{node} is {}", member.name)).collect();
-    let about = format!("A simulated cluster continues from {}: {}.", time::format(story.axis, at), names.join(", "));
-    let mut toml = format!("name = \"What if\"\nabout = {}\nprotocol = \"raft\"\n", quoted(&about));
-    let _ = writeln!(toml, "nodes = {}\nuntil = \"10s\"", members.len());
-    toml += "# All members vote. Timeouts, network and disks are the laboratory's defaults.\n";
+    let mut toml = format!("protocol = \"raft\"\nnodes = {}\nuntil = \"10s\"\n", members.len());
     let has_entries = write_logs(&mut toml, &members);
     let highest = members.iter().filter_map(|member| member.term).max().unwrap_or(0);
     for (node, member) in nodes() {
@@ -77,16 +129,32 @@ pub fn what_if(story: &Story, at: At) -> Result<String, WhatIfError> {
         };
         let _ = writeln!(toml, "\n[node.n{node}]\nterm = {term}{note}");
     }
-    let is_down = |member: &Member<'_>| member.role == Some(SpanKind::Down);
-    for (node, _) in nodes().filter(|(_, member)| is_down(member)) {
+    let names: Vec<_> = nodes()
+        .filter(|(node, it)| it.name != format!("n{node}"))
+        .map(|(node, it)| format!("n{node} is {}", it.name))
+        .collect();
+    let names = if names.is_empty() { String::new() } else { format!(": {}", names.join(", ")) };
+    let when = time::format(story.axis, if start.replays { start.at.saturating_add(1) } else { start.at });
+    let mut about = vec![format!("A simulated Raft cluster continues from {when}{names}.")];
+    for (node, _) in nodes().filter(|(_, member)| member.is_down()) {
         let _ = writeln!(toml, "\n[[step]]\nat = \"0s\"\ncrash = \"n{node}\"");
+        about.push(format!("n{node} is down."));
     }
-    let leads = |member: &Member<'_>| leading.is_some_and(|it| it.leader == member.lane) && !is_down(member);
-    if let Some((node, _)) = nodes().find(|(_, member)| leads(member)) {
-        toml += "\n# A run cannot begin with a leader, so the story's leader stands for the next term at once.\n";
-        let _ = writeln!(toml, "[[step]]\nat = \"0s\"\ntimeout = \"n{node}\"");
+    if let Some((node, _)) = nodes().find(|(_, member)| leads(member) && !member.is_down()) {
+        let _ = writeln!(toml, "\n[[step]]\nat = \"0s\"\ntimeout = \"n{node}\"");
+        about.push(format!("A run cannot begin with a leader, so n{node} stands for the next term at once."));
     }
-    Ok(toml + "\n[[expect]]\nalways = true\ninvariant = \"any\"\n")
+    about.extend(differences);
+    about.push(if has_entries { "All entries have term 1." } else { "The logs begin empty." }.to_owned());
+    about.push("All nodes vote. Timeouts, network and disks are the laboratory's.".to_owned());
+    let about = quoted(&about.join(" "));
+    format!("name = \"What if\"\nabout = {about}\n{toml}{steps}\n[[expect]]\nalways = true\ninvariant = \"any\"\n")
+}
+
+impl Member<'_> {
+    fn is_down(&self) -> bool {
+        self.role == Some(SpanKind::Down)
+    }
 }
 
 /// `None` for a member that joins later.
@@ -99,15 +167,17 @@ fn member<'a>(story: &Story, lane: LaneId, name: &'a str, at: At) -> Option<Memb
     if states().next().is_some_and(|first| first.from > at.max(founded)) {
         return None;
     }
-    let number = |name: &str| {
-        let value = story.values.iter().rfind(|it| it.lane == Some(lane) && it.at <= at && it.name == name)?;
-        value.value.parse::<u64>().ok()
+    let value = |name: &str| {
+        let value = story.values.iter().rfind(|it| it.lane == Some(lane) && it.at <= at && it.name == name);
+        value.map(|value| value.value.as_str())
     };
+    let number = |name: &str| value(name)?.parse::<u64>().ok();
     let past = || states().filter(|span| span.from <= at);
     let term = number("term").or_else(|| past().rev().find_map(|span| span.term));
     Some(Member {
         lane,
         name,
+        votes: value(Value::VOTER) != Some("false"),
         // A number of TOML has 63 bits, and the run needs terms above this one.
         term: term.filter(|term| *term < 1 << 53),
         length: number("last_index").filter(|_| has_current_indexes(story)),

@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::advice::{advice, to_settle, wanted};
 use super::cluster::Cluster;
+use super::detail::Detail;
 use super::event::{Event, Failure, What, Who, Worth};
 use super::leaders::{self, Led};
 use super::scene::Scene;
 use super::stamp::SECOND;
 use super::system::System;
+use super::votes::{causes_first, voters};
 use super::{cause, leaderless, roles};
 use crate::time::{self, count, duration, of_day};
 use crate::{
@@ -69,6 +71,8 @@ pub(super) fn draw(cluster: &Cluster, story: &mut Story) {
     story.marks = marks(cluster, &mut quotes);
     story.arrows = votes(cluster, &mut quotes);
     story.values = values(cluster);
+    story.values.extend(voters(cluster, story.begin));
+    story.values.sort_by_key(|value| value.at);
     story.checks.extend(election_safety(cluster, &leaders, &mut quotes));
     story.leaderless = leaderless::explain(cluster, &leaders, &mut quotes);
     missing(cluster, &leaders, story);
@@ -134,7 +138,16 @@ fn sentence(cluster: &Cluster, event: &Event) -> Option<(MarkKind, String)> {
         What::Candidate => (MarkKind::Election, format!("{me} stood for election{term}.")),
         What::Won => (MarkKind::Election, format!("{me} won the election{term}.")),
         What::Voted => (MarkKind::Election, format!("{me} voted for {peer}{term}.")),
-        What::Heard => (MarkKind::Election, format!("{me} heard the campaign of {peer} and gave no vote.")),
+        What::Heard => (
+            MarkKind::Election,
+            match event.detail {
+                Detail::Granted => format!("{me} granted {peer} a pre-vote."),
+                Detail::HasLeader => format!("{me} gave {peer} no vote, because it has a leader."),
+                Detail::LogBehind => format!("{me} rejected the request of {peer}, whose log is behind."),
+                Detail::Stranger => format!("{me} rejected the request of {peer}, which is not among its voters."),
+                _ => format!("{me} rejected the request of {peer} for a vote."),
+            },
+        ),
         What::SteppedDown => (MarkKind::Election, format!("{me} stepped down without a quorum.")),
         What::HandsOver => (MarkKind::Election, format!("{me} handed its leadership to {peer}.")),
         What::TakesOver => (MarkKind::Election, format!("{me} was told to take over.")),
@@ -222,7 +235,7 @@ fn marks(cluster: &Cluster, quotes: &mut Quotes) -> Vec<Mark> {
         folds.clear();
         for &event in &news {
             let single = width == FOLDS[0] && event.what.worth() == Worth::Plot && event.what != What::PreCandidate;
-            let key = (event.me, event.what, event.peer, event.failure);
+            let key = (event.me, event.what, event.peer, event.failure, event.detail);
             match open.get(&key).map(|&n| &mut folds[n]).filter(|fold| !single && event.at - fold.0 < width) {
                 Some((_, worst, count)) => {
                     *count = count.saturating_add(event.count);
@@ -237,6 +250,9 @@ fn marks(cluster: &Cluster, quotes: &mut Quotes) -> Vec<Mark> {
         if folds.len() <= MAX_MARKS {
             break;
         }
+    }
+    for instant in folds.chunk_by_mut(|one, other| one.0 == other.0) {
+        causes_first(instant, |fold| fold.1);
     }
     let mark = |(at, event, count): (At, &Event, u32)| {
         let (kind, text) = sentence(cluster, event)?;

@@ -2,6 +2,8 @@
 //!
 //! A long file of clean lines skips all three: they would take most of the time, and find nothing.
 
+use std::collections::BTreeMap;
+
 use super::READERS;
 use super::event::What;
 use super::excerpt::{self, Arranged, Entry};
@@ -30,6 +32,8 @@ pub(super) struct Lines {
     near: Option<At>,
     /// Some lines have no year, and no other line told it.
     pub assumed: bool,
+    /// For a file's index, the words that follow its name if it has no record.
+    pub guesses: BTreeMap<usize, String>,
     file: File,
 }
 
@@ -80,6 +84,7 @@ impl Default for Lines {
             memory: Memory::default(),
             near: None,
             assumed: false,
+            guesses: BTreeMap::new(),
             file: File::default(),
         }
     }
@@ -264,6 +269,9 @@ impl Lines {
     pub fn end_file(&mut self, frame: &Frame, story: &mut Story) {
         let file = std::mem::take(&mut self.file);
         let name = &story.files[file.index];
+        if let Some(guess) = self.guesses.remove(&file.index).filter(|_| file.records == 0) {
+            return story.problems.push(format!("{name} {guess}"));
+        }
         story.problems.extend(match file.truncated.0 {
             _ if frame.lines == 0 => Some(format!("{name} is empty; check the command that collected it.")),
             _ if file.records == 0 && frame.binary => {
@@ -276,7 +284,10 @@ impl Lines {
             )),
             None if file.records == 0 => {
                 let formats = READERS.map(|reader| reader.format).join(", ");
-                Some(format!("{name} has no line of a known format ({formats}) and is left out."))
+                Some(format!(
+                    "{name} has no line of a known format ({formats}) and is left out; open a member's own log, \
+                     with the time of each line."
+                ))
             }
             None => None,
         });

@@ -38,6 +38,7 @@ mod servers;
 pub(crate) mod stamp;
 mod system;
 mod table;
+mod votes;
 mod wrapper;
 mod writers;
 
@@ -85,6 +86,11 @@ impl Logs {
         self.lines.begin_file(self.story.files.len());
         self.held = Some(Vec::new());
         self.story.files.push(name.to_owned());
+    }
+
+    /// Gives the words that follow the current file's name if it has no record.
+    pub(crate) fn if_no_log(&mut self, guess: Option<String>) {
+        self.lines.guesses.extend(guess.map(|guess| (self.story.files.len().saturating_sub(1), guess)));
     }
 
     /// Reads the next bytes of the current file. A chunk may end anywhere.

@@ -36,9 +36,7 @@ pub(super) fn sections(story: &Story) -> impl Iterator<Item = (String, Vec<Block
         if n < MAX_DETAILED {
             body.extend(changes(group));
         }
-        if group.checks.iter().any(|check| check.holds == Some(false)) {
-            body.extend(checks(group));
-        }
+        body.extend(checks(group, true));
         (format!("Leaders of {}", group.group), body)
     })
 }

@@ -5,12 +5,15 @@
 mod groups;
 mod render;
 mod unchanged;
+mod verdict;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use self::groups::other_groups;
 use self::render::Block;
+pub use self::unchanged::findings as troubles;
+pub use self::verdict::verdict as of_checks;
 use crate::time::{self, count};
 use crate::{Axis, Cause, Ending, LaneId, LaneKind, Leadership, LineId, MarkKind, Span, SpanKind, Story};
 
@@ -42,15 +45,16 @@ fn blocks(story: &Story) -> Vec<Block> {
             out.extend(body);
         }
     };
+    section("Violations", checks(story, true));
     section("Why is there no leader?", leaderless(story));
     section("Other groups", list(&other_groups(story)));
     section("Causes", causes(story));
     let title = if story.group.is_empty() { "Leaders".to_owned() } else { format!("Leaders of {}", story.group) };
     section(&title, leaders(story));
     section("Why each leader stopped leading", changes(story));
+    section("Checks", checks(story, false));
     section("Events", events(story));
     groups::sections(story).for_each(|(title, body)| section(&title, body));
-    section("Checks", checks(story));
     section("Members", members(story));
     section("What the input does not tell", list(&story.missing));
     section("Problems with the input", list(&story.problems));
@@ -62,8 +66,7 @@ fn blocks(story: &Story) -> Vec<Block> {
 }
 
 fn answer(story: &Story) -> String {
-    let broken = story.checks.iter().filter(|check| check.holds == Some(false));
-    let mut sentences: Vec<String> = broken.map(|check| format!("Violated: {}.", check.name)).collect();
+    let mut sentences = of_checks(story);
     sentences.extend(story.leaderless.iter().map(|leaderless| leaderless.explanation.clone()));
     if let Some(last) = story.leaders.last() {
         let leader = format!("{}{}", name(story, last.leader), in_term(last));
@@ -96,7 +99,7 @@ fn answer(story: &Story) -> String {
         let empty = story.lanes.is_empty() && story.marks.is_empty() && story.values.is_empty();
         sentences.push(if empty { "The input tells no story." } else { "The input names no leader." }.to_owned());
     }
-    sentences.extend(unchanged::findings(story));
+    sentences.extend(troubles(story));
     if !story.problems.is_empty() {
         sentences.push(format!("The input has {}; see the end.", count(story.problems.len(), "problem")));
     }
@@ -241,9 +244,9 @@ fn events(story: &Story) -> Vec<Block> {
     [Block::Table(rows)].into_iter().chain(left_out(skipped, "earlier event")).collect()
 }
 
-fn checks(story: &Story) -> Vec<Block> {
+fn checks(story: &Story, violated: bool) -> Vec<Block> {
     let mut out = Vec::new();
-    for check in story.checks.iter().take(MAX_ROWS) {
+    for check in story.checks.iter().filter(|check| (check.holds == Some(false)) == violated).take(MAX_ROWS) {
         let result = match check.holds {
             Some(true) => "holds",
             Some(false) => "is violated",

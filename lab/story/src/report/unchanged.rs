@@ -7,7 +7,8 @@ use crate::{Axis, MarkKind, SpanKind, Story, time};
 /// An election that takes less is not worth a sentence.
 const LONG_ELECTION_US: i64 = 3_000_000;
 
-pub(super) fn findings(story: &Story) -> Vec<String> {
+/// The sentences that follow the first one. There are none if the leader changed or is missing.
+pub fn findings(story: &Story) -> Vec<String> {
     if story.axis != Axis::Wall || story.leaderless.is_some() || story.leaders.iter().any(|led| led.until.is_some()) {
         return Vec::new();
     }

@@ -19,6 +19,9 @@ const MAX_EVENTS: usize = 2_000;
 /// How many members are kept. Real groups have fewer than ten at a time.
 const MAX_MEMBERS: usize = 100;
 
+/// Followers name a dead leader until their election timeout, which is below this for etcd and NATS.
+const MAX_MEMORY_US: At = 15_000_000;
+
 /// The answers of one cluster's members so far.
 #[derive(Debug, Default)]
 pub struct Recording {
@@ -33,6 +36,9 @@ pub struct Recording {
     spans: VecDeque<Span>,
     marks: VecDeque<Mark>,
     values: VecDeque<Value>,
+    /// The latest times at which the last leader said that it leads, and at which any member named it.
+    claimed: Option<At>,
+    named: At,
     has_dropped: bool,
     changes: Vec<String>,
 }
@@ -84,6 +90,7 @@ impl Recording {
         }
         self.sources[source].result = Some(result);
         self.follow_leader();
+        self.note_support(source);
         self.has_dropped |= trim(&mut self.values, MAX_VALUES)
             | trim(&mut self.leaders, MAX_EVENTS)
             | trim(&mut self.spans, MAX_EVENTS)
@@ -108,6 +115,12 @@ impl Recording {
         spans.sort_by_key(|span| span.from);
         let leaders =
             (0..).zip(&self.leaders).map(|(line, (it, _))| Leadership { lines: vec![LineId(line)], ..it.clone() });
+        let mut leaders: Vec<Leadership> = leaders.collect();
+        let is_silent = !self.sources.iter().any(|source| matches!(source.result, Some(Ok(_))));
+        if let Some(last) = leaders.last_mut().filter(|last| is_silent && last.until.is_none()) {
+            let explanation = "No member answers at the end, so the recording does not tell who leads.".to_owned();
+            (last.until, last.ending) = (Some(self.last_led()), Some(unknown_ending(explanation)));
+        }
         let lanes = self.members.iter().enumerate().map(|(index, member)| Lane {
             name: member.name().into(),
             id: member.name.as_ref().map(|_| member.id.clone()),
@@ -127,7 +140,7 @@ impl Recording {
             end: self.now,
             files: self.sources.iter().map(|source| source.url.clone()).collect(),
             lanes: lanes.collect(),
-            leaders: leaders.collect(),
+            leaders,
             spans,
             marks: self.marks.iter().cloned().collect(),
             values: self.values.iter().cloned().collect(),
@@ -241,13 +254,33 @@ impl Recording {
                 self.end_leadership();
                 let new = Leadership { term, leader, from: self.now, until: None, lines: Vec::new(), ending: None };
                 self.leaders.push_back((new, line));
+                (self.claimed, self.named) = (None, self.now);
             }
         }
         self.changes.push(format!("LEADER {}{}", self.members[member].name(), in_term(term)));
     }
 
+    /// Remembers that the newest answer names the last leader.
+    fn note_support(&mut self, source: usize) {
+        let (Some((last, _)), Some(Ok(status))) = (self.leaders.back(), &self.sources[source].result) else { return };
+        let id = &self.members[last.leader.0 as usize].id;
+        if last.until.is_none() && status.term == last.term && status.leader.as_ref() == Some(id) {
+            self.named = self.now;
+            self.claimed = (status.id == *id).then_some(self.now).or(self.claimed);
+        }
+    }
+
+    /// The last time at which the last leader is known to have led.
+    ///
+    /// Its own word counts, because followers still name a dead leader. If they name it for long after that, only the
+    /// watcher has lost it.
+    fn last_led(&self) -> At {
+        self.claimed.filter(|claimed| self.named - claimed <= MAX_MEMORY_US).unwrap_or(self.named)
+    }
+
     /// Returns whether there was one to end.
     fn end_leadership(&mut self) -> bool {
+        let until = self.last_led();
         let Some((last, _)) = self.leaders.back_mut().filter(|(last, _)| last.until.is_none()) else { return false };
         let index = last.leader.0 as usize;
         let (name, span) = (self.members[index].name(), &self.members[index].span);
@@ -258,9 +291,7 @@ impl Recording {
             }
             false => format!("The members stopped naming {name} as their leader."),
         };
-        let next = "A status tells no cause. Open the members' logs of that minute.".to_owned();
-        last.ending = Some(Ending { cause: Cause::Unknown, sure: false, explanation, next, lines: Vec::new() });
-        last.until = Some(self.now);
+        (last.until, last.ending) = (Some(until), Some(unknown_ending(explanation)));
         true
     }
 
@@ -304,6 +335,11 @@ impl Recording {
         self.marks.push_back(Mark { lane, at: self.now, kind, text: format!("{text}."), count: 1, lines: Vec::new() });
         self.changes.push(text);
     }
+}
+
+fn unknown_ending(explanation: String) -> Ending {
+    let next = "A status tells no cause. Open the members' logs of that minute.".to_owned();
+    Ending { cause: Cause::Unknown, sure: false, explanation, next, lines: Vec::new() }
 }
 
 fn in_term(term: Option<u64>) -> String {

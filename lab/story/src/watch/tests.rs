@@ -61,9 +61,24 @@ fn each_server_shows_its_change_of_leader_and_no_cause() {
         let (story, changes) = replay(file, 0..9);
         assert_eq!(leaders(&story), expected);
         assert_eq!(story.leaders[0].ending.as_ref().map(|it| it.cause), Some(Cause::Unknown));
-        assert_eq!((story.leaders[0].until, story.leaders[1].until), (Some(story.leaders[1].from), None));
+        assert!(story.leaders[0].until.is_some_and(|until| until <= 3) && story.leaders[1].until.is_none());
         assert_eq!(changes.iter().filter(|change| change.starts_with("LEADER")).count(), 2, "{changes:?}");
     }
+}
+
+#[test]
+fn a_leadership_ends_with_the_last_sign_that_it_lasts() {
+    let ends = |lines: &[(i64, usize)]| {
+        let (statuses, mut recording) = (statuses(ETCD), recording());
+        lines.iter().for_each(|(s, line)| drop(recording.take(line % 3, s * 1_000_000, statuses[*line].clone())));
+        recording.story().leaders[0].until.map(|at| at / 1_000_000)
+    };
+    // Line 2 is the leader, 5 its silence, 0 a follower that names it, and 6 that follower after the election.
+    assert_eq!(ends(&[(1, 0), (2, 2), (3, 5), (4, 0), (9, 6)]), Some(2), "a follower remembers a dead leader");
+    assert_eq!(ends(&[(1, 0), (2, 2), (3, 5), (600, 0), (609, 6)]), Some(600), "only the watcher has lost it");
+    assert_eq!(ends(&[(1, 0), (2, 0), (600, 6)]), Some(2), "only a follower is watched");
+    assert_eq!(ends(&[(1, 2), (2, 2), (600, 5)]), Some(2), "no member answers");
+    assert_eq!(ends(&[(1, 2), (2, 5), (3, 2)]), None, "it answers again");
 }
 
 #[test]

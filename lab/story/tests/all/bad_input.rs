@@ -23,7 +23,7 @@ fn a_file_without_a_log_gets_one_sentence() {
         problems_with("a", *b"\x7fELF\0\x01\n\xff\xfe"),
         ["a is binary and is left out; give logs as UTF-8 text."]
     );
-    let unknown = "a has no line of a known format (etcd log, hashicorp/raft log, Quorumscope node log, MongoDB log, ovsdb-server log, ZooKeeper log, Ceph monitor log, NATS log, RabbitMQ log) and is left out.";
+    let unknown = "a has no line of a known format (etcd log, hashicorp/raft log, Quorumscope node log, MongoDB log, ovsdb-server log, ZooKeeper log, Ceph monitor log, NATS log, RabbitMQ log) and is left out; open a member's own log, with the time of each line.";
     assert_eq!(problems_with("a", "Dear diary\n"), [unknown]);
 }
 

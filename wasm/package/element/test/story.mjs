@@ -80,6 +80,60 @@ inTab("a reload opens the story again, until the user lets the browser forget it
   assert.equal(await page.evaluate(async () => (await import("./story-files.js")).kept()), undefined);
 }, WIDE);
 
+/** Our own lines, in the form of etcd's. The text ends without a line feed, as a selection does. */
+const NO_LEADER = readFileSync(sample("pasted/no-leader.log"), "utf8").trimEnd();
+
+inTab("pasted lines tell why there is no leader, by the keyboard alone, and a reload keeps them", async (page) => {
+  await open(page);
+  await page.getByLabel("Or paste lines of a log").focus();
+  await page.keyboard.insertText(NO_LEADER);
+  await page.keyboard.press("Control+Enter");
+  const answer = await page.getByTestId("leaderless").textContent();
+  assert.match(answer, /a41c07be/);
+  assert.equal(await page.getByTestId("problems").count(), 0);
+  await page.locator(".answer:focus").waitFor();
+  await page.getByTestId("leaderless").locator("summary").first().press("Enter");
+  await page.getByTestId("leaderless").getByText(/^pasted:\d+$/).first().waitFor();
+  assert.deepEqual(await axe(page), []);
+  await page.getByTestId("forget").waitFor();
+  await page.reload();
+  assert.equal(await page.getByTestId("leaderless").textContent(), answer);
+}, WIDE);
+
+inTab("pasted lines join a story or replace it, and refused lines stay in the box", async (page) => {
+  await open(page, LOGS.slice(0, 2));
+  const box = page.getByRole("textbox", { name: "Paste lines of a log" });
+  await page.getByTestId("paste").click();
+  await page.locator("textarea:focus").waitFor();
+  await box.fill("State 1: <Initial predicate>");
+  await page.getByTestId("read-pasted").click();
+  await page.getByTestId("notice").getByText("-dumpTrace json").waitFor();
+  assert.equal(await box.inputValue(), "State 1: <Initial predicate>");
+  assert.deepEqual(await axe(page), []);
+  await box.fill(readFileSync(LOGS[2], "utf8"));
+  await page.getByTestId("add-pasted").click();
+  await page.getByText("3 files", { exact: true }).waitFor();
+  assert.deepEqual(await leaders(page), LEADERS);
+  await page.getByTestId("paste").click();
+  await box.fill(NO_LEADER);
+  await page.getByTestId("read-pasted").click();
+  await page.getByText("1 file", { exact: true }).waitFor();
+}, WIDE);
+
+inTab("each group of a server that runs several shows its own leaders", async (page) => {
+  await open(page, [1, 2, 3].map((server) => sample(`systems/nats/n${server}.log`)));
+  const first = await page.getByTestId("leaders").textContent();
+  await page.getByTestId("groups").selectOption({ index: 1 });
+  await page.getByTestId("leaders").filter({ hasNotText: first }).waitFor();
+  assert.ok(JSON.parse(await saved(page, "save-story")).other_groups.length > 0);
+}, WIDE);
+
+inTab("a number that the log told earlier has its time", async (page) => {
+  await open(page, LOGS);
+  await page.keyboard.press("End");
+  await page.getByTestId("state").locator("dd", { hasText: /^\d+ at 23:2\d:\d\d\.\d{3}$/ }).first().waitFor();
+}, WIDE);
+
 inTab("keys, the wheel and a drag move through a story", async (page) => {
   await open(page, LOGS);
   const whole = await ruler(page);
@@ -191,6 +245,7 @@ inTab("the laboratory hands over a folder of logs, keeps a trace, and continues 
   await laboratory.locator(".ring .node").first().waitFor();
   assert.equal(await laboratory.locator(".ring .node").count(), 3);
   assert.equal(await laboratory.locator(".notice.bad").count(), 0);
+  await page.getByTestId("notice").getByText("The logs begin empty.").waitFor();
 }, WIDE);
 
 inTab("the example passes axe in both themes, and fits a laptop, a projector and a phone", async (page) => {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorumscope_story::{Check, Leadership, LineId, Story};
+use quorumscope_story::{Check, Fact, Leadership, LineId, Story, report};
 use yew::prelude::*;
 
 use super::{Choice, MAX_LISTED, On, chooser, emits, hue, listed, quotes};
@@ -16,6 +16,8 @@ const PAGE: usize = 50;
 #[derive(PartialEq, Properties)]
 pub struct Props {
     pub index: Index,
+    /// The story with all its groups.
+    pub whole: Index,
     pub selected: Option<Finding>,
     pub kept: Option<bool>,
     pub on: On,
@@ -27,18 +29,22 @@ pub fn Answer(props: &Props) -> Html {
     let clocks: Vec<_> = story.lanes.iter().filter_map(|lane| Some(words::offset(&lane.name, lane.clock?))).collect();
     html! {
         <section class="answer scrolls" aria-label={words::ANSWER} tabindex="0">
+            { groups(props) }
             <h2>{ words::headline(story) }</h2>
+            { for report::troubles(story).into_iter().map(|trouble| html! { <p>{ trouble }</p> }) }
             <p class="quiet">{ words::extent(story) }</p>
             if let Some(is_kept) = props.kept {
                 <p class="quiet kept" data-testid="kept" role="status">{ if is_kept { words::KEPT } else { words::NOT_KEPT } }
                     if is_kept { <button data-testid="forget" onclick={|_| crate::js::forget_files()}>{ words::FORGET }</button> }
                 </p>
             }
-            { sentences(words::PROBLEMS, "problems", &story.problems) }
+            { sentences(words::PROBLEMS, "problems", &props.whole.story.problems) }
             { checks(props, words::VIOLATIONS, true) }
+            { leaderless(story) }
             { leaders(props) }
             { checks(props, words::CHECKS, false) }
             { sentences(words::MISSING, "missing", &story.missing) }
+            if !story.to_settle.is_empty() { { sentences(words::TO_SETTLE, "to-settle", std::slice::from_ref(&story.to_settle)) } }
             { sentences(words::CLOCKS, "clocks", &clocks) }
             <details>
                 <summary>{ words::files(story.files.len()) }</summary>
@@ -47,6 +53,23 @@ pub fn Answer(props: &Props) -> Html {
             </details>
             <p class="quiet manual"><a href="docs/logs.html">{ words::MANUAL }</a></p>
         </section>
+    }
+}
+
+/// The choice among the groups of a server that runs several, each with its answer.
+fn groups(props: &Props) -> Html {
+    let (whole, on) = (&props.whole.story, props.on.clone());
+    if whole.group.is_empty() {
+        return Html::default();
+    }
+    let chosen = move |event: Event| on.emit(Action::Group(crate::js::chosen_option(&event)).into());
+    let option = |group: &Story| {
+        html! { <option selected={group.group == props.index.story.group}>{ words::group(group) }</option> }
+    };
+    html! {
+        <label class="groups">{ words::groups(whole.other_groups.len() + 1) }
+            <select data-testid="groups" onchange={chosen}>{ for [whole].into_iter().chain(&whole.other_groups).map(option) }</select>
+        </label>
     }
 }
 
@@ -95,6 +118,30 @@ fn check(props: &Props, position: usize, check: &Check) -> Html {
         return html! { <li class={classes!("finding", class)}><div>{ summary }</div></li> };
     }
     finding(props, Finding::Check(position), class, summary, || quotes(&props.index.story, &check.lines))
+}
+
+/// The answer to "Why is there no leader?". Each fact opens to the lines that show it.
+fn leaderless(story: &Story) -> Html {
+    let Some(answer) = &story.leaderless else { return Html::default() };
+    let fact = |fact: &Fact| {
+        html! {
+            if fact.lines.is_empty() {
+                { &fact.text }
+            } else {
+                <details><summary>{ &fact.text }</summary>{ quotes(story, &fact.lines) }</details>
+            }
+        }
+    };
+    html! {
+        <>
+            <h3>{ words::NO_LEADER }</h3>
+            <div class="finding leaderless" data-testid="leaderless">
+                <p class="cause">{ &answer.explanation }</p>
+                <ul>{ listed(answer.facts.iter().map(fact)) }</ul>
+                if !answer.next.is_empty() { <p><b>{ words::NEXT_STEP }</b>{ &answer.next }</p> }
+            </div>
+        </>
+    }
 }
 
 fn leaders(props: &Props) -> Html {

@@ -23,11 +23,12 @@ type On = Callback<Message>;
 pub fn page(model: &Model, on: &On) -> Html {
     html! {
         <>
-            { bar(model.view.as_ref(), on) }
+            { bar(model.view.as_ref(), model.pasting, on) }
+            if model.pasting { <section class="pasting" aria-label={words::PASTE.1}>{ paste_box(true) }</section> }
             <section aria-label={words::NOTICE} aria-live="polite">{ model.notice.as_ref().map(|notice| banner(notice, on)).unwrap_or_default() }</section>
-            if let Some(view) = &model.view {
+            if let (Some(view), Some(whole)) = (&model.view, &model.whole) {
                 <main class="told">
-                    <answer::Answer index={view.index.clone()} selected={view.selected} kept={view.kept} on={on.clone()} />
+                    <answer::Answer index={view.index.clone()} whole={whole.clone()} selected={view.selected} kept={view.kept} on={on.clone()} />
                     <picture::Picture view={view.clone()} on={on.clone()} />
                     { now::now(view, on) }
                 </main>
@@ -49,7 +50,7 @@ fn hue(term: Option<u64>) -> String {
     quorumscope_figure::scene::ring::hue(Term(term.unwrap_or(0))).to_string()
 }
 
-fn bar(view: Option<&View>, on: &On) -> Html {
+fn bar(view: Option<&View>, pasting: bool, on: &On) -> Html {
     let label = |(short, long): (&'static str, &'static str)| {
         html! {
             <><span class="brief">{ short }</span><span class="long">{ long }</span></>
@@ -65,6 +66,7 @@ fn bar(view: Option<&View>, on: &On) -> Html {
                 if let Some(view) = view {
                     if view.live { <span class="live" data-testid="live"><i></i>{ words::LIVE }</span> }
                     { chooser(label(words::OPEN), Choice::Files, "") }
+                    <button data-testid="paste" aria-expanded={pasting.to_string()} onclick={emits(on, Action::TogglePaste)}>{ label(words::PASTE) }</button>
                     if has_cluster(view.story()) {
                         <button data-testid="continue" title={words::CONTINUE_HINT} onclick={emits(on, Message::Continue)}>{ label(words::CONTINUE) }</button>
                     }
@@ -91,6 +93,20 @@ fn chooser(label: Html, choice: Choice, class: &'static str) -> Html {
     }
 }
 
+/// The box for lines from a terminal, a ticket or a chat.
+fn paste_box(has_story: bool) -> Html {
+    html! {
+        <form class="paste" onsubmit={|event: SubmitEvent| js::open_pasted(&event, words::PASTED)}>
+            <label for="pasted">{ if has_story { words::PASTE_HERE } else { words::OR_PASTE_HERE } }</label>
+            <textarea id="pasted" rows="4" required=true spellcheck="false" autocapitalize="off" wrap="off" placeholder={words::PASTE_HINT} onkeydown={|event: KeyboardEvent| js::submit_by_key(&event)} />
+            <div>
+                <button data-testid="read-pasted" title={words::READ_KEY}>{ if has_story { words::READ_ALONE } else { words::READ } }</button>
+                if has_story { <button data-testid="add-pasted" value="add">{ words::ADD_PASTED }</button> }
+            </div>
+        </form>
+    }
+}
+
 fn banner(notice: &Notice, on: &On) -> Html {
     let text = match notice {
         Notice::Reading { done, total } => {
@@ -104,13 +120,13 @@ fn banner(notice: &Notice, on: &On) -> Html {
             };
         }
         Notice::Problems(problems) => html! { <ul class="scrolls">{ listed(problems.iter().map(Html::from)) }</ul> },
-        Notice::Offline(text) => html! { <p>{ text }</p> },
+        Notice::Offline(text) | Notice::Continued(text) => html! { <p>{ text }</p> },
         Notice::Trace(name) => {
             html! { <p>{ words::trace(name) }<a href="index.html">{ words::OPEN_IN_LABORATORY }</a></p> }
         }
     };
     html! {
-        <div class="banner problem" data-testid="notice">{ text }
+        <div class={classes!("banner", (!matches!(notice, Notice::Continued(_))).then_some("problem"))} data-testid="notice">{ text }
             <button class="plain square small" aria-label={words::CLOSE} onclick={emits(on, Action::Say(None))}>{ glyph(Icon::Close) }</button>
         </div>
     }
@@ -128,6 +144,7 @@ fn welcome() -> Html {
                     { chooser(words::CHOOSE_FOLDER.into(), Choice::Folder, "") }
                     <button data-testid="example" onclick={|_| js::open_example()}>{ words::EXAMPLE }</button>
                 </div>
+                { paste_box(false) }
                 <p class="quiet">{ words::PRIVATE }</p>
             </div>
             <dl class="formats">{ for words::FORMATS.iter().map(|(kind, which)| html! { <><dt>{ *kind }</dt><dd>{ *which }</dd></> }) }</dl>

@@ -30,6 +30,7 @@ pub fn now(view: &View, on: &On) -> Html {
             </section>
             <section class="scrolls" aria-label={words::EVENTS} tabindex="0">
                 <h3>{ words::EVENTS }</h3>
+                if view.index.events.is_empty() { <p class="quiet">{ words::NO_EVENTS }</p> }
                 { events(view, on) }
             </section>
         </div>
@@ -60,7 +61,12 @@ fn variables(view: &View, lane: Option<LaneId>) -> Option<Html> {
     let shown: Vec<_> = (all.by_ref().take(MAX_VARIABLES))
         .map(|(value, changed)| html! {
             <div class={classes!(changed.then_some("changed"))}>
-                <dt>{ &value.name }</dt><dd>{ &value.value }if changed { <span class="aloud">{ words::CHANGED }</span> }</dd>
+                <dt>{ &value.name }</dt>
+                <dd>
+                    { &value.value }
+                    if let Some(when) = words::told_at(view.story(), value.at, view.cursor) { <small>{ when }</small> }
+                    if changed { <span class="aloud">{ words::CHANGED }</span> }
+                </dd>
             </div>
         })
         .collect();

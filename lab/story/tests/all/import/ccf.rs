@@ -77,10 +77,10 @@ fn a_scenario_runs_on_our_core_message_by_message_and_its_assertions_count() {
     assert!(succeeds(SCENARIO, "[[step]]\nexpect = { state = { key = \"x\", value = \"second\" } }"));
     assert!(!succeeds(&SCENARIO.replace("dispatch_one,c", "drop_pending,c"), ""));
     assert!(succeeds(
-        "nodes,0,1\nconnect,0,1\nperiodic_one,1,110\ndispatch_all\nreplicate,1,x\nassert_is_primary,1",
+        "pre_vote_enabled,false\nnodes,0,1\nconnect,0,1\nperiodic_one,1,110\ndispatch_all\nreplicate,1,x\nassert_is_primary,1",
         ""
     ));
-    assert!(!succeeds("nodes,0,1\nperiodic_one,1,110\ndispatch_all\nassert_is_primary,1", ""));
+    assert!(!succeeds("pre_vote_enabled,false\nnodes,0,1\nperiodic_one,1,110\ndispatch_all\nassert_is_primary,1", ""));
 }
 
 #[test]
@@ -98,6 +98,8 @@ fn assertions_after_a_point_where_the_cores_rightly_differ_are_left_out_and_said
         ("disconnect_node,0\nperiodic_one,0,100", "steps down without a quorum"),
         ("swap_nodes,2,out,0\ndispatch_all", "retirement"),
         ("pre_vote_enabled,true", "pre-votes"),
+        ("periodic_one,1,100\ndispatch_all", "pre-votes"),
+        ("periodic_all,100\ndispatch_single,1,0", "pre-votes"),
     ] {
         let script = format!("start_node,0\ntrust_node,2,1\ndispatch_all\n{commands}\nassert_is_backup,0");
         let translated = converted(&script, Target::Scenario).expect("it translates");

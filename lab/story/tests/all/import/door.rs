@@ -131,7 +131,8 @@ fn deep_nesting_does_not_overflow_the_stack() {
         "(?<clock>@)\n\n",
     ] {
         let story = open(&form.replace('@', &deep));
-        assert!(!story.problems.is_empty() || !story.missing.is_empty(), "{form}");
+        let is_unchecked = story.checks.iter().any(|check| check.holds.is_none());
+        assert!(!story.problems.is_empty() || !story.missing.is_empty() || is_unchecked, "{form}");
     }
 }
 

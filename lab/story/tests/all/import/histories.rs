@@ -93,7 +93,7 @@ fn a_register_may_begin_with_zero_and_the_check_says_so() {
 #[test]
 fn an_unknown_workload_is_drawn_and_said_to_be_unchecked() {
     let story = open(&edn("0 invoke txn [[:append 1 2]]; 0 ok txn [[:append 1 2]]"));
-    assert!(story.checks.is_empty() && story.missing[0].starts_with("Linearizability is unchecked"));
+    assert!(story.checks[0].holds.is_none() && story.checks[0].text.starts_with("The history is not checked"));
     assert_eq!(story.spans[0].text, "txn [[:append 1 2]]");
 }
 

@@ -33,7 +33,7 @@ fn a_lasso_is_told_by_the_last_action() {
 fn the_quint_sample_has_two_leaders_in_nine_states() {
     let story = open(&sample("quint-two-leaders.itf.json"));
     assert_eq!((lanes(&story), story.marks.len(), story.leaders.len()), (vec!["1", "2", "3"], 9, 2));
-    assert_eq!((alarms(&story), story.checks[0].at), (vec!["election safety"], Some(8)));
+    assert_eq!((alarms(&story), story.checks[0].at), (vec!["election safety", "the model's property"], Some(8)));
     assert_eq!(marks(&story)[..2], ["init", "stand(c = 2, n = 1)"]);
     assert!(story.values.iter().all(|value| !value.name.contains("mbt") && !value.value.contains('#')));
 }
@@ -45,7 +45,7 @@ fn a_function_over_one_to_n_is_an_array_and_still_gives_lanes() {
         [1,{"state":["Leader","Follower"],"currentTerm":[1,1],"queue":[]}],
         [2,{"state":["Leader","Leader"],"currentTerm":[1,2],"queue":[7,8]}]]}}"#,
     );
-    assert_eq!((leaders(&story), alarms(&story)), (vec![(1, "1"), (2, "2")], vec![]));
+    assert_eq!((leaders(&story), alarms(&story)), (vec![(1, "1"), (2, "2")], vec!["the model's property"]));
     assert_eq!((numbers(&story, &story.leaders[1].lines), last(&story, "", "queue")), (vec![3], "[7, 8]"));
 }
 

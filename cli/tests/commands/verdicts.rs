@@ -1,0 +1,91 @@
+//! Is the first line the verdict for files that are no logs, and does a refusal name the step that helps?
+
+use std::fs;
+
+use super::{folder, quorumscope, refused, text};
+
+fn sample(name: &str) -> String {
+    format!("{}/../tests/samples/{name}", env!("CARGO_MANIFEST_DIR"))
+}
+
+fn file(name: &str, content: impl AsRef<[u8]>) -> String {
+    let path = folder(&format!("verdict-{name}")).join(name);
+    fs::write(&path, content).unwrap();
+    path.display().to_string()
+}
+
+#[test]
+fn the_first_line_and_the_exit_code_are_the_verdict() {
+    let itf = fs::read_to_string(sample("pasted/counterexample.itf.json")).unwrap();
+    let status = |name, meta| file(name, itf.replace(r#""status": "violation""#, meta));
+    let apalache = r#""description": "Created by Apalache""#;
+    let json = r#"[{"process": 0, "type": "invoke", "value": [["append", 1, 2], ["r", 1, null]]}]"#;
+    let (found, unchecked) = (
+        "This is a counterexample: the model checker found a violation",
+        "Undecided: linearizability. The history is not checked",
+    );
+    for (path, code, start) in [
+        (sample("pasted/unchecked.edn"), 4, unchecked),
+        (sample("pasted/refused-txn.edn"), 4, unchecked),
+        (file("txn.json", json), 4, unchecked),
+        (sample("jepsen-etcd-register.edn"), 0, "Holds: linearizability."),
+        (sample("porcupine-data.json"), 1, "Violated: linearizability."),
+        (sample("pasted/counterexample.itf.json"), 1, found),
+        (sample("tlc-lasso.json"), 1, found),
+        (status("violation1.itf.json", apalache), 1, found),
+        (status("example1.itf.json", apalache), 4, "Undecided: the model's property. The file does not say whether"),
+        (status("ok.itf.json", r#""status": "ok""#), 0, "Holds: election safety, the model's property."),
+        (sample("quint-two-leaders.itf.json"), 1, "This is a counterexample. Violated: election safety."),
+        (sample("etcd-raft-state-trace.ndjson"), 0, "Holds: "),
+        (sample("otlp-rust-http.json"), 0, "Nothing is checked"),
+    ] {
+        let output = quorumscope(&["open", &path]);
+        let told = text(&output.stdout);
+        assert!(told.starts_with(start) && output.status.code() == Some(code), "{path}: {output:?}");
+    }
+}
+
+#[test]
+fn a_violation_comes_before_every_table() {
+    for name in ["tlc-two-leaders.json", "tlc-lasso.json", "porcupine-data.json"] {
+        let report = text(&quorumscope(&["open", "--report", &sample(name)]).stdout);
+        assert!(report.find(" is violated").unwrap() < report.find("\n| ").unwrap_or(usize::MAX), "{report}");
+    }
+}
+
+#[test]
+fn a_refusal_names_what_the_file_seems_to_be_and_the_step_that_helps() {
+    for (path, kind, step) in [
+        (sample("pasted/refused-tlc.txt"), "TLC's text", "-dumpTrace json"),
+        (sample("pasted/federation-leader.toml"), "a federation", "quorumscope federation run"),
+        (file("quint", "An example execution:\n\n[State 0] { x: 1 }\n"), "Quint's text", "--out-itf"),
+        (file("apalache", "---- MODULE counterexample ----\nState0 == x = 1\n"), "Apalache", ".itf.json"),
+        (file("results", "{:perf {:valid? true},\n :valid? false}\n"), "result of a Jepsen test", "history.edn"),
+        (file("no-f", "{:process 0, :type :invoke, :value 3}\n"), "Jepsen history", ":f is missing"),
+        (file("no-process", "{:type :invoke, :f :read}\n"), "Jepsen history", ":process is missing"),
+        (file("no-calls", "{:process 0, :type :ok, :f :read, :value 3}\n"), "no :invoke", "with its calls"),
+        (file("status", "| ENDPOINT | ID | IS LEADER | RAFT TERM |\n"), "etcdctl", "quorumscope watch etcd"),
+        (file("metrics", "# TYPE etcd_server_has_leader gauge\netcd_server_has_leader 0\n"), "metrics", "the log"),
+        (file("zip", b"PK\x03\x04\0\0"), "zip archive", "unpack"),
+        (file("journal", b"LPKSHHRH\0\0"), "journal", "journalctl"),
+    ] {
+        let line = refused(&["open", &path]);
+        assert!(line.contains(kind) && line.contains(step), "{line}");
+    }
+}
+
+#[test]
+fn a_script_of_ccf_that_relies_on_the_default_of_pre_vote_passes() {
+    let converted = quorumscope(&["trace", "convert", &sample("pasted/ccf-pre-vote"), "--to", "scenario"]);
+    assert!(text(&converted.stderr).contains("it depends on pre-votes"), "{converted:?}");
+    let output = quorumscope(&["run", &file("ccf.toml", converted.stdout)]);
+    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stdout));
+}
+
+#[test]
+fn a_federation_loses_the_node_that_leads_during_a_move() {
+    let output = quorumscope(&["federation", "run", &sample("pasted/federation-leader.toml")]);
+    let told = text(&output.stdout);
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    assert!((1..=3).any(|voter| told.contains(&format!("script  n{voter} crashes for 1"))), "{told}");
+}

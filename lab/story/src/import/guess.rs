@@ -1,0 +1,99 @@
+//! Tells what a file seems to be that no reader takes, and the step that helps.
+//!
+//! A guess is told only if the file has no line of a known log, so a wrong one never costs a story.
+
+use super::slices::Notation::{Edn, Json};
+
+const UNPACK: &str = "unpack it, and open the files inside";
+const AS_TEXT: &str = "copy the log as text, and open that";
+const MEMBERS_LOGS: &str = "open the log of each member";
+
+/// Bytes at an offset, the kind of file, and the step.
+const MAGIC: &[(usize, &[u8], &str, &str)] = &[
+    (0, b"PK\x03\x04", "a zip archive", UNPACK),
+    (257, b"ustar", "a tar archive", UNPACK),
+    (0, b"7z\xbc\xaf", "a 7z archive", UNPACK),
+    (0, b"\x1f\x8b", "packed twice with gzip", "unpack it with `gunzip`"),
+    (0, b"\x28\xb5\x2f\xfd", "packed with zstd", "unpack it with `zstd -d`"),
+    (0, b"\xfd7zXZ", "packed with xz", "unpack it with `xz -d`"),
+    (4, b"1AY&SY", "packed with bzip2", "unpack it with `bzip2 -d`"),
+    (0, b"\x04\x22\x4d\x18", "packed with lz4", "unpack it with `lz4 -d`"),
+    (0, b"LPKSHHRH", "a binary journal of systemd", "open the output of `journalctl -o short-iso-precise --file FILE`"),
+    (0, b"JEPSEN", "Jepsen's binary store", "open the history.edn beside it"),
+    (16, b"\xed\xda\x0c\xed", "a member's database (bbolt)", MEMBERS_LOGS),
+    (0, b"\x89PNG", "a picture", AS_TEXT),
+    (0, b"\xff\xd8\xff", "a picture", AS_TEXT),
+    (0, b"%PDF", "a PDF document", AS_TEXT),
+    (0, b"\xff\xfe", "UTF-16 text", "convert it with `iconv -f UTF-16 -t UTF-8`"),
+    (0, b"\xfe\xff", "UTF-16 text", "convert it with `iconv -f UTF-16 -t UTF-8`"),
+];
+
+const TLC: (&str, &str) = ("TLC's text output", "run TLC with `-dumpTrace json trace.json`, and open that file");
+const APALACHE: (&str, &str) = ("an output of Apalache", "open the file ending in .itf.json in its output folder");
+const QUINT: (&str, &str) = ("Quint's text output", "run Quint with `--out-itf trace.itf.json`, and open that file");
+const ETCD_STATUS: (&str, &str) = (
+    "the output of etcdctl, which shows one moment",
+    "follow the cluster with `quorumscope watch etcd`, or open the log of each member",
+);
+const STATUS: (&str, &str) = ("a cluster's status, which shows one moment", MEMBERS_LOGS);
+const FEDERATION: (&str, &str) = ("a scenario of a federation or of shards", "use `quorumscope federation run`");
+
+/// Texts that all occur in a file, with its kind and the step. The first row that fits counts.
+const SIGNS: &[(&[&str], (&str, &str))] = &[
+    (&["Created by Apalache"], APALACHE),
+    (&["APALACHE version"], APALACHE),
+    (&["\"ApalacheIR\""], APALACHE),
+    (&["MODULE", "State0 =="], APALACHE),
+    (&["[State 0]"], QUINT),
+    (&["An example execution"], QUINT),
+    (&["TLC2 Version"], TLC),
+    (&["@!@!@STARTMSG"], TLC),
+    (&["<Initial predicate>"], TLC),
+    (&["behavior up to this point"], TLC),
+    (&["Error: ", " violated"], TLC),
+    (&["State ", ": <", " of module "], TLC),
+    (&["- MODULE "], ("a TLA+ module", "check it with TLC and `-dumpTrace json trace.json`, and open that file")),
+    (&["State ", "\n/\\ "], TLC),
+    (&[":valid?"], ("the result of a Jepsen test", "open the history.edn beside it")),
+    (&["IS LEADER"], ETCD_STATUS),
+    (&["\"raftTerm\""], ETCD_STATUS),
+    (&["PEER ADDRS"], ETCD_STATUS),
+    (&["\"meta_cluster\""], ("the status of a NATS server", "follow the cluster with `quorumscope watch nats`")),
+    (&["Address", "State", "Voter", "follower"], STATUS),
+    (&["stateStr"], STATUS),
+    (&["\"quorum_names\""], STATUS),
+    (&["# TYPE "], ("metrics for Prometheus, which show one moment", MEMBERS_LOGS)),
+    (&["\"traceID\"", "\"spans\""], ("an export of Jaeger", "export the spans as OTLP/JSON")),
+    (&["\"traceId\"", "\"localEndpoint\""], ("an export of Zipkin", "export the spans as OTLP/JSON")),
+    (&["\"runs_asked\""], ("a report of `quorumscope explore`", "print it with `quorumscope explore --merge`")),
+    (&["[[page]]"], ("a lesson", "use `quorumscope lesson`")),
+    (&["[[agent]]"], FEDERATION),
+    (&["[shards]"], FEDERATION),
+    (&["[[step]]"], FEDERATION),
+    (&["goroutine ", " [running]:"], ("a stack dump of a Go program", "open the log lines before it")),
+    (&["apiVersion:", "kind:"], ("a manifest of Kubernetes", "open the output of `kubectl logs` for each member")),
+    (&["<html"], ("a web page", "download the raw log, or copy it as text")),
+];
+
+/// The rest of a sentence that begins with the file's name.
+pub(crate) fn guess(head: &[u8]) -> Option<String> {
+    let magic = MAGIC.iter().find(|(at, bytes, ..)| head.get(*at..).is_some_and(|rest| rest.starts_with(bytes)));
+    let text = String::from_utf8_lossy(head);
+    let signed = || SIGNS.iter().find(|(signs, _)| signs.iter().all(|sign| text.contains(sign))).map(|(_, it)| *it);
+    let (kind, step) = magic.map(|(.., kind, step)| (*kind, *step)).or_else(signed).or_else(|| by_shape(&text))?;
+    Some(format!("seems to be {kind}; {step}."))
+}
+
+/// Data that no log writes: one value over all lines, or EDN.
+fn by_shape(text: &str) -> Option<(&'static str, &'static str)> {
+    let text = text.trim();
+    if text.trim_start_matches(['[', '(']).starts_with("{:") && Edn.first(text).is_some() {
+        return Some(("EDN, but no history", "give each operation a :process, a :type and an :f"));
+    }
+    let is_json = text.trim_start_matches(['[', '{', ' ', '\n', '\r', '\t']).starts_with('"');
+    let is_one = Json.first(text).is_some_and(|(value, rest)| rest.is_empty() && value.contains('\n'));
+    (is_json && is_one).then_some((
+        "one JSON document of an unknown format",
+        "if it holds log records, write one on each line, as `jq -c '.[]'` does",
+    ))
+}

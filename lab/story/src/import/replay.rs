@@ -1,0 +1,70 @@
+//! Turns the cause that ended a leadership into steps of a scenario, so that the laboratory plays it again.
+
+use crate::{At, Cause, LaneId, Leadership, Story};
+
+/// The fault comes when the leader has long won its election.
+const FAULT_AT: &str = "1s";
+
+/// A pause lasts this long: several of the laboratory's election timeouts.
+const STALL: &str = "2s";
+const STALL_ENDS_AT: &str = "3s";
+
+/// A leadership that has just ended.
+pub(super) struct Change<'a> {
+    pub(super) old: &'a Leadership,
+    next: Option<&'a Leadership>,
+    cause: Cause,
+    sure: bool,
+}
+
+impl<'a> Change<'a> {
+    /// The leadership that ends at `at`, or that has ended and has no successor yet.
+    pub(super) fn at(story: &'a Story, at: At) -> Option<Self> {
+        let place = story.leaders.iter().rposition(|led| led.until.is_some_and(|until| until <= at))?;
+        let (old, next) = (&story.leaders[place], story.leaders.get(place + 1));
+        let ending = old.ending.as_ref().filter(|_| old.until == Some(at) || next.is_none_or(|next| at < next.from))?;
+        Some(Self { old, next, cause: ending.cause, sure: ending.sure })
+    }
+
+    /// The cause's name for people.
+    pub(super) fn cause(&self) -> String {
+        format!("{}{}", self.cause.name(), if self.sure || self.cause == Cause::Unknown { "" } else { ", not sure" })
+    }
+
+    /// The steps, and a sentence about them. `None` if no step does what the cause did.
+    pub(super) fn steps(&self, node: impl Fn(LaneId) -> Option<String>, nodes: usize) -> Option<(String, String)> {
+        let old = node(self.old.leader)?;
+        let step = |at: &str, action: String| format!("\n[[step]]\nat = \"{at}\"\n{action}\n");
+        let fault = |action| step(FAULT_AT, action);
+        let pause = || fault(format!("pause = \"{old}\"")) + &step(STALL_ENDS_AT, format!("resume = \"{old}\""));
+        let (steps, deed) = match self.cause {
+            Cause::ProcessEnded | Cause::Shutdown => (fault(format!("crash = \"{old}\"")), format!("{old} crashes")),
+            Cause::Paused => (pause(), format!("{old} pauses for {STALL}")),
+            // Our leader sends heartbeats while it syncs, so a slow disk alone would change nothing.
+            Cause::SlowDisk => (pause(), format!("{old} pauses for {STALL}, in place of a sync that blocks it")),
+            _ if nodes < 2 => return None,
+            Cause::NetworkCut => {
+                (fault(format!("partition = [[\"{old}\"], [\"rest\"]]")), format!("the network cuts {old} off"))
+            }
+            Cause::OneWayCut => (
+                fault(format!("cut = {{ from = \"{old}\", to = \"rest\" }}")),
+                format!(
+                    "the network begins to lose all that {old} sends; the real cut may have had the other direction"
+                ),
+            ),
+            Cause::QuorumLost => (fault("crash = \"followers\"".into()), format!("all followers of {old} crash")),
+            Cause::Transfer => {
+                let next = node(self.next?.leader).filter(|next| *next != old)?;
+                (fault(format!("transfer = {{ to = \"{next}\" }}")), format!("{old} hands over to {next}"))
+            }
+            Cause::ConfigurationChange => {
+                (fault(format!("members = {{ remove = \"{old}\" }}")), format!("{old} is removed"))
+            }
+            Cause::Disrupted | Cause::QuorumChanged | Cause::Clock | Cause::Unknown => return None,
+        };
+        Some((
+            steps,
+            format!("The cause of the change of leader ({}) is played again: after {FAULT_AT}, {deed}.", self.cause()),
+        ))
+    }
+}

@@ -1,0 +1,109 @@
+//! Votes and pre-votes are told as they were given, in their order, and by those who had a vote.
+
+use quorumscope_lab::scenario::{Run, Scenario};
+use quorumscope_story::import::what_if;
+use quorumscope_story::{Cause, Story};
+
+use crate::{etcd, fault, hashicorp, read};
+
+/// Lines of etcd at one instant.
+fn log(name: &str, messages: &[&str]) -> (String, String) {
+    let line = |message| format!("{{\"level\":\"info\",\"ts\":\"2026-01-05T10:00:00.000Z\",\"msg\":\"{message}\"}}\n");
+    (name.to_owned(), messages.iter().map(line).collect())
+}
+
+fn marks(story: &Story) -> Vec<&str> {
+    story.marks.iter().map(|mark| mark.text.as_str()).collect()
+}
+
+#[test]
+fn an_election_within_one_millisecond_is_told_in_the_order_of_its_causes() {
+    let candidate = log(
+        "m1",
+        &["a1 became pre-candidate at term 4", "a1 became candidate at term 5", "a1 became leader at term 5"],
+    );
+    let voter = log(
+        "m2",
+        &[
+            "b2 [logterm: 4, index: 9, vote: 0] cast MsgPreVote for a1 [logterm: 4, index: 9] at term 4",
+            "b2 [logterm: 4, index: 9, vote: 0] cast MsgVote for a1 [logterm: 4, index: 9] at term 5",
+        ],
+    );
+    for files in [[candidate.clone(), voter.clone()], [voter, candidate]] {
+        let expected = [
+            "a1 asked for pre-votes.",
+            "b2 granted a1 a pre-vote.",
+            "a1 stood for election in term 5.",
+            "b2 voted for a1 in term 5.",
+            "a1 won the election in term 5.",
+        ];
+        assert_eq!(marks(&read(&files)), expected);
+    }
+}
+
+#[test]
+fn a_request_that_is_granted_rejected_or_ignored_is_told_so() {
+    let story = read(&[log(
+        "m2",
+        &[
+            "b2 [logterm: 4, index: 9, vote: 0] rejected MsgPreVote from a1 [logterm: 3, index: 9] at term 4",
+            "b2 [logterm: 4, index: 9, vote: 0] ignored MsgPreVote from a1 [logterm: 4, index: 9] at term 4: lease is \
+             not expired (remaining ticks: 9)",
+            "b2 [logterm: 4, index: 9, vote: 0] cast MsgPreVote for a1 [logterm: 4, index: 9] at term 4",
+        ],
+    )]);
+    let expected = [
+        "b2 rejected the request of a1, whose log is behind.",
+        "b2 gave a1 no vote, because it has a leader.",
+        "b2 granted a1 a pre-vote.",
+    ];
+    assert_eq!(marks(&story), expected);
+}
+
+#[test]
+fn the_laboratory_plays_each_change_again_with_the_voters_of_that_moment() {
+    let faults = ["consul-paused", "etcd-3.4-cut-both-ways", "etcd-3.4-cut-to-leader", "etcd-3.4-killed"];
+    let faults = faults.into_iter().chain(["etcd-3.4-slow-disk", "etcd-3.5-removed", "etcd-3.5-transfer"]);
+    for files in faults.map(fault).chain([etcd(), hashicorp()]) {
+        let story = read(&files);
+        for led in &story.leaders {
+            let Some(ending) =
+                led.ending.as_ref().filter(|ending| !matches!(ending.cause, Cause::Unknown | Cause::Disrupted))
+            else {
+                continue;
+            };
+            let toml = what_if(&story, led.until.unwrap()).unwrap();
+            let scenario = Scenario::from_toml(&toml).unwrap_or_else(|error| panic!("{error}\n{toml}"));
+            assert_eq!(scenario.nodes.len(), 3, "{toml}");
+            assert!(
+                scenario.about.contains(ending.cause.name()) && scenario.about.contains("is played again"),
+                "{toml}"
+            );
+            let mut run = Run::new(&scenario).unwrap();
+            run.run_until(quorumscope_core::types::Time(999_000));
+            let old = run.leader().expect(&toml);
+            let name = &story.lanes[led.leader.0 as usize].name;
+            assert!(*name == old.to_string() || scenario.about.contains(&format!("{old} is {name}")), "{toml}");
+            run.run_until(quorumscope_core::types::Time(5_000_000));
+            assert!(run.error().is_none() && run.leader() != Some(old), "{toml}");
+        }
+    }
+}
+
+#[test]
+fn a_member_that_is_added_later_or_as_a_learner_or_that_is_removed_has_no_node() {
+    let line =
+        |second: u32, rest: &str| format!("{{\"level\":\"info\",\"ts\":\"2026-01-05T10:00:{second}.000Z\",{rest}}}\n");
+    let added = r#""msg":"added member","cluster-id":"f","local-member-id":"1","added-peer-id":"4""#;
+    let log = [
+        line(10, r#""msg":"1 became leader at term 2""#),
+        line(20, r#""msg":"1 switched to configuration voters=(1 2 3) learners=(4)""#),
+        line(20, added),
+        line(30, r#""msg":"1 switched to configuration voters=(1 2 3 4)""#),
+        line(40, r#""msg":"1 switched to configuration voters=(1 4)""#),
+    ];
+    let story = read(&[("m1".to_owned(), log.concat())]);
+    let at = |second: i64| Scenario::from_toml(&what_if(&story, story.begin + second * 1_000_000).unwrap()).unwrap();
+    assert_eq!([5, 15, 25, 30].map(|second| at(second).nodes.len()), [3, 3, 4, 2]);
+    assert!(at(5).about.contains("Left out, without a vote at that time: 4."), "{}", at(5).about);
+}
