@@ -21,7 +21,7 @@ const sections = {
   "How it works": named("index", ...["raft", "paxos", "pbft", "hotstuff", "hybrid"].map((name) => `explained/${name}`)),
   "Learn and teach": [...named("teaching", "picture", "comparing", "map", "misconceptions"), generated.glossary()],
   Lessons: generated.lessons(),
-  "Test and debug": named("logs", "debugging", "watching", "command-line", "exploring", "exhaustive", "rules"),
+  "Test and debug": named("logs", "systems", "debugging", "watching", "command-line", "exploring", "exhaustive", "rules"),
   "Run a cluster": named(
     "operating",
     "agents",

@@ -16,7 +16,10 @@ use crate::failure::Failure;
 use crate::native::told_to_stop;
 use crate::report;
 
-const EXAMPLES: &str = "Examples:
+const EXAMPLES: &str = "It reads the logs of etcd, Consul, Nomad, Vault, MongoDB, ovsdb-server, ZooKeeper, Ceph's
+monitors, NATS JetStream, RabbitMQ and Quorumscope's own nodes.
+
+Examples:
   quorumscope open m1.log m2.log m3.log.gz
   quorumscope open logs/ --page
   journalctl -u etcd | quorumscope open

@@ -19,7 +19,11 @@ pub mod bar {
     pub const PAGES: [(&str, &str, &str); 5] = [
         ("./#learn", "Learn: lessons with questions", "learn lessons tutorial course teach"),
         ("./#live", "Live: watch running nodes", "live running real nodes watch"),
-        ("story.html", "Your logs: why did the leader change?", "your logs story etcd consul nomad vault jepsen tlc"),
+        (
+            "story.html",
+            "Your logs: why did the leader change?",
+            "your logs story etcd consul nomad vault mongodb ovn zookeeper ceph nats rabbitmq jepsen tlc",
+        ),
         ("map.html", "Map: agents, zones and shards", "map agents federation zones regions shards migration"),
         ("docs/", "Docs: guides and reference", "docs documentation manual help reference glossary api"),
     ];

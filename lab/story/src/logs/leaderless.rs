@@ -52,7 +52,7 @@ enum Weight {
 }
 
 pub(super) fn stretch(cluster: &Cluster, who: Who) -> Option<Stretch<'_>> {
-    let (mut first, mut last, mut followed, mut lost) = (None, None::<&Event>, false, None);
+    let (mut first, mut last, mut followed, mut lost) = (None::<&Event>, None::<&Event>, false, None);
     for event in cluster.before(who, At::MAX) {
         let had_leader = match event.what {
             What::Follower => event.leader.is_some(),
@@ -61,7 +61,10 @@ pub(super) fn stretch(cluster: &Cluster, who: Who) -> Option<Stretch<'_>> {
             What::Silent | What::LateHeartbeat | What::Configured => true,
             _ => lost.is_some_and(|at| event.at < at - SECOND),
         };
-        if had_leader {
+        // If losers log no result, a long time between two campaigns may have had a leader.
+        let quiet = cluster.reader.server.map(|server| server.elects_within_us).filter(|&us| us > 0);
+        let gap = first.filter(|first| first.what != What::NoLeader).map(|first| first.at - event.last);
+        if had_leader || quiet.zip(gap).is_some_and(|(quiet, gap)| gap > quiet) {
             break;
         }
         followed |= event.what == What::Follower && last.is_none() && !cluster.reader.followers_name_leaders;

@@ -12,6 +12,7 @@ mod servers;
 #[path = "../../../../tests/sweep.rs"]
 mod sweep;
 mod systems;
+mod systems_pasted;
 mod votes;
 
 use quorumscope_story::{Cause, Logs, Story};

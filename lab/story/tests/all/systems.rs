@@ -162,6 +162,24 @@ fn one_or_two_logs_invent_no_leader_and_no_sure_cause() {
 }
 
 #[test]
+fn a_peon_that_never_logs_a_leader_was_not_without_one() {
+    let story = read(&logs("ceph")[2..]);
+    assert!(story.leaderless.is_none_or(|leaderless| story.end - leaderless.since < 1_000_000));
+}
+
+#[test]
+fn a_primary_that_wakes_names_its_successor() {
+    let story = read(&logs("mongodb")[2..]);
+    let names: Vec<&str> = story.leaders.iter().map(|led| name(&story, led)).collect();
+    assert_eq!(names, ["m1", "m3", "m1", "m2", "m1", "m2", "m1"]);
+}
+
+#[test]
+fn an_earlier_fault_of_another_server_is_not_the_leaders_end() {
+    assert_eq!(causes(&read(&logs("nats")[1..2]))[0].0, Cause::Unknown);
+}
+
+#[test]
 fn an_excerpt_invents_no_leader_and_no_sure_cause() {
     for (system, ..) in SYSTEMS {
         let whole = read(&logs(system));

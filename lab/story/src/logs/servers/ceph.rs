@@ -11,6 +11,7 @@ use crate::logs::cause::{Finding, finding};
 use crate::logs::event::{Event, What, Who};
 use crate::logs::leaders::Led;
 use crate::logs::record::{Layout, Record};
+use crate::logs::scene::MAX_READ;
 use crate::logs::stamp::{MS, SECOND};
 use crate::logs::table::{Member, Reader, Said, Sentence};
 use crate::time::of_day;
@@ -28,8 +29,8 @@ pub(in crate::logs) const READER: Reader = Reader {
         complete,
         rules: &[rules::removed, rules::stopped, quorum_changed, rules::restarted, rules::stalled, cut_off, slept],
         notices_within_us: 0,
-        // The winner waits 5 s for a missing monitor.
-        elects_within_us: 6 * SECOND,
+        // The winner waits 5 s for a missing monitor, and a peon 6 s for the winner.
+        elects_within_us: 7 * SECOND,
         named_by_files: false,
         has_groups: false,
         look_alike: "A monitor with a slow disk or a wrong clock calls elections, even from outside the quorum.",
@@ -129,10 +130,15 @@ fn amend<'a>(_: &mut Memory, record: &Record<'a>, said: &mut Said<'a>) {
 /// Gives each victory its epoch, and each member of its quorum its role.
 fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
     let (mut term, mut role, mut won) = (None, None::<usize>, None::<usize>);
+    let mut called = None::<usize>;
     for &n in own {
         let at = events[n].at;
         match events[n].what {
-            What::Sign(Sign::Term) => (term, events[n].what) = (events[n].term, What::Names),
+            What::Sign(Sign::Term) => {
+                // An election that starts again logs only its epoch.
+                let is_told = called.is_some_and(|m| at < events[m].at + SECOND);
+                (term, events[n].what) = (events[n].term.take(), if is_told { What::Names } else { What::Candidate });
+            }
             What::Started => term = None,
             What::Won if won.is_some_and(|m| events[m].source != events[n].source && at - events[m].at < SAME_LINE) => {
                 events[n].what = What::Names;
@@ -149,8 +155,8 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
                 }
             }
             What::TimedOut => {
-                // A peon logs no leader. If it won or was in the quorum, the latest victory is its leader's.
-                let mut earlier = events[..n].iter().rev().take(10_000);
+                // A peon logs no leader. A victory since its last election is its leader's.
+                let mut earlier = events[called.unwrap_or(0)..n].iter().rev().take(10 * MAX_READ);
                 events[n].leader =
                     earlier.find(|e| e.what == What::Won).map(|e| e.me).filter(|&who| who != events[n].me);
             }
@@ -167,6 +173,7 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
         }
         if events[n].what.sets_role() {
             role = Some(n);
+            called = Some(n).filter(|_| events[n].what == What::Candidate).or(called);
         }
     }
 }

@@ -82,7 +82,8 @@ const READER: Reader = Reader {
     members: |_| Vec::new(),
     steps_down_within_us: 0,
     logs_silence: false,
-    shortest_stall_us: 0,
+    // Their leaders send heartbeats while they sync, so no slow sync is a cause.
+    shortest_stall_us: i64::MAX,
     followers_name_leaders: false,
     logs_handovers: false,
     without_votes: "",

@@ -38,8 +38,8 @@ pub(in crate::logs) const READER: Reader = Reader {
             rules::unheard,
             rules::slept,
         ],
-        // Both sides wait 10 s from their last heartbeat, and heartbeats come every 2 s.
-        notices_within_us: 3 * SECOND,
+        // Both sides wait 10 s. The primary counts from its last request, which is up to two heartbeats later.
+        notices_within_us: 4 * SECOND,
         elects_within_us: 0,
         named_by_files: false,
         has_groups: false,
@@ -157,10 +157,10 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
             What::SteppedDown | What::HigherTerm | What::TransferBegun | What::Sign(Sign::NotLeader) => {
                 if leading.is_none() {
                     added.push(Event { term: None, ..super::implied(What::Sign(Sign::Leading), &events[n]) });
-                    leading = Some(true);
                 }
+                leading = Some(events[n].what == What::TransferBegun);
                 if events[n].what == What::Sign(Sign::NotLeader) {
-                    (events[n].what, leading) = (What::Follower, Some(false));
+                    events[n].what = What::Follower;
                 }
             }
             What::Sign(Sign::Announced) => announced = Some(n),

@@ -71,9 +71,16 @@ pub(super) fn process_ended<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let after = |at| end.own(at - SLACK).find(|event| event.what == What::Started || event.at > at + PROMPT);
     let is_last = |closed: &&Event| match after(closed.at) {
         Some(event) => event.what == What::Started,
-        None => !end.is_logged(closed.at, closed.at + SECOND),
+        None => {
+            let mut later = end.between(closed.at, end.over + SECOND + PROMPT);
+            let is_back = |e: &Event| e.what == What::Reached && e.peer == closed.peer && e.last > closed.at;
+            !end.is_logged(closed.at, closed.at + SECOND) && !later.any(is_back)
+        }
     };
-    let refused = end.failures(Failure::Closed, end.onset - FAILOVER, end.over + PROMPT).find(is_last);
+    // An address of no known member counts only if it fails up to the end.
+    let is_current = |closed: &&Event| closed.peer == Some(end.leader) || closed.last > end.onset - HANDOVER;
+    let refused =
+        end.failures(Failure::Closed, end.onset - FAILOVER, end.over + PROMPT).filter(is_current).find(is_last);
     let closed = refused.or(end.loss.filter(|loss| loss.failure == Failure::Closed).filter(is_last))?;
     let (name, witness, start) = (end.name, end.cluster.name(closed.me), after(closed.at));
     let peer = closed.peer.unwrap_or(end.leader);
