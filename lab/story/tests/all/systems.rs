@@ -113,6 +113,21 @@ fn whole_logs_of_mongodb_ovsdb_and_zookeeper_leave_no_doubt() {
     }
 }
 
+#[test]
+fn a_second_run_of_ovsdb_tells_one_way_cuts_and_a_kick() {
+    use Cause::{ConfigurationChange, Disrupted, NetworkCut, OneWayCut, Paused, ProcessEnded, Shutdown, Transfer};
+    let story = read(&load([1, 2, 3].map(|n| format!("systems/ovsdb-idle/m{n}.log"))));
+    // Each member that comes back from a cut ends a term. The last cut stalled TCP in both directions.
+    let faults: [&[Cause]; 5] = [
+        &[ProcessEnded, Paused],
+        &[OneWayCut, Disrupted, NetworkCut, Disrupted, NetworkCut, Disrupted, OneWayCut, Disrupted],
+        &[Paused, Shutdown, Transfer, Disrupted, ProcessEnded],
+        &[NetworkCut, Disrupted],
+        &[ConfigurationChange],
+    ];
+    assert_eq!(causes(&story), Vec::from_iter(faults.concat().into_iter().map(|cause| (cause, true))));
+}
+
 /// Checks that a part of the logs shows no false leader, and no false cause as sure.
 fn agrees(system: &str, files: &[(String, String)], whole: &Story) {
     let part = read(files);

@@ -15,6 +15,9 @@ use crate::time::{duration, of_day};
 /// A handover takes less than this.
 pub(super) const HANDOVER: i64 = 2 * SECOND;
 
+/// MongoDB's heartbeats are the rarest. A leader that still reaches the others learns of an election with the next one.
+const HEARTBEAT: i64 = 2 * SECOND;
+
 /// The leader was removed.
 pub(super) fn removed<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let line = end.between(end.onset - FAILOVER, end.over + HANDOVER).find(|event| match event.what {
@@ -170,7 +173,7 @@ fn troubles<'a>(end: &End<'_, 'a>, until: i64) -> impl Iterator<Item = &'a Event
 /// The leader heard the election at once, and yet connections timed out.
 pub(super) fn unheard<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let (won, soon) = (end.rival()?.from, end.server.notices_within_us);
-    let heard = end.hears(end.onset - SLACK).filter(|heard| heard.at <= won + soon.min(2 * SECOND))?;
+    let heard = end.hears(end.onset - SLACK).filter(|heard| heard.at <= won + soon.min(HEARTBEAT + PROMPT))?;
     let woke = end.own(heard.at).take_while(|e| e.at < heard.at + SECOND).any(|e| e.what == What::Sign(Sign::Waited));
     // A leader that has just woken hears the election too, and then the others reach it.
     let is_lasting = |failure: &&Event| {
