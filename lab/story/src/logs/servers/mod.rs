@@ -1,7 +1,7 @@
 //! The servers that have their own implementation of consensus.
 //!
-//! etcd's and HashiCorp's libraries log each step of Raft. These servers log less, and each in its own way. So each file
-//! has a table of sentences, a function that fills in what its lines leave out, and a list of `rules` for causes.
+//! etcd's and HashiCorp's libraries log each step of Raft. These servers log less, and each in its own way. So each
+//! file has a table of sentences, a function that fills in what its lines leave out, and a list of `rules` for causes.
 //!
 //! `identity` finds the writers that no line names. `groups` tells apart the groups that one server runs.
 

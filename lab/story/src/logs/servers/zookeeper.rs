@@ -1,7 +1,7 @@
 //! ZooKeeper 3.8. The term is the epoch: the upper half of a zxid.
 //!
-//! Operators choose the prefix of a line, and the reason of a failure is on the next line, which has no time. A follower
-//! names its leader in its votes, and the epoch only in later zxids.
+//! Operators choose the prefix of a line, and the reason of a failure is on the next line, which has no time. A
+//! follower names its leader in its votes, and the epoch only in later zxids.
 
 use std::borrow::Cow;
 
