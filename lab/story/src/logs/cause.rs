@@ -16,8 +16,6 @@ use crate::{At, Cause};
 const STOPPING: i64 = 90 * SECOND;
 /// A process that is back this soon was not first paused or cut off and then killed by a health check.
 const QUICK_RESTART: i64 = 5 * SECOND;
-/// etcd's prober reports an offset of clocks every 30 s, so its next report comes within this time.
-const PROBE: i64 = 31 * SECOND;
 
 /// A cause with its proof.
 pub(super) struct Finding<'a> {
@@ -58,7 +56,7 @@ pub(super) fn explain<'a>(scene: &Scene<'a>, lease: Option<i64>) -> Finding<'a> 
         .or_else(|| quorum_lost(scene))
         .or_else(|| unheard(scene))
         .or_else(|| cut_off(scene))
-        .or_else(|| clock(scene))
+        .or_else(|| hints::clock(scene))
         .or_else(|| hints::higher_term(scene));
     let stated = |cause| matches!(cause, Cause::Shutdown | Cause::Transfer | Cause::ConfigurationChange);
     let mut found = found.unwrap_or_else(|| unknown(scene));
@@ -453,37 +451,6 @@ fn disrupted<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
         suspect: Some(other),
         ..finding(Cause::Disrupted, sure, story, [campaigns.last().copied(), Some(end)])
     })
-}
-
-/// Go's timers ignore the wall clock, so a jump is a sign of a suspended machine rather than a proof.
-fn clock<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
-    let own = scene.cluster.before(scene.leader, scene.lost + BEFORE).take(MAX_READ);
-    let Some(jump) = own.into_iter().find(|e| e.what == What::ClockJump && e.at + e.took > scene.onset - BEFORE) else {
-        return drifted(scene);
-    };
-    let story = format!("The clock of {} jumped back by {} at about this time.", scene.name, duration(jump.took));
-    Some(finding(Cause::Clock, false, story, [Some(jump)]))
-}
-
-/// etcd's prober finds a new offset between the leader's clock and another. An offset that was there before ends no
-/// term, since Raft compares no clocks.
-fn drifted<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
-    let (cluster, from) = (scene.cluster, scene.onset - BEFORE);
-    let of_leader = |e: &&Event| e.what == What::Drift && (e.me == scene.leader || e.peer == Some(scene.leader));
-    let first = |who: Who| {
-        let lines = cluster.since(who, from - 3 * PROBE).take(MAX_READ).take_while(|e| e.at < scene.lost + PROBE);
-        lines.filter(of_leader).min_by_key(|e| e.at)
-    };
-    let drift = (0..cluster.members.len()).filter_map(first).min_by_key(|e| e.at).filter(|e| e.at >= from)?;
-    // A log that begins later does not show that the offset is new.
-    cluster.members[drift.me].log.filter(|&(begin, _)| begin < drift.at - PROBE)?;
-    let (writer, peer, by) = (cluster.name(drift.me), cluster.name(drift.peer?), duration(drift.took));
-    let story = format!(
-        "At {}, {writer} first found the clock of {peer} {by} behind its own. A clock was set, or a machine was \
-         suspended.",
-        of_day(drift.at)
-    );
-    Some(finding(Cause::Clock, false, story, [Some(drift)]))
 }
 
 fn unknown<'a>(scene: &Scene<'a>) -> Finding<'a> {

@@ -1,15 +1,17 @@
-//! Tells what an excerpt shows near a change, if no rule of `cause` is sure: a higher term, a stall just before.
+//! Tells what an excerpt shows near a change, if no rule of `cause` is sure: a higher term, a stall, a clock.
 
 use super::cause::{Finding, finding};
 use super::detail::{self, Detail};
-use super::event::{Event, Failure, What};
-use super::scene::{MAX_READ, Scene};
+use super::event::{Event, Failure, What, Who};
+use super::scene::{BEFORE, MAX_READ, Scene};
 use super::stamp::SECOND;
 use crate::Cause;
 use crate::time::{duration, of_day};
 
 /// The trouble of a member this long before it came with a higher term is told with it.
 const EARLIER: i64 = 120 * SECOND;
+/// etcd's prober reports an offset of clocks every 30 s, so its next report comes within this time.
+const PROBE: i64 = 31 * SECOND;
 
 /// The leader says that a member came with a higher term. Only that member's log tells whether it raised it alone.
 pub(super) fn higher_term<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
@@ -82,4 +84,35 @@ pub(super) fn add<'a>(scene: &Scene<'a>, found: &mut Finding<'a>) {
         }
         found.story = format!("{told} {}", found.story);
     }
+}
+
+/// Go's timers ignore the wall clock, so a jump is a sign of a suspended machine rather than a proof.
+pub(super) fn clock<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
+    let own = scene.cluster.before(scene.leader, scene.lost + BEFORE).take(MAX_READ);
+    let Some(jump) = own.into_iter().find(|e| e.what == What::ClockJump && e.at + e.took > scene.onset - BEFORE) else {
+        return drifted(scene);
+    };
+    let story = format!("The clock of {} jumped back by {} at about this time.", scene.name, duration(jump.took));
+    Some(finding(Cause::Clock, false, story, [Some(jump)]))
+}
+
+/// etcd's prober finds a new offset between the leader's clock and another. An offset that was there before ends no
+/// term, since Raft compares no clocks.
+fn drifted<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
+    let (cluster, from) = (scene.cluster, scene.onset - BEFORE);
+    let of_leader = |e: &&Event| e.what == What::Drift && (e.me == scene.leader || e.peer == Some(scene.leader));
+    let first = |who: Who| {
+        let lines = cluster.since(who, from - 3 * PROBE).take(MAX_READ).take_while(|e| e.at < scene.lost + PROBE);
+        lines.filter(of_leader).min_by_key(|e| e.at)
+    };
+    let drift = (0..cluster.members.len()).filter_map(first).min_by_key(|e| e.at).filter(|e| e.at >= from)?;
+    // A log that begins later does not show that the offset is new.
+    cluster.members[drift.me].log.filter(|&(begin, _)| begin < drift.at - PROBE)?;
+    let (writer, peer, by) = (cluster.name(drift.me), cluster.name(drift.peer?), duration(drift.took));
+    let story = format!(
+        "At {}, {writer} first found the clock of {peer} {by} behind its own. A clock was set, or a machine was \
+         suspended.",
+        of_day(drift.at)
+    );
+    Some(finding(Cause::Clock, false, story, [Some(drift)]))
 }

@@ -111,7 +111,9 @@ fn amend<'a>(memory: &mut Memory, record: &Record<'a>, said: &mut Said<'a>) {
     let connection = prefix.rsplit('|').next().unwrap_or_default();
     match event.what {
         // An incoming connection tells its server's id in one line, and its address in the next.
-        What::Names if said.peer.id.is_empty() && memory.note.0 == connection => said.peer.id = memory.note.1.clone().into(),
+        What::Names if said.peer.id.is_empty() && memory.note.0 == connection => {
+            said.peer.id = memory.note.1.clone().into()
+        }
         What::Names if !said.peer.id.is_empty() => {
             memory.note = (connection.to_owned(), said.peer.id.to_string());
             said.peer.address = member(connection).address;

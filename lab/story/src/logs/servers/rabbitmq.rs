@@ -210,7 +210,8 @@ fn advice(cause: Cause, name: &str) -> Option<String> {
             format!("Connect to the port 25672 from {name} and to {name}, and check the firewall rules.")
         }
         Cause::Unknown => format!(
-            "Look at the CPU load and the packet loss on {name}. rabbitmq-queues quorum_status shows each member of a queue."
+            "Look at the CPU load and the packet loss on {name}. rabbitmq-queues quorum_status shows each member \
+             of a queue."
         ),
         _ => return None,
     })
