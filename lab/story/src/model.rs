@@ -31,7 +31,7 @@ pub struct Story {
     /// The group that this story tells of, if the servers run several and each elects its own leader. Empty otherwise.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub group: String,
-    /// The stories of the other groups. Each has its own lanes, files and lines, and no marks.
+    /// The stories of the other groups. Each has its own lanes, files and lines, and its latest marks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_groups: Vec<Story>,
     /// States and operations that last, in the order of their starts.

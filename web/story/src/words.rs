@@ -44,7 +44,6 @@ pub const FORMATS: [(&str, &str); 5] = [
     ("Stories", "saved here, or by quorumscope open and watch"),
 ];
 
-pub const OTHER_GROUPS: &str = "Other groups";
 pub const CLOSE: &str = "Close";
 pub const CANCEL: &str = "Cancel";
 pub const READING: &str = "Reading";
@@ -157,7 +156,6 @@ pub fn group(story: &Story) -> String {
 /// The formats, and the time that they cover.
 pub fn extent(story: &Story) -> String {
     let (formats, length) = (story.formats.join(", "), length(story.axis, story.begin, story.end));
-    let formats = if story.group.is_empty() { formats } else { format!("{formats} · {}", story.group) };
     match story.axis {
         Axis::Wall => format!("{formats} · {length} from {} UTC", time::format(story.axis, story.begin)),
         Axis::Elapsed | Axis::Step => format!("{formats} · {length}"),

@@ -9,7 +9,7 @@ use crate::time::count;
 const MAX_DETAILED: usize = 2;
 
 /// The answer for each group but the story's own, with the group's name first.
-pub fn other_groups(story: &Story) -> Vec<String> {
+pub(super) fn other_groups(story: &Story) -> Vec<String> {
     story.other_groups.iter().map(|group| named(group, &answer(group))).collect()
 }
 

@@ -10,7 +10,6 @@ mod verdict;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use self::groups::other_groups;
 use self::render::Block;
 pub use self::unchanged::findings as troubles;
 pub use self::verdict::verdict as of_checks;
@@ -47,7 +46,7 @@ fn blocks(story: &Story) -> Vec<Block> {
     };
     section("Violations", checks(story, true));
     section("Why is there no leader?", leaderless(story));
-    section("Other groups", list(&other_groups(story)));
+    section("Other groups", list(&groups::other_groups(story)));
     section("Causes", causes(story));
     let title = if story.group.is_empty() { "Leaders".to_owned() } else { format!("Leaders of {}", story.group) };
     section(&title, leaders(story));

@@ -42,7 +42,6 @@ pub fn Answer(props: &Props) -> Html {
             { checks(props, words::VIOLATIONS, true) }
             { leaderless(story) }
             { leaders(props) }
-            { sentences(words::OTHER_GROUPS, "groups", &quorumscope_story::report::other_groups(story)) }
             { checks(props, words::CHECKS, false) }
             { sentences(words::MISSING, "missing", &story.missing) }
             if !story.to_settle.is_empty() { { sentences(words::TO_SETTLE, "to-settle", std::slice::from_ref(&story.to_settle)) } }

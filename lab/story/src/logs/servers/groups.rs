@@ -16,6 +16,8 @@ use crate::{LineId, Mark, MarkKind, Story};
 
 /// The groups that get a story. Each costs a copy of the lines about the whole server.
 const MAX_TOLD: usize = 24;
+/// The marks of each other group. Together they are about twice as many as one story has.
+const MAX_MARKS: usize = 400;
 
 /// `base` has the files and the problems of the input.
 pub(in crate::logs) fn tell(mut cluster: Cluster, memory: &Memory, base: Story) -> Story {
@@ -92,10 +94,10 @@ fn drop_first_terms(events: &mut Vec<Event>, group: &str) {
     });
 }
 
-/// Keeps the leaders, the roles and the checks, and only the lines that they quote.
+/// Keeps the latest marks, and only the lines that the story quotes. The first story tells the problems of the input.
 fn shorten(story: &mut Story) {
-    (story.marks, story.arrows, story.values) = Default::default();
-    (story.missing, story.problems) = Default::default();
+    story.marks.drain(..story.marks.len().saturating_sub(MAX_MARKS));
+    story.problems.clear();
     let (all, mut ids, mut lines) = (std::mem::take(&mut story.lines), BTreeMap::new(), Vec::new());
     each_line(story, |id| {
         *id = *ids.entry(*id).or_insert_with(|| {
