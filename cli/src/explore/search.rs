@@ -116,7 +116,7 @@ impl Plans {
 /// Validates the options. They come from the command line, from a report or from a coordinator.
 pub(super) fn understand(search: &Search) -> Result<Plans, String> {
     let protocol = protocol(search.protocol.as_deref().unwrap_or_default())?;
-    if !(1..=MAX_NODES).contains(&search.nodes.into()) {
+    if !(1..=MAX_NODES).contains(&search.nodes) {
         return Err(format!("--nodes {}: write a whole number from 1 to {MAX_NODES}", search.nodes));
     }
     let rules_off = search.rule_off.iter().map(|name| rule(name)).collect::<Result<Vec<_>, _>>()?;

@@ -22,7 +22,8 @@ fn words(command: &str) -> Vec<&str> {
 
 /// The exit code and the report, without the speed.
 fn result(output: &Output) -> (Option<i32>, Value) {
-    let mut report: Value = serde_json::from_slice(&output.stdout).expect(&text(&output.stderr));
+    let mut report: Value =
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", text(&output.stderr)));
     report["events_per_second"].take();
     (output.status.code(), report)
 }
