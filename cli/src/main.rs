@@ -15,6 +15,7 @@ mod number;
 mod operator;
 mod page;
 mod reference;
+mod relay;
 mod report;
 mod run;
 mod serve;
@@ -59,6 +60,7 @@ enum Command {
     #[command(hide = true)]
     Reference,
     Serve(serve::Serve),
+    Relay(relay::Arguments),
     Run(run::Arguments),
     Explore(explore::Arguments),
     Exhaust(exhaust::Arguments),
@@ -82,6 +84,7 @@ fn main() -> ExitCode {
     let done = match &arguments.command {
         Command::Reference => reference::run(Arguments::command()),
         Command::Serve(arguments) => Ok(serve::run(arguments)),
+        Command::Relay(arguments) => relay::run(arguments),
         Command::Run(arguments) => run::run(arguments),
         Command::Explore(arguments) => explore::run(arguments),
         Command::Exhaust(arguments) => exhaust::run(arguments),

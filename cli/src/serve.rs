@@ -2,21 +2,28 @@
 //!
 //! The command binds the port first, so it reports a busy port before it starts any node. The nodes communicate through
 //! the relay. The printed address carries the token in its fragment, which browsers do not send.
+//! `tabs` has the options for browser tabs.
+
+mod tabs;
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use quorumscope_core::protocols::raft::{AllOn, Config, Profile, Snapshots};
 use quorumscope_core::types::{NodeId, Span};
 use quorumscope_node::config::{ConfigError, NodeConfig};
-use quorumscope_node::{Daemon, Host, HostError, HostSettings, NoEntropy, ROOM, random_token};
-use quorumscope_relay::{PEER_PATH, Page, Relay, RelayError, RoomSettings, Settings, Tokens};
+use quorumscope_node::{Daemon, Host, HostError, HostSettings, NoEntropy, Presenter, ROOM, Tabs, random_token};
+use quorumscope_relay::{
+    Desk, PEER_PATH, Page, Relay, RelayError, RoomSettings, Settings, Switch, SwitchSettings, Tokens,
+};
 
 use crate::native::told_to_stop;
 use crate::number::whole;
 use crate::page::{self, GET_A_PAGE};
+use crate::relay::{MAX_CONNECTIONS, allow_connections, read_token};
 
 /// When native nodes make snapshots: a node's log stays far below what fits into one frame, and a node that was away
 /// for a moment needs none.
@@ -32,9 +39,9 @@ const SNAPSHOTS: Snapshots = Snapshots {
 /// Serve the page and native nodes
 #[derive(Debug, clap::Args)]
 pub struct Serve {
-    /// Address to listen on; port 0 picks a free port
-    #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:8080", value_parser = listen)]
-    listen: SocketAddr,
+    /// Address to listen on; port 0 picks a free port [default: 127.0.0.1:8080, and 0.0.0.0:8080 in a class]
+    #[arg(long, value_name = "ADDRESS:PORT", value_parser = listen)]
+    listen: Option<SocketAddr>,
     /// Number of native nodes
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = whole::<u32>(1..=16))]
     nodes: u32,
@@ -56,6 +63,8 @@ pub struct Serve {
     /// A host name under which browsers may open the page, beside localhost and IP addresses; may be given several times
     #[arg(long, value_name = "NAME")]
     allow_host: Vec<String>,
+    #[command(flatten)]
+    tabs: tabs::Options,
 }
 
 /// Reads the value of `--listen`.
@@ -65,7 +74,11 @@ pub fn listen(text: &str) -> Result<SocketAddr, &'static str> {
 
 /// Why there is nothing to serve.
 #[derive(Debug, thiserror::Error)]
-enum ServeError {
+pub enum ServeError {
+    #[error("{0}")]
+    Input(String),
+    #[error("this machine has no route to a network; join the phones' network, or name its address with --public-url")]
+    NoNetwork,
     #[error("{0} holds no page (no index.html): give the folder of a built page")]
     NoPage(PathBuf),
     #[error("there is no page inside this binary or in dist: {GET_A_PAGE}, or name a folder with --page DIR")]
@@ -88,8 +101,12 @@ impl ServeError {
     /// 2: bad input. 3: the environment.
     fn code(&self) -> u8 {
         match self {
-            Self::NoPage(_) | Self::Config(_) | Self::NoToken(_) | Self::Host(HostError::Data(..)) => 2,
-            Self::NotBuilt | Self::Relay(_) | Self::Host(_) | Self::Entropy(_) | Self::Runtime(_) => 3,
+            Self::Input(_) | Self::NoPage(_) | Self::Config(_) | Self::NoToken(_) | Self::Host(HostError::Data(..)) => {
+                2
+            }
+            Self::NoNetwork | Self::NotBuilt | Self::Relay(_) | Self::Host(_) | Self::Entropy(_) | Self::Runtime(_) => {
+                3
+            }
         }
     }
 }
@@ -116,34 +133,96 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
     let watched = arguments.watch.as_ref().map(NodeConfig::load).transpose()?;
     let node = watched.as_ref().map_or_else(|| Ok(random_token()?), token_of)?;
     let tokens = Tokens { node, observer: random_token()?, controller: random_token()?, host: random_token()? };
+    let (options, data) = (&arguments.tabs, arguments.data.as_deref());
+    let relay_token = relay_token(options, watched.as_ref().map(|config| (config, &tokens)))?;
+    let everywhere = options.class && options.relay.is_none();
     let relay = Relay::bind(Settings {
-        listen: arguments.listen,
+        listen: arguments.listen.unwrap_or(SocketAddr::from((if everywhere { [0; 4] } else { [127, 0, 0, 1] }, 8080))),
         page: Some(page),
-        allowed_hosts: arguments.allow_host.clone(),
+        allowed_hosts: arguments.allow_host.iter().cloned().chain(options.public_name()).collect(),
         rooms: vec![RoomSettings { name: ROOM.into(), tokens: tokens.clone() }],
     })
     .await?;
     let address = reachable(relay.address());
-    if let Some(config) = &watched {
-        relay.watch(ROOM, Daemon::describe(config));
-        announce(address, &tokens, &format!("Watching the nodes that connect to ws://{address}{PEER_PATH}."));
-        return Ok(relay.run(told_to_stop()).await?);
+    let watching = format!("Watching the nodes that connect to ws://{address}{PEER_PATH}.");
+    let watched = watched.map(|config| (Daemon::describe(&config), config));
+    if let Some((cluster, _)) = &watched {
+        relay.watch(ROOM, cluster.clone());
+        if options.tabs.is_none() {
+            announce(address, &tokens, None, &watching);
+            return Ok(relay.run(told_to_stop()).await?);
+        }
     }
-    let host = Host::start(HostSettings {
-        name: format!("{} native nodes", arguments.nodes + arguments.spares),
-        config: config(arguments.profile, arguments.nodes),
+    let tabs = Tabs::open(options.settings(relay.address(), data)?, relay_token)?;
+    let switch = SwitchSettings { token: tabs.token(), max_connections: allow_connections(MAX_CONNECTIONS) };
+    let settings = host_settings(arguments, address, &tokens);
+    let (what_runs, (host, presenter)) = match watched {
+        Some((cluster, config)) => {
+            let key: String = tabs.key().0.iter().map(|byte| format!("{byte:02x}")).collect();
+            let text = format!("{watching}\nA node takes tabs if its [relay] has tabs_host = \"{key}\".");
+            (text, Host::beside_daemons(settings, tabs, &config, cluster)?)
+        }
+        None if options.class => (options.what_runs(), Host::start_with(settings, tabs)?),
+        None => {
+            (what_runs(arguments.nodes, arguments.spares, arguments.profile, data), Host::start_with(settings, tabs)?)
+        }
+    };
+    let Presenter { link, overview, wishes, mut trouble } = presenter;
+    if options.class {
+        print!("{}", tabs::printable_code(&link));
+    }
+    announce(address, &tokens, Some(&link), &what_runs);
+    tokio::spawn(async move {
+        while trouble.changed().await.is_ok() {
+            match trouble.borrow_and_update().as_deref() {
+                Some(trouble) => eprintln!("quorumscope serve: tabs cannot join: {trouble}"),
+                None => eprintln!("quorumscope serve: tabs can join again"),
+            }
+        }
+    });
+    let relay = relay.with_desk(Desk { overview, wishes }, tokens).with_switch(Arc::new(Switch::new(switch)));
+    let served = relay.run(told_to_stop()).await;
+    host.stop().await;
+    Ok(served?)
+}
+
+/// The token of the tabs' relay, unless this process may choose it. Daemons know only their own.
+fn relay_token(options: &tabs::Options, watched: Option<(&NodeConfig, &Tokens)>) -> Result<Option<String>, ServeError> {
+    let refuse = |problem: &str| Err(ServeError::Input(problem.into()));
+    match (watched, &options.relay_token_file) {
+        (Some(_), _) if options.tabs.is_none() && options.are_set() => {
+            refuse("watched nodes take no tabs without --tabs FILE; add it")
+        }
+        (Some((config, _)), _) if options.tabs.is_some() && !config.is_plain_raft() => {
+            refuse("only a Raft cluster without shards or agents takes tabs; leave out --tabs")
+        }
+        (Some((_, tokens)), _) => Ok(Some(tokens.node.clone())),
+        (None, Some(file)) => read_token(file).map(Some).map_err(ServeError::Input),
+        (None, None) if options.relay.is_some() => {
+            refuse("--relay needs that relay's token; add --relay-token-file FILE")
+        }
+        (None, None) => Ok(None),
+    }
+}
+
+/// A class begins with one native node, which has the timeouts of the phones.
+fn host_settings(arguments: &Serve, address: SocketAddr, tokens: &Tokens) -> HostSettings {
+    let (name, config) = match arguments.tabs.class {
+        true => ("a class".into(), config(Profile::Wan, 1)),
+        false => {
+            (format!("{} native nodes", arguments.nodes + arguments.spares), config(arguments.profile, arguments.nodes))
+        }
+    };
+    HostSettings {
+        name,
+        config,
         spares: arguments.spares,
         data: arguments.data.clone(),
         url: format!("ws://{address}{PEER_PATH}"),
         room: ROOM.into(),
         node_token: tokens.node.clone(),
         host_token: tokens.host.clone(),
-    })?;
-    let Serve { nodes, spares, profile, data, .. } = arguments;
-    announce(address, &tokens, &what_runs(*nodes, *spares, *profile, data.as_deref()));
-    let served = relay.run(told_to_stop()).await;
-    host.stop().await;
-    Ok(served?)
+    }
 }
 
 fn token_of(config: &NodeConfig) -> Result<String, ServeError> {
@@ -193,9 +272,12 @@ pub fn reachable(listens: SocketAddr) -> SocketAddr {
     SocketAddr::new(ip, listens.port())
 }
 
-fn announce(address: SocketAddr, tokens: &Tokens, what_runs: &str) {
+fn announce(address: SocketAddr, tokens: &Tokens, invitation: Option<&str>, what_runs: &str) {
     println!("page          http://{address}/");
     println!("live cluster  http://{address}/#live={ROOM}&token={}", tokens.controller);
+    if let Some(link) = invitation {
+        println!("invitation    {link}");
+    }
     println!("{what_runs} Stop with Ctrl-C.");
 }
 

@@ -49,7 +49,7 @@ pub use os::entropy::{NoEntropy, random_seed, random_token};
 pub use quorumscope_core::executor::Report;
 pub use server::daemon::{Daemon, Retired};
 pub use server::group_daemon::GroupDaemon;
-pub use server::host::{Host, HostError, HostSettings};
+pub use server::host::{Host, HostError, HostSettings, Presenter, TabSettings, Tabs, qr_code};
 pub use server::{api, telemetry};
 pub use setup::sort::Sort;
 pub use setup::{advice, backup, config, keys, tls, token};

@@ -97,7 +97,8 @@ impl Chronicle {
                 _,
             ) => Kind::Turn,
             (
-                Body::NodeState(_)
+                Body::Began(_)
+                | Body::NodeState(_)
                 | Body::WriteBegan(_)
                 | Body::Written { .. }
                 | Body::AppliedThrough { .. }

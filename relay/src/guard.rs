@@ -4,7 +4,8 @@
 //! - `Origin` must match the requested host.
 //! - `Host` must be an IP address, `localhost` or an allowed name. This prevents DNS rebinding.
 //!
-//! Programs send no origin. Their token decides whether they may join.
+//! Programs send no origin. Their token decides whether they may join. A tab may come from any site, because it must
+//! sign a challenge with a key that no browser adds by itself.
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
@@ -23,6 +24,9 @@ pub(crate) type AllowedHosts = Arc<[String]>;
 pub(crate) async fn guard(State(allowed): State<AllowedHosts>, request: Request, next: Next) -> Response {
     match check(request.headers(), request.version(), request.uri().authority(), &allowed) {
         Ok(()) => next.run(request).await,
+        Err(Refusal::ForeignOrigin(_)) if request.uri().path() == quorumscope_live::frame::PATH => {
+            next.run(request).await
+        }
         Err(refusal) => (StatusCode::FORBIDDEN, format!("{refusal}\n")).into_response(),
     }
 }

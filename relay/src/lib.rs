@@ -12,12 +12,12 @@
 //! - An invalid frame gets an error code and closes only its own connection (`connection`).
 //! - The relay refuses foreign origins and host names (`guard`).
 //!
-//! Left out so far: sealed frames between nodes, several relays as one.
-//! Read `room` next.
+//! Browser tabs do not trust a relay, so they use the `switch`, which carries only sealed packets. Read `room` next.
 
 mod built_in;
 mod chronicle;
 mod connection;
+mod desk;
 mod embedding;
 mod guard;
 mod limits;
@@ -27,10 +27,14 @@ mod room;
 mod server;
 mod story;
 mod stream;
+mod switch;
+mod tls;
 mod tokens;
 
 pub use built_in::{BuiltIn, Content};
+pub use desk::Desk;
 pub use page::Page;
 pub use server::{LIVE_PATH, PEER_PATH, Relay, RelayError, Settings};
 pub use story::Published;
+pub use switch::{Switch, SwitchSettings};
 pub use tokens::{RoomSettings, Tokens};

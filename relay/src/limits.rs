@@ -71,7 +71,7 @@ pub(crate) struct Rate {
 }
 
 impl Rate {
-    fn new(burst: u32, per_second: u32) -> Self {
+    pub(crate) fn new(burst: u32, per_second: u32) -> Self {
         Self { burst, per_second, left: u64::from(burst) * 1_000_000, filled: None }
     }
 

@@ -42,7 +42,12 @@ impl Order {
         items: impl Iterator<Item = Item>,
         now: Instant,
     ) -> Vec<(NodeId, Item)> {
-        self.held.entry(node).or_default().extend(items.map(|item| (now, item)));
+        for item in items {
+            // The host publishes for itself and for each tab, and one must not hold up another.
+            let origin = if let Item::Record(record) = &item { record.id.origin } else { node };
+            self.held.entry(origin).or_default().push_back((now, item));
+        }
+        self.held.retain(|_, queue| !queue.is_empty());
         let mut ready = Vec::new();
         loop {
             let before = ready.len();

@@ -56,7 +56,7 @@ fn policy(index: &str) -> String {
     format!(
         "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'{own}; style-src 'self' 'unsafe-inline'; \
          img-src 'self' data: blob:; font-src 'self'; connect-src 'self'; worker-src 'self' blob:; \
-         manifest-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'self'"
+         frame-src 'self'; manifest-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'self'"
     )
 }
 

@@ -5,20 +5,20 @@
 //!
 //! One lock protects the state. It is held only for short, synchronous steps.
 
+mod records;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Instant, SystemTime};
 
 use bytes::Bytes;
-use quorumscope_core::record::{Began, Body, DropReason, Endpoint, Record};
-use quorumscope_core::types::{Mono, NodeId, RecordId, Time};
-use quorumscope_core::wire::{
-    Answer, Batch, Cluster, Code, Envelope, Frame, Hello, Problem, Question, RELAY, Records, Request, Role,
-};
+use quorumscope_core::record::{DropReason, Endpoint};
+use quorumscope_core::types::{NodeId, RecordId, Time};
+use quorumscope_core::wire::{Answer, Cluster, Code, Envelope, Frame, Hello, Problem, Question, RELAY, Request, Role};
 use tokio::sync::{mpsc, watch};
 
 use crate::limits::{MAX_IN_FLIGHT, MAX_OBSERVERS, MAX_ORDERS};
-use crate::order::{Item, Order};
+use crate::order::Order;
 use crate::stream::{Cursor, Next, Stream};
 use crate::tokens::RoomSettings;
 
@@ -65,8 +65,12 @@ struct State {
     next_order: u64,
     /// Records of the relay's own: gaps and beginnings.
     own_records: u64,
-    /// `Some` in a room that only watches its nodes.
+    /// `Some` if messages bypass the room: its nodes have direct links, or a tab is among them.
     order: Option<Order>,
+    /// Whether the host does not own the nodes.
+    only_watches: bool,
+    /// Whether a tab has come or gone.
+    has_changed: bool,
 }
 
 #[derive(Debug)]
@@ -90,6 +94,8 @@ impl Room {
             next_order: 1,
             own_records: 0,
             order: None,
+            only_watches: false,
+            has_changed: false,
         };
         Self { settings, state: Mutex::new(state) }
     }
@@ -102,7 +108,7 @@ impl Room {
     /// Makes it a room that watches nodes with direct links. It needs no host.
     pub(crate) fn watch(&self, cluster: Cluster) {
         let mut state = self.state();
-        (state.cluster, state.order) = (Some(cluster), Some(Order::default()));
+        (state.cluster, state.order, state.only_watches) = (Some(cluster), Some(Order::default()), true);
     }
 
     /// Whether the hello's token is that of its role.
@@ -169,8 +175,8 @@ impl Room {
                         state.give_back(sender, message, DropReason::ReceiverDown);
                     }
                 }
-                state.tell_host(&Frame::Left(node));
                 state.lose_sight_of(node);
+                state.tell_host(&Frame::Left(node));
             }
             Role::Host => {
                 state.host = None;
@@ -195,10 +201,7 @@ impl Room {
             (Role::Node(_) | Role::Host, Frame::Records(records)) => return state.publish(role, records),
             (Role::Host, Frame::Request(request)) => state.carry_request(request),
             (Role::Host, Frame::Read(question)) => state.carry_question(question),
-            (Role::Host, Frame::Cluster(cluster)) => {
-                state.tell_all(&Frame::Cluster(cluster.clone()));
-                state.cluster = Some(cluster);
-            }
+            (Role::Host, Frame::Cluster(cluster)) => state.set_cluster(cluster),
             (Role::Host, Frame::Links { cut }) => state.cut = cut.into_iter().collect(),
             (Role::Host, Frame::Done { number, problem }) => {
                 if let Some((watcher, number)) = state.orders.remove(&number) {
@@ -270,6 +273,28 @@ impl State {
         let nodes = self.nodes.values().map(|member| &member.peer);
         for peer in nodes.chain(self.watchers.values()) {
             peer.send(frame);
+        }
+    }
+
+    /// The host names the cluster again when a tab comes or goes, and another cluster for a new round.
+    fn set_cluster(&mut self, cluster: Cluster) {
+        match self.cluster.replace(cluster.clone()) {
+            Some(last) if (last.id, last.epoch_unix_us) == (cluster.id, cluster.epoch_unix_us) => {
+                if last.nodes != cluster.nodes {
+                    self.order.get_or_insert_default();
+                    self.has_changed = true;
+                    self.name_nodes();
+                }
+            }
+            Some(last) if last.id != cluster.id => {
+                (self.stream, self.order) = (Stream::new(), None);
+                for watcher in std::mem::take(&mut self.watchers).values() {
+                    watcher
+                        .end
+                        .send_replace(Some(Code::WrongCluster.with("a new round has begun; load the page again")));
+                }
+            }
+            Some(_) | None => self.tell_all(&Frame::Cluster(cluster)),
         }
     }
 
@@ -351,104 +376,6 @@ impl State {
         self.orders.insert(order, (watcher, number));
         host.send(&Frame::Command { number: order, command });
         Ok(())
-    }
-
-    /// Takes a member's records into the stream.
-    fn publish(&mut self, role: Role, records: Records) -> Result<(), Problem> {
-        let is_own = |record: &Record| match role {
-            Role::Node(node) => record.id.origin == node && record.node == Some(node),
-            Role::Host => record.id.origin == NodeId(0),
-            Role::Observer | Role::Controller => false,
-        };
-        if !records.records.iter().all(is_own) {
-            return Err(Code::NotAllowed.with("records of others may not be published"));
-        }
-        let items = records.records.into_iter().map(|record| Item::Record(Box::new(record)));
-        let items = items.chain(records.round.map(Item::Round));
-        if let (Some(order), Role::Node(node)) = (&mut self.order, role) {
-            let ready = order.take(node, items, Instant::now());
-            ready.into_iter().for_each(|(node, item)| self.append(Role::Node(node), item));
-        } else {
-            items.for_each(|item| self.append(role, item));
-        }
-        if self.stream.wants_round() {
-            self.begin_round();
-        }
-        Ok(())
-    }
-
-    fn append(&mut self, role: Role, item: Item) {
-        match item {
-            Item::Record(mut record) => {
-                record.at = self.stream.time_of(record.at);
-                self.settle_message(&record);
-                self.stream.push(&record);
-            }
-            Item::Round(round) => self.stream.answered(role, round, Instant::now()),
-            Item::Lost(message) => self.append_own(None, Body::Dropped { message, reason: DropReason::Loss }),
-        }
-    }
-
-    /// The relay cannot tell a watched node that crashed from one that lost only this connection.
-    fn lose_sight_of(&mut self, node: NodeId) {
-        let Some(order) = &mut self.order else { return };
-        order.release(node, Instant::now()).into_iter().for_each(|(_, item)| self.append(Role::Node(node), item));
-        let text = format!("{node} left the relay, and is shown as crashed until it returns");
-        self.append_own(Some(node), Body::ConditionChanged { text });
-        self.append_own(Some(node), Body::Crashed { survived: None });
-    }
-
-    fn append_own(&mut self, node: Option<NodeId>, body: Body) {
-        let at = self.stream.time_of(self.now());
-        let record = self.own_record(at, node, body);
-        self.stream.push(&record);
-    }
-
-    /// A message that has arrived, or is lost, is not on its way any more.
-    fn settle_message(&mut self, record: &Record) {
-        if let Body::Delivered { message } | Body::Dropped { message, .. } = &record.body
-            && let Some(member) = record.node.and_then(|node| self.nodes.get_mut(&node))
-        {
-            member.in_flight.remove(message);
-        }
-    }
-
-    /// Asks nodes and host for their state.
-    fn begin_round(&mut self) {
-        let members = self.nodes.keys().map(|node| Role::Node(*node)).chain(self.host.iter().map(|_| Role::Host));
-        if let Some(round) = self.stream.begin_round(members.collect(), Instant::now()) {
-            let frame = Frame::Resync { round };
-            for member in self.nodes.values() {
-                member.peer.send(&frame);
-            }
-            self.tell_host(&frame);
-        }
-    }
-
-    /// The marks that precede a stretch of records: a beginning for a new reader, and a gap if records are missing.
-    fn start_marks(&mut self, at: Time, new: bool, missing: u64) -> Option<Bytes> {
-        let mut marks = Batch::default();
-        if new && let Some(cluster) = &self.cluster {
-            let began = Began {
-                protocol: cluster.protocol.clone(),
-                name: cluster.name.clone(),
-                nodes: cluster.nodes.clone(),
-                voters: cluster.voters.clone(),
-                clients: cluster.clients.clone(),
-                seed: None,
-            };
-            marks.push(&Batch::encode(&self.own_record(at, None, Body::Began(began))));
-        }
-        if missing > 0 {
-            marks.push(&Batch::encode(&self.own_record(at, None, Body::Gap { missing: Some(missing) })));
-        }
-        (!marks.is_empty()).then(|| marks.finish(at))
-    }
-
-    fn own_record(&mut self, at: Time, node: Option<NodeId>, body: Body) -> Record {
-        self.own_records += 1;
-        let id = RecordId { origin: RELAY, sequence: self.own_records };
-        Record { id, cause: None, at, node, mono: Mono(0), body }
     }
 }
 

@@ -1,7 +1,7 @@
 //! The listener and its shutdown.
 //!
-//! One listener serves the page and two WebSocket endpoints: `/live` for observers and controllers, `/peer` for nodes
-//! and hosts. On shutdown the relay notifies every connection and waits briefly for it to close.
+//! One listener serves the page and the WebSocket endpoints: `/live` for observers and controllers, `/peer` for nodes
+//! and hosts, `/tab` for the switch, and `/desk` for the presenter. On shutdown the relay notifies every connection and waits briefly for it to close.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -15,16 +15,20 @@ use axum::extract::State;
 use axum::extract::ws::WebSocketUpgrade;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use axum::routing::any;
+use axum::routing::{any, get};
+use axum::serve::{Listener, ListenerExt as _};
 use quorumscope_core::wire::{Cluster, MAX_FRAME_BYTES, MAX_REQUEST_BYTES};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::{Semaphore, watch};
+use tokio_rustls::TlsAcceptor;
 
 use crate::limits::{MAX_CONNECTIONS, STOP_WITHIN, WRITE_WITHIN};
 use crate::room::{Room, Rooms};
 use crate::story::{self, Published};
-use crate::tokens::RoomSettings;
-use crate::{connection, guard, page};
+use crate::switch::{Switch, party};
+use crate::tls::Tls;
+use crate::tokens::{RoomSettings, Tokens};
+use crate::{Desk, connection, desk, guard, page};
 
 /// Where observers and controllers connect.
 pub const LIVE_PATH: &str = "/live";
@@ -70,6 +74,9 @@ pub enum RelayError {
         /// What the system says.
         source: io::Error,
     },
+    /// The NATS server cannot be used.
+    #[error("cannot use the NATS server: {0}")]
+    Nats(String),
     /// The listener failed while it served.
     #[error("the relay stopped: {0}")]
     Serve(io::Error),
@@ -93,7 +100,7 @@ impl Relay {
             io::ErrorKind::AddrInUse => RelayError::InUse(settings.listen),
             _ => RelayError::Listen { address: settings.listen, source },
         };
-        let listener = TcpListener::bind(settings.listen).await.map_err(failed)?;
+        let listener = listen(settings.listen).map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
         let rooms = settings.rooms.into_iter().map(|room| (room.name.clone(), Room::new(room)));
         let rooms = Arc::new(rooms.collect::<BTreeMap<_, _>>());
@@ -114,6 +121,27 @@ impl Relay {
         Self { router: self.router.merge(story::route(story)), ..self }
     }
 
+    /// Also carries the packets of tabs, and serves `/health` and `/metrics`.
+    #[must_use]
+    pub fn with_switch(self, switch: Arc<Switch>) -> Self {
+        let stop = self.stop.subscribe();
+        let open = async move |State(switch), upgrade| party::open(switch, upgrade, stop);
+        let health = async |State(switch): State<Arc<Switch>>| match switch.is_linked() {
+            true => (StatusCode::OK, "healthy\n"),
+            false => (StatusCode::SERVICE_UNAVAILABLE, "NATS is not connected, so other relays are out of reach\n"),
+        };
+        let metrics = async |State(switch): State<Arc<Switch>>| switch.metrics();
+        let routes = Router::new().route(quorumscope_live::frame::PATH, any(open));
+        let routes = routes.route("/health", get(health)).route("/metrics", get(metrics)).with_state(switch);
+        Self { router: self.router.merge(routes), ..self }
+    }
+
+    /// Also lets a page with the controller's token talk to the host of tabs.
+    #[must_use]
+    pub fn with_desk(self, desk: Desk, tokens: Tokens) -> Self {
+        Self { router: self.router.merge(desk::route(desk, tokens)), ..self }
+    }
+
     /// Lets a room show a cluster whose nodes talk to each other directly. The room has no host and takes no commands.
     pub fn watch(&self, room: &str, cluster: Cluster) {
         if let Some(room) = self.rooms.get(room) {
@@ -132,19 +160,62 @@ impl Relay {
     /// # Errors
     /// The listener fails.
     pub async fn run(self, stop: impl Future<Output = ()> + Send + 'static) -> Result<(), RelayError> {
-        let tell = self.stop.clone();
-        let stopping = async move {
-            stop.await;
-            tell.send_replace(true);
-        };
-        let mut stopped = self.stop.subscribe();
+        self.run_with(None, stop).await
+    }
+
+    /// Like [`Self::run`], and with TLS if there is an acceptor.
+    ///
+    /// # Errors
+    /// The listener fails.
+    pub async fn run_with(
+        self,
+        tls: Option<TlsAcceptor>,
+        stop: impl Future<Output = ()> + Send + 'static,
+    ) -> Result<(), RelayError> {
         let guarded = self.router.layer(axum::middleware::from_fn_with_state(self.hosts, guard::guard));
-        let serving = axum::serve(self.listener, guarded).with_graceful_shutdown(stopping).into_future();
-        tokio::select! {
-            served = serving => served.map_err(RelayError::Serve),
-            // A connection that never ends its request must not keep the process alive.
-            () = async { let _ = stopped.wait_for(|stop| *stop).await; tokio::time::sleep(STOP_WITHIN).await } => Ok(()),
+        // Small frames that wait for each other would cost an election its time.
+        let plain = self.listener.tap_io(|stream| _ = stream.set_nodelay(true));
+        match tls {
+            Some(acceptor) => serve(Tls::new(plain, acceptor), guarded, self.stop, stop).await,
+            None => serve(plain, guarded, self.stop, stop).await,
         }
+    }
+}
+
+/// The default backlog is too short for a class that connects at once.
+fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(4_096)
+}
+
+async fn serve(
+    listener: impl Listener<Addr = SocketAddr>,
+    router: Router,
+    tell: watch::Sender<bool>,
+    stop: impl Future<Output = ()> + Send + 'static,
+) -> Result<(), RelayError> {
+    let (told, mut stopped) = (tell.clone(), tell.subscribe());
+    let stopping = async move {
+        stop.await;
+        tell.send_replace(true);
+    };
+    let overdue = async move {
+        drop(stopped.wait_for(|stop| *stop).await);
+        drop(stopped);
+        tokio::time::sleep(STOP_WITHIN).await;
+    };
+    let serving = async {
+        axum::serve(listener, router).with_graceful_shutdown(stopping).await.map_err(RelayError::Serve)?;
+        // Each WebSocket holds a receiver until it has said goodbye.
+        told.closed().await;
+        Ok(())
+    };
+    tokio::select! {
+        served = serving => served,
+        // A connection that never ends its request must not keep the process alive.
+        () = overdue => Ok(()),
     }
 }
 

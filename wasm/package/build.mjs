@@ -22,7 +22,7 @@ const crates = JSON.parse(output("cargo", `metadata --locked --format-version 1 
 const { version, repository } = crates.find(({ name }) => name === "quorumscope-wasm");
 
 /** The source of each file. The files that it does not name belong to the element. */
-const sources = new Map([[MODULE, "wasm/"]]);
+const sources = new Map([[MODULE, "wasm/"], ["quorumscope_tab.js", "web/tab/"], ["quorumscope_tab_bg.wasm", "web/tab/"]]);
 
 function put(name, source, text) {
   writeFileSync(join(folder, name), text);
@@ -53,7 +53,7 @@ function types() {
 
 /** Collects the licences of the crates that the modules link. Equal texts appear once. */
 function notices() {
-  const tree = `tree --locked -p quorumscope-wasm -p quorumscope-figure --target ${TARGET} -e normal,no-proc-macro`;
+  const tree = `tree --locked -p quorumscope-wasm -p quorumscope-figure -p quorumscope-tab --target ${TARGET} -e normal,no-proc-macro`;
   const linked = new Set(output("cargo", `${tree} --prefix none`).match(/^\S+ \S+/gm));
   const users = new Map();
   for (const crate of crates.filter(({ name, version, source }) => source && linked.has(`${name} v${version}`))) {
@@ -87,7 +87,8 @@ function provenance() {
 }
 
 const entries = ["index", "start", "workerd", "edge"].map((name) => `wasm/package/src/${name}.js`);
-for (const path of [...entries, "wasm/package/README.md", "CHANGELOG.md", "LICENSE-MIT", "LICENSE-APACHE"]) {
+const tab = ["join", "worker", "disk"].map((name) => `web/static/tab-${name}.js`);
+for (const path of [...entries, ...tab, "wasm/package/src/tab-join.d.ts", "wasm/package/README.md", "CHANGELOG.md", "LICENSE-MIT", "LICENSE-APACHE"]) {
   put(basename(path), path, read(root, path));
 }
 const manifest = JSON.parse(read(root, "wasm/package/package.json"));

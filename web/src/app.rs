@@ -21,6 +21,7 @@ use crate::parts::{inspector, lesson};
 use crate::scene::layout::Size;
 use crate::scene::motion::Pace;
 use crate::scene::room::Room;
+use crate::shared::Shared;
 use crate::source::file::Trace;
 use crate::source::{Answer, Source, live, worker};
 use crate::words::{inspect, regions};
@@ -73,6 +74,8 @@ pub struct App {
     answered: bool,
     /// The place for the signs in the help sheet.
     help: Option<Element>,
+    /// The chosen names of the tabs in a live cluster.
+    names: Shared<Vec<(NodeId, String)>>,
     focus: js::focus::Focus,
     frames: FrameTimes,
     ticking: bool,
@@ -156,6 +159,7 @@ impl Component for App {
             staged: None,
             answered: false,
             help: None,
+            names: Shared::default(),
             focus: js::focus::Focus::watch(),
             frames: FrameTimes::default(),
             ticking: false,

@@ -44,6 +44,17 @@ function watchFiles() {
   for (const kind of ["drop", "change"]) addEventListener(kind, divert, { capture: true });
 }
 
+/** Shows the tabs of the live cluster whose token is in the address, or that this tab remembers. */
+function openRoom() {
+  let remembered;
+  try {
+    remembered = sessionStorage.getItem("quorumscope.live");
+  } catch {}
+  const token = [location.hash, remembered].map(fragment => /^#live=.*&token=([^&]+)/.exec(fragment)?.[1]).find(Boolean);
+  // Without the room, the page still shows the cluster.
+  if (token && window === top) import("./room.js").then(room => room.open(token), () => {});
+}
+
 /** Starts the page. Rejects if the browser cannot load or run it. */
 export default async function () {
   // The still picture is that of the first lesson.
@@ -55,5 +66,6 @@ export default async function () {
   // No `await` between these two: the page has to listen before the worker answers.
   worker?.postMessage(module);
   start(worker);
+  openRoom();
   watchFiles();
 }

@@ -17,7 +17,7 @@ struct Step {
     check: fn() -> Result<()>,
 }
 
-const STEPS: [Step; 15] = [
+const STEPS: [Step; 16] = [
     Step { name: "house", shows: "crates use only what they may, files stay short", check: house::check },
     Step { name: "licences", shows: "every dependency's licence is allowed", check: licences::check },
     Step { name: "format", shows: "the code is formatted", check: format },
@@ -32,6 +32,7 @@ const STEPS: [Step; 15] = [
     Step { name: "wasm-browser", shows: "the wasm tests pass in headless Chromium", check: wasm_in_browser },
     Step { name: "tests", shows: "native, cross-crate and page tests pass", check: tests },
     Step { name: "element", shows: "figures, stories and the map work in Chromium", check: element::test },
+    Step { name: "tabs", shows: "tabs are nodes in Chromium and Firefox", check: tabs_work },
     Step { name: "site", shows: "the documentation site and its examples work", check: site_works },
 ];
 
@@ -76,7 +77,7 @@ pub fn run(names: &[String]) -> Result<ExitCode> {
     };
     let start = Instant::now();
     let (last, builds): (Vec<_>, Vec<_>) =
-        STEPS.iter().filter(chosen).partition(|step| matches!(step.name, "tests" | "element" | "site"));
+        STEPS.iter().filter(chosen).partition(|step| matches!(step.name, "tests" | "element" | "tabs" | "site"));
     let (shipped, others) = builds.into_iter().partition(|step| matches!(step.name, "page" | "package"));
     let lane = |steps: Vec<_>| steps.into_iter().map(perform).collect::<Vec<_>>();
     let (others, shipped) = place::join(|| lane(others), || lane(shipped));
@@ -157,6 +158,7 @@ fn clippy_wasm() -> Result<()> {
         "quorumscope-wasm",
         "quorumscope-web",
         "quorumscope-story-page",
+        "quorumscope-tab",
         "quorumscope-federation-lab",
     ];
     let mut command = place::cargo(&["clippy", "--locked", "--target", "wasm32-unknown-unknown"]);
@@ -189,6 +191,17 @@ fn tests() -> Result<()> {
     // With this program's own features, so that its dependencies are built already.
     let features = if cfg!(feature = "wasm-pack") { "wasm-pack" } else { "" };
     place::run(&mut place::cargo(&["test", "--locked", "-p", "xtask", "--features", features]))
+}
+
+/// `tests/tabs` drives real browsers against the program and the page.
+fn tabs_work() -> Result<()> {
+    build_missing()?;
+    build_tests()?;
+    tools::npm()?;
+    tools::npm_in("tests/tabs")?;
+    let mut command = Command::new("node");
+    command.args(["--test", "--test-reporter=spec"]).arg(place::root().join("tests/tabs/all.mjs"));
+    place::run(command.env("QUORUMSCOPE_BIN", place::binary()))
 }
 
 fn site_works() -> Result<()> {

@@ -11,7 +11,7 @@ use std::fs;
 use std::path::Path;
 
 /// Who may use whom. A crate that is not listed may use every other.
-const ARROWS: [(&str, &[&str]); 14] = [
+const ARROWS: [(&str, &[&str]); 16] = [
     ("quorumscope-core", &[]),
     ("quorumscope-lab", &["quorumscope-core"]),
     ("quorumscope-lesson", &[]),
@@ -22,14 +22,17 @@ const ARROWS: [(&str, &[&str]); 14] = [
     ("quorumscope-figure", &["quorumscope-core", "quorumscope-lab", "quorumscope-lesson"]),
     ("quorumscope-web", &["quorumscope-core", "quorumscope-lab", "quorumscope-figure"]),
     ("quorumscope-story-page", &["quorumscope-core", "quorumscope-lab", "quorumscope-figure", "quorumscope-story"]),
-    ("quorumscope-relay", &["quorumscope-core"]),
-    ("quorumscope-node", &["quorumscope-core", "quorumscope-federation"]),
+    ("quorumscope-live", &["quorumscope-core"]),
+    ("quorumscope-tab", &["quorumscope-core", "quorumscope-live"]),
+    ("quorumscope-relay", &["quorumscope-core", "quorumscope-live"]),
+    ("quorumscope-node", &["quorumscope-core", "quorumscope-federation", "quorumscope-live"]),
     (
         "quorumscope",
         &[
             "quorumscope-core",
             "quorumscope-lab",
             "quorumscope-figure",
+            "quorumscope-live",
             "quorumscope-node",
             "quorumscope-relay",
             "quorumscope-story",

@@ -24,7 +24,7 @@ pub fn sources() -> PathBuf {
 /// Builds the package.
 pub fn build() -> Result<()> {
     ensure!(page::has_node(), "the package needs Node 20 or newer with npm");
-    page::compile(page::Build::Release)?;
+    let modules = page::compile(page::Build::Release)?;
     let (profile, wasm) = ("wasm-release", "wasm32-unknown-unknown");
     let arguments = ["build", "--locked", "-p", "quorumscope-wasm", "--lib", "--target", wasm, "--profile", profile];
     place::run(&mut place::cargo(&arguments))?;
@@ -37,6 +37,7 @@ pub fn build() -> Result<()> {
         .typescript(true)
         .omit_default_module_path(true)
         .generate(&folder)?;
+    page::bind(&modules.join(page::TAB).with_extension("wasm"), page::TAB, page::Build::Release, &folder)?;
     element::package(&folder)?;
     place::run(Command::new("node").arg(sources().join("build.mjs")).arg(&folder))?;
     eprintln!("the package is in {}", folder.display());

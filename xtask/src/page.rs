@@ -1,7 +1,7 @@
 //! Builds the page into `dist/`.
 //!
 //! One wasm module serves the laboratory and its worker. Another reads and writes trace files, a third is `story.html`,
-//! a fourth `map.html`, and a fifth runs the figures. The build assembles the page in a staging folder, so an
+//! a fourth `map.html`, a fifth runs the figures, and a sixth is the node of `tab.html`. The build assembles the page in a staging folder, so an
 //! interrupted build leaves the old page. Read next: `run.rs`, which serves the laboratory before the rest is built.
 
 use crate::{element, place, size, tools};
@@ -18,6 +18,9 @@ pub const TRACES: &str = "quorumscope_traces";
 
 /// The module of `story.html`.
 pub const STORY: &str = "quorumscope_story";
+
+/// The module of `tab.html`.
+pub const TAB: &str = "quorumscope_tab";
 
 /// The module of `map.html`.
 const MAP: &str = "map_engine";
@@ -47,8 +50,8 @@ fn compile_only(build: Build, targets: &[&str]) -> Result<PathBuf> {
     };
     let wasm = "wasm32-unknown-unknown";
     let mut command = place::cargo(&["build", "--locked", "--target", wasm, "--profile", profile]);
-    for package in ["quorumscope-web", "quorumscope-story-page", "quorumscope-figure", "quorumscope-federation-lab"] {
-        command.args(["-p", package]);
+    for package in ["web", "story-page", "figure", "federation-lab", "tab"] {
+        command.args(["-p", &format!("quorumscope-{package}")]);
     }
     place::run(command.args(targets))?;
     Ok(place::target().join(wasm).join(folder))
@@ -77,13 +80,13 @@ pub fn build(build: Build) -> Result<()> {
     Ok(())
 }
 
-/// Replaces `dist/` with the laboratory alone, uncompressed. This needs no Node.
+/// Replaces `dist/` with the laboratory and the tab alone, uncompressed. This needs no Node.
 pub fn build_laboratory() -> Result<()> {
-    let modules = compile_only(Build::Release, &["--bin", "quorumscope-web"])?;
+    let modules = compile_only(Build::Release, &["--bin", "quorumscope-web", "--bin", TAB])?;
     put_in_place(&stage_laboratory(&modules, Build::Release)?)
 }
 
-/// Writes the laboratory into an empty staging folder, and returns the folder.
+/// Writes the laboratory and the tab into an empty staging folder, and returns the folder.
 fn stage_laboratory(modules: &Path, build: Build) -> Result<PathBuf> {
     let (web, staging) = (place::root().join("web"), place::root().join("target/page.new"));
     place::empty(&staging)?;
@@ -100,12 +103,13 @@ fn stage_laboratory(modules: &Path, build: Build) -> Result<PathBuf> {
         fs::copy(entry.path(), staging.join("witness").join(entry.file_name()))?;
     }
     bind(&modules.join("quorumscope-web.wasm"), PAGE, build, &staging)?;
+    bind(&modules.join(TAB).with_extension("wasm"), TAB, build, &staging)?;
     Ok(staging)
 }
 
-/// The pages in `web/static` need other modules than the laboratory's.
+/// Whether this is a page that needs a later module. A class can begin before those are built.
 fn is_page(file: &Path) -> bool {
-    file.extension().is_some_and(|end| end == "html")
+    file.extension().is_some_and(|end| end == "html") && !file.ends_with("tab.html")
 }
 
 fn copy_static(to: &Path, is_wanted: fn(&Path) -> bool) -> Result<()> {
@@ -125,7 +129,7 @@ pub fn has_node() -> bool {
 }
 
 /// Writes a module and its glue into a folder.
-fn bind(module: &Path, name: &str, build: Build, folder: &Path) -> Result<()> {
+pub fn bind(module: &Path, name: &str, build: Build, folder: &Path) -> Result<()> {
     let dev = build == Build::Dev;
     tools::bindgen(module, name).web(true)?.debug(dev).demangle(dev).remove_name_section(!dev).generate(folder)
 }

@@ -12,11 +12,12 @@ use std::process::Command;
 type Files = fn(&str) -> bool;
 
 /// Each download and its limit in bytes of brotli.
-const BUDGETS: [(&str, u64, Files); 7] = [
+const BUDGETS: [(&str, u64, Files); 8] = [
     ("the page", 1_060_000, opens_the_page),
     ("trace files", 232_000, |name| name.starts_with(crate::page::TRACES)),
     ("a cluster's story", 600_000, shows_a_story),
     ("the map", 500_000, |name| name.starts_with("map")),
+    ("a tab as a node", 300_000, |name| is_of_a_tab(name) || ["style.css", "theme.js"].contains(&name)),
     ("a figure before it is seen", 15_000, |name| name == "quorum-scope.js"),
     ("a running Raft figure", 285_000, runs_a_figure),
     ("the rest of a figure", 495_000, |name| name == "quorum-scope.rest.wasm"),
@@ -25,7 +26,11 @@ const BUDGETS: [(&str, u64, Files); 7] = [
 /// A new file counts here unless it belongs to something else.
 fn opens_the_page(name: &str) -> bool {
     let others = [crate::page::TRACES, "quorum-scope.", "embed.", "snippet", "map"];
-    !others.iter().any(|other| name.starts_with(other)) && !shows_a_story(name)
+    !others.iter().any(|other| name.starts_with(other)) && !shows_a_story(name) && !is_of_a_tab(name)
+}
+
+fn is_of_a_tab(name: &str) -> bool {
+    name.starts_with("tab") || name.starts_with(crate::page::TAB)
 }
 
 fn shows_a_story(name: &str) -> bool {

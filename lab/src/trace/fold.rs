@@ -39,7 +39,10 @@ impl View {
                 self.protocol.clone_from(&began.protocol);
                 self.name.clone_from(&began.name);
                 self.voters = began.voters.iter().take(MAX_NAMED).copied().collect();
-                self.nodes.extend(began.nodes.iter().take(MAX_NAMED).map(|node| (*node, NodeView::default())));
+                // A live stream names its nodes again when a tab comes or goes.
+                let mut known = core::mem::take(&mut self.nodes);
+                let kept = |node: &NodeId| (*node, known.remove(node).unwrap_or_default());
+                self.nodes.extend(began.nodes.iter().take(MAX_NAMED).map(kept));
                 for client in began.clients.iter().take(MAX_NAMED) {
                     self.clients.entry(*client).or_default();
                 }

@@ -2,3 +2,4 @@
 
 pub(crate) mod link;
 pub mod peers;
+pub(crate) mod socket;

@@ -3,7 +3,8 @@
 //! One turn takes all events that are ready and passes them to the executor. Then it starts writes, publishes records,
 //! sends messages and answers clients. So a busy node handles many requests with one write and one message a peer.
 //!
-//! `requests` handles the node's own clients, `packet` its direct links, and `relay` the relay.
+//! `requests` handles the node's own clients, `packet` its direct links, `relay` the relay, and `tabs`
+//! browser tabs.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
@@ -59,6 +60,7 @@ pub(super) struct EventLoop<P: Native> {
     pub(super) replica: Option<super::replica::Replica>,
     pub(super) relay: Option<Link>,
     pub(super) peers: Option<Peers>,
+    pub(super) tabs: Option<super::tabs::Tabs>,
     pub(super) writer: Writer<P::Hard>,
     pub(super) disk: Disk,
     pub(super) rooms: Rooms,
@@ -145,7 +147,8 @@ impl<P: Native> EventLoop<P> {
                     Some(control) => self.on_control(control),
                     None => return,
                 },
-                Some(event) = recv(self.relay.as_mut().map(|relay| &mut relay.events)) => self.on_link(event),
+                Some(event) = recv(self.relay.as_mut().map(|relay| &mut relay.socket.events)) => self.on_link(event),
+                Some(frame) = recv(self.tabs.as_mut().map(|tabs| &mut tabs.socket.events)) => self.on_tab_frame(frame),
                 Some(made) = snapshots.recv(), if runs => self.on_made(made),
                 () = &mut timer, if runs => armed = Mono(u64::MAX),
             }
@@ -259,6 +262,7 @@ impl<P: Native> EventLoop<P> {
             });
         }
         self.publish();
+        self.send_to_tabs();
         self.send_messages();
         self.sign_for_peers();
         self.monitor.look(now, self.executor.status());

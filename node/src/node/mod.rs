@@ -41,6 +41,7 @@ mod requests;
 pub(crate) mod room;
 pub(crate) mod settings;
 pub(crate) mod signatures;
+pub(crate) mod tabs;
 pub(crate) mod tracker;
 
 pub use error::{DaemonError, StartError};
@@ -80,6 +81,8 @@ pub(crate) struct Extras {
     /// `Some` under a Byzantine protocol.
     pub(crate) keys: Option<(Keys, replica::Replica)>,
     pub(crate) tracing: Option<Tracing>,
+    /// `Some` if the node takes browser tabs.
+    pub(crate) tabs: Option<tabs::Tabs>,
     /// The first voters, as the settings name them.
     pub(crate) voters: Vec<NodeId>,
     /// The longest election timeout.
@@ -126,8 +129,17 @@ impl Node {
     /// As for [`Self::start`].
     pub fn start_with(
         settings: NodeSettings,
+        store: impl Store<HardState>,
+        hooks: impl Hooks,
+    ) -> Result<Self, StartError> {
+        Self::start_with_tabs(settings, store, hooks, None)
+    }
+
+    pub(crate) fn start_with_tabs(
+        settings: NodeSettings,
         mut store: impl Store<HardState>,
         hooks: impl Hooks,
+        tabs: Option<tabs::Tabs>,
     ) -> Result<Self, StartError> {
         settings.config.validate()?;
         let image = store.open()?;
@@ -138,6 +150,7 @@ impl Node {
             peers: None,
             keys: None,
             tracing: None,
+            tabs,
             voters,
             patience,
             log_limit: None,
@@ -153,7 +166,7 @@ impl Node {
         extras: Extras,
     ) -> Result<Self, StartError> {
         let NodeSettings { node, cluster, config, relay, seed, clock } = settings;
-        let Extras { mut hooks, peers, keys, tracing, voters, patience, log_limit } = extras;
+        let Extras { mut hooks, peers, keys, tracing, tabs, voters, patience, log_limit } = extras;
         image.belongs_to(cluster, node).map_err(StoreError::from)?;
         let (keys, replica) = keys.unzip();
         let (signer, verifier) = keys.map(|keys| ((cluster, keys.own), keys.members as _)).unzip();
@@ -182,6 +195,7 @@ impl Node {
             replica,
             relay: relay.map(|address| Link::keep(address, seed)),
             peers,
+            tabs,
             writer,
             disk,
             rooms: room::Rooms::new(node),

@@ -109,6 +109,9 @@ impl<P: Native> EventLoop<P> {
     /// Publishes the records. If too many wait for a connection, the node stops recording until it has one.
     pub(super) fn publish(&mut self) {
         let Some(relay) = &mut self.relay else { return };
+        if let Some(tabs) = &mut self.tabs {
+            tabs.member.hide_learners(&mut self.executor.recorder().records);
+        }
         let at = self.executor.global_time();
         if !relay.publish(&mut self.executor.recorder().records, at) {
             self.executor.set_watched(false);

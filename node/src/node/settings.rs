@@ -13,12 +13,14 @@ use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft};
 use quorumscope_core::replica::pool::Limits;
 use quorumscope_core::types::Span;
 use quorumscope_core::wire::{self, Hello};
+use quorumscope_live::trust::{Key, Room};
 use tokio::net::{TcpListener, TcpSocket};
 
 use super::DaemonError;
 use crate::net::link::Address;
 use crate::node::STATE_QUOTA_BYTES;
 use crate::node::signatures::{Keys, OwnKey};
+use crate::node::tabs::Tabs;
 use crate::setup::config::{NodeConfig, ProtocolKind, Role};
 use crate::storage::disk::{DiskSettings, Identity};
 
@@ -52,7 +54,7 @@ fn bounded(number: u64) -> u32 {
 }
 
 /// The profile's settings, with the configuration's timeouts.
-fn timed(config: &NodeConfig) -> raft::Config<AllOn> {
+pub(crate) fn timed(config: &NodeConfig) -> raft::Config<AllOn> {
     let mut raft = raft::Config::of(config.consensus.profile, config.cluster.with_role(Role::Voter), AllOn);
     if let Some(shortest) = config.consensus.election_timeout.map(span) {
         raft.election_timeout = (shortest, Span(shortest.0.saturating_mul(2)));
@@ -203,6 +205,13 @@ pub(crate) fn relay(config: &NodeConfig) -> Result<Option<Address>, DaemonError>
     let hello =
         Hello { role: wire::Role::Node(config.node.id), room: ROOM.into(), token, cluster: Some(config.cluster.id) };
     Ok(Some(Address { url: url.clone(), hello }))
+}
+
+/// The node's way to browser tabs, if its configuration names their host.
+pub(crate) fn tabs(config: &NodeConfig) -> Result<Option<Tabs>, DaemonError> {
+    let (Some(host), Some(relay)) = (&config.relay.tabs_host, relay(config)?) else { return Ok(None) };
+    let url = config.relay.tabs_url.as_ref().unwrap_or(&relay.url);
+    Ok(Some(Tabs::connect(url, Room::new(&relay.hello.token, host), Key::new(config.secret()))?))
 }
 
 /// Binds the API's address. The default backlog is too short for a thousand clients that connect at once.

@@ -17,6 +17,16 @@ pub fn random_seed() -> Result<u64, NoEntropy> {
     Ok(u64::from_le_bytes(bytes))
 }
 
+/// 256 random bits.
+///
+/// # Errors
+/// The operating system has no randomness to give.
+pub fn random_secret() -> Result<[u8; 32], NoEntropy> {
+    let mut bytes = [0; 32];
+    getrandom::fill(&mut bytes).map_err(NoEntropy)?;
+    Ok(bytes)
+}
+
 /// A URL-safe secret of 128 bits.
 ///
 /// # Errors

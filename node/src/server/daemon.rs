@@ -119,6 +119,7 @@ impl Daemon {
                 (keys, replica)
             }),
             tracing: config.telemetry.otlp_endpoint.is_some().then_some((spans, one_in)),
+            tabs: settings::tabs(&config)?,
             voters: config.cluster.with_role(Role::Voter),
             patience: settings::patience(&config),
             log_limit: settings::log_limit(&config),

@@ -5,7 +5,7 @@
 //!
 //! It records crashes, cut links and client operations under `NodeId(0)`.
 //!
-//! Read `commands` next, then `records` and `stores`.
+//! Read `commands` next, then `records` and `stores`. `tabs` adds browser tabs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -14,22 +14,25 @@ use quorumscope_core::executor::Report;
 use quorumscope_core::protocols::raft::{AllOn, Config, ConfigError};
 use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
 use quorumscope_core::types::{ClientId, Mono, NodeId, RecordId, Span};
-use quorumscope_core::wire::{Ability, Cluster, Frame, Hello, Question, Records, Request, Role, StoreKind};
+use quorumscope_core::wire::{Ability, Answer, Cluster, Frame, Hello, Question, Records, Request, Role, StoreKind};
+use quorumscope_live::client::{Act, Client, RequestKind};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
 use crate::net::link::{Address, Link, LinkEvent};
+use crate::node::hooks::NoHooks;
 use crate::node::{Node, NodeSettings, StartError};
 use crate::os::clock::{Clock, unix_now_us};
 use crate::os::entropy::{NoEntropy, random_seed};
+use crate::setup::config::NodeConfig;
 
-mod client;
 mod commands;
 mod records;
 mod stores;
+mod tabs;
 
-use client::{Act, Client, RequestKind};
 use commands::Progress;
+pub use tabs::{Presenter, TabSettings, Tabs, qr_code};
 
 /// The client that people propose by.
 const CLIENT: ClientId = ClientId(1);
@@ -94,9 +97,39 @@ impl Host {
     /// # Errors
     /// The settings make no sense, a store cannot be used, or there is no randomness.
     pub fn start(settings: HostSettings) -> Result<Self, HostError> {
-        settings.config.validate()?;
+        Self::run(Owner::new(settings)?)
+    }
+
+    /// Like [`Self::start`], and admits browser tabs.
+    ///
+    /// # Errors
+    /// As for [`Self::start`].
+    pub fn start_with(settings: HostSettings, tabs: Tabs) -> Result<(Self, Presenter), HostError> {
         let mut owner = Owner::new(settings)?;
-        for node in owner.cluster.nodes.clone() {
+        let presenter = owner.open_to(tabs, None)?;
+        Ok((Self::run(owner)?, presenter))
+    }
+
+    /// Admits browser tabs to a cluster of daemons, and starts no node. `cluster` is what the relay's room watches. Of
+    /// `settings` only the relay's address and the host's token count.
+    ///
+    /// # Errors
+    /// The host's file cannot be written, or there is no randomness.
+    pub fn beside_daemons(
+        settings: HostSettings,
+        tabs: Tabs,
+        daemon: &NodeConfig,
+        cluster: Cluster,
+    ) -> Result<(Self, Presenter), HostError> {
+        let config = crate::node::settings::timed(daemon);
+        let mut owner = Owner::of(HostSettings { config, ..settings }, cluster, Vec::new())?;
+        let keys = daemon.cluster.members.iter().map(|member| (member.id, member.key));
+        let presenter = owner.open_to(tabs, Some(keys.collect()))?;
+        Ok((Self::run(owner)?, presenter))
+    }
+
+    fn run(mut owner: Owner) -> Result<Self, HostError> {
+        for node in owner.nodes.keys().copied().collect::<Vec<_>>() {
             owner.start(node)?;
         }
         let (questions, asked) = mpsc::channel(16);
@@ -149,65 +182,72 @@ struct Owner {
     last_cut: Option<RecordId>,
     sequence: u64,
     unpublished: Vec<Record>,
+    tabs: Option<tabs::Hosted>,
 }
 
 impl Owner {
     fn new(settings: HostSettings) -> Result<Self, HostError> {
-        let epoch_unix_us = unix_now_us();
+        settings.config.validate()?;
         let voters = settings.config.voters.clone();
         let after = voters.last().map_or(0, |last| last.0);
         let spares = (1..=settings.spares).map(|number| NodeId(after.saturating_add(number)));
         let nodes: Vec<NodeId> = voters.iter().copied().chain(spares).collect();
         let (id, stores) = stores::prepare(settings.data.as_deref(), &nodes, &voters)?;
-        let hello = Hello {
-            role: Role::Host,
-            room: settings.room.clone(),
-            token: settings.host_token.clone(),
-            cluster: Some(id),
+        let cluster = Cluster {
+            id,
+            name: settings.name.clone(),
+            protocol: "raft".into(),
+            nodes,
+            voters,
+            clients: vec![CLIENT],
+            epoch_unix_us: unix_now_us(),
+            abilities: vec![
+                Ability::Propose,
+                Ability::Crash,
+                Ability::Pause,
+                Ability::Timeout,
+                Ability::Links,
+                Ability::Snapshot,
+                Ability::Transfer,
+                Ability::Members,
+                Ability::Read,
+            ],
+            store: if settings.data.is_some() { StoreKind::Disk } else { StoreKind::Memory },
         };
+        Self::of(settings, cluster, stores)
+    }
+
+    fn of(settings: HostSettings, cluster: Cluster, stores: Vec<stores::Kept>) -> Result<Self, HostError> {
+        // It names no cluster, because a new round replaces that.
+        let (room, token) = (settings.room.clone(), settings.host_token.clone());
+        let hello = Hello { role: Role::Host, room, token, cluster: None };
         let owned = stores.into_iter().map(|store| Owned { store, state: Lifecycle::Down });
         Ok(Self {
-            clock: Clock::since_epoch(epoch_unix_us),
+            clock: Clock::since_epoch(cluster.epoch_unix_us),
             link: Link::keep(Address { url: settings.url.clone(), hello }, random_seed()?),
-            nodes: nodes.iter().copied().zip(owned).collect(),
-            client: Client::new(CLIENT, nodes.clone()),
+            nodes: cluster.nodes.iter().copied().zip(owned).collect(),
+            client: Client::new(CLIENT, cluster.nodes.clone()),
             cut: BTreeSet::new(),
             last_cut: None,
             sequence: 0,
             unpublished: Vec::new(),
-            cluster: Cluster {
-                id,
-                name: settings.name.clone(),
-                protocol: "raft".into(),
-                nodes,
-                voters,
-                clients: vec![CLIENT],
-                epoch_unix_us,
-                abilities: vec![
-                    Ability::Propose,
-                    Ability::Crash,
-                    Ability::Pause,
-                    Ability::Timeout,
-                    Ability::Links,
-                    Ability::Snapshot,
-                    Ability::Transfer,
-                    Ability::Members,
-                    Ability::Read,
-                ],
-                store: if settings.data.is_some() { StoreKind::Disk } else { StoreKind::Memory },
-            },
+            tabs: None,
+            cluster,
             settings,
         })
     }
 
     async fn run(mut self, mut asked: mpsc::Receiver<(NodeId, oneshot::Sender<Option<Report>>)>) {
         loop {
+            self.flush_tabs();
+            self.publish();
             let wake = self.next_deadline().map(|deadline| self.clock.until(deadline));
             tokio::select! {
-                event = self.link.events.recv() => match event {
+                event = self.link.socket.events.recv() => match event {
                     Some(event) => self.on_link(event).await,
                     None => break,
                 },
+                event = tabs::next(self.tabs.as_mut()) => self.on_tabs(event).await,
                 question = asked.recv() => {
                     let Some((node, answer)) = question else { break };
                     let report = match self.nodes.get(&node).map(|owned| &owned.state) {
@@ -219,8 +259,11 @@ impl Owner {
                 },
                 () = async { tokio::time::sleep(wake.unwrap_or_default()).await }, if wake.is_some() => self.on_wake(),
             }
-            self.publish();
         }
+        self.kill_all().await;
+    }
+
+    async fn kill_all(&mut self) {
         for Owned { store, state } in std::mem::take(&mut self.nodes).into_values() {
             store.release();
             if let Lifecycle::Running { node, .. } = state {
@@ -253,7 +296,7 @@ impl Owner {
             LinkEvent::Up => {
                 self.link.up = true;
                 self.link.send(&Frame::Cluster(self.cluster.clone()));
-                self.link.send(&Frame::Links { cut: self.cut.iter().copied().collect() });
+                self.link.send(&Frame::Links { cut: self.shown_cuts() });
                 if std::mem::take(&mut self.link.lost) {
                     self.record(None, None, Body::Gap { missing: None });
                     self.record_state();
@@ -271,11 +314,7 @@ impl Owner {
                 Ok(Progress::Later) => {}
                 Err(problem) => self.done(number, Some(problem)),
             },
-            Frame::Answer(answer) => {
-                let first = self.record(None, Some(answer.id), Body::Delivered { message: answer.id });
-                let acts = self.client.on_answer(self.clock.now().mono, answer.number, answer.outcome);
-                self.act(Some(first), acts);
-            }
+            Frame::Answer(answer) => self.on_answer(answer),
             Frame::Returned { message, reason } => {
                 self.record(None, Some(message), Body::Dropped { message, reason });
             }
@@ -301,6 +340,12 @@ impl Owner {
         }
     }
 
+    fn on_answer(&mut self, answer: Answer) {
+        let first = self.record(None, Some(answer.id), Body::Delivered { message: answer.id });
+        let acts = self.client.on_answer(self.clock.now().mono, answer.number, answer.outcome);
+        self.act(Some(first), acts);
+    }
+
     /// Does what the client wants done.
     fn act(&mut self, cause: Option<RecordId>, acts: Vec<Act>) {
         for act in acts {
@@ -315,16 +360,22 @@ impl Owner {
                     self.record(None, Some(id), Body::Departed { message: id, arrives: None, duplicate: false });
                     // The record goes first: a node's answer must not be in the stream before the question.
                     self.publish();
-                    let frame = match request {
-                        RequestKind::Propose(proposal) => Frame::Request(Request { to, id, proposal }),
-                        RequestKind::Read(request) => Frame::Read(Question { to, id, request }),
+                    let is_cut = self.cut.contains(&(Endpoint::Client(client), Endpoint::Node(to)));
+                    let sent = match (self.host_of(to), request) {
+                        (Some(host), request) => !is_cut && host.ask(to, id, request),
+                        (None, RequestKind::Propose(proposal)) => {
+                            self.link.send(&Frame::Request(Request { to, id, proposal }))
+                        }
+                        (None, RequestKind::Read(request)) => {
+                            self.link.send(&Frame::Read(Question { to, id, request }))
+                        }
                     };
-                    if !self.link.send(&frame) {
-                        let reason = DropReason::ReceiverDown;
+                    if !sent {
+                        let reason = if is_cut { DropReason::Cut } else { DropReason::ReceiverDown };
                         self.record(None, Some(id), Body::Dropped { message: id, reason });
                     }
                 }
-                Act::Tell { number, verdict, result } => {
+                Act::Tell { number, verdict, result, .. } => {
                     self.record(None, cause, Body::Told { client: CLIENT, number, verdict, result });
                 }
             }
@@ -358,9 +409,10 @@ impl Owner {
             seed: random_seed()?,
             clock: self.clock,
         };
+        let tabs = self.tabs.as_ref().map(|tabs| tabs.connect(node)).transpose()?;
         if let Some(owned) = self.nodes.get_mut(&node) {
             let store = owned.store.open().map_err(StartError::from);
-            let started = store.and_then(|store| Node::start(settings, store));
+            let started = store.and_then(|store| Node::start_with_tabs(settings, store, NoHooks, tabs));
             let started = started.map_err(|error| HostError::Node(node, error))?;
             owned.state = Lifecycle::Running { node: started, paused: false };
         }

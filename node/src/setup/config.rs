@@ -276,6 +276,10 @@ pub struct Relay {
     pub url: Option<String>,
     /// The file that holds the relay's token.
     pub token_file: Option<PathBuf>,
+    /// The public key of a host of browser tabs. Without it the node takes no tabs.
+    pub tabs_host: Option<PublicKey>,
+    /// The relay of those tabs, if it is not that of `url`.
+    pub tabs_url: Option<String>,
 }
 
 /// The contents of `client.toml`. All paths are resolved against the file's folder.

@@ -12,7 +12,7 @@ use quorumscope_core::types::NodeId;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 pub use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
-use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use tokio_rustls::rustls::server::danger::ClientCertVerifier;
 use tokio_rustls::rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
 use tokio_rustls::rustls::version::TLS13;
@@ -48,6 +48,22 @@ pub fn api_acceptor(config: &NodeConfig) -> Result<Option<TlsAcceptor>, TlsError
     let mut server = server.map_err(|error| unfit(config, &error))?;
     server.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(Some(Arc::new(server).into()))
+}
+
+/// An acceptor for any certificate chain and its key, both in PEM.
+///
+/// # Errors
+/// A file is unreadable, or the key is not that of the certificate.
+pub fn acceptor(chain: &Path, key: &Path) -> Result<TlsAcceptor, TlsError> {
+    let error = |problem: String| TlsError { path: key.to_owned(), problem };
+    let text = std::fs::read(key).map_err(|reason| error(reason.to_string()))?;
+    // The parser's error may quote the key.
+    let key = PrivateKeyDer::from_pem_slice(&text)
+        .map_err(|_| error("this file holds no PEM key; name the certificate's key".into()))?;
+    let server = server().with_no_client_auth().with_single_cert(certificates(chain)?, key);
+    let mut server = server.map_err(|reason| error(format!("{reason}; name the key of {}", chain.display())))?;
+    server.alpn_protocols = vec![b"http/1.1".to_vec()];
+    Ok(Arc::new(server).into())
 }
 
 /// The connector for REST clients. It trusts only the authority in the file `ca`.

@@ -39,7 +39,7 @@ impl App {
             <Stage view={cursor.view.clone()} recent={cursor.recent.clone()} insight={run.insight.clone()}
                 space={self.room().space(self.ring_size, details)} {details} weakened={scenario.parsed().is_some_and(is_weakened)}
                 time={cursor.time} linger={run.linger()} pace={run.pace} selection={run.selection} tool={run.tool.clone()}
-                offers={run.offered()} history={(run.can_undo(), run.can_redo())} on={on.clone()} />
+                offers={run.offered()} names={self.names.clone()} history={(run.can_undo(), run.can_redo())} on={on.clone()} />
         }
     }
 

@@ -12,6 +12,7 @@ use crate::model::cursor::instant;
 use crate::model::selection::Views;
 use crate::parts::part::part;
 use crate::parts::{bar, help};
+use crate::shared::Shared;
 use crate::words::regions;
 
 impl App {
@@ -67,6 +68,13 @@ impl App {
 
     /// Carries out the command of a key, or of a button of the shell.
     pub(super) fn obey(&mut self, context: &Context<Self>, name: &str, value: &str) {
+        // `static/room.js` sends a line for each tab: its id, a space, and its name.
+        if name == "names" {
+            let named = value.lines().filter_map(|line| line.split_once(' ')).filter(|(_, name)| !name.is_empty());
+            let names = named.filter_map(|(node, name)| Some((node.parse().ok()?, name.into())));
+            self.names = Shared::new(names.filter(|_| !self.model.offers.past).collect());
+            return;
+        }
         match keys::command(name, value, &self.model) {
             Some(Command::Do(action)) => self.act(context, action),
             Some(Command::Focus(selector, sheet)) => {

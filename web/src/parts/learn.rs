@@ -53,7 +53,7 @@ pub fn page(props: &PageProps) -> Html {
         Phase::Answered(_) => "answered",
     };
     html! {
-        <div class="page" data-testid="page" data-lesson={lesson.id()} data-page={page.to_string()} data-phase={state}>
+        <div class="page" data-testid="page" data-lesson={lesson.id()} data-page={page.to_string()} data-link={lessons::link::make(lesson, *page)} data-phase={state}>
             <div class="place">
                 <p>{ words::place(lesson.number, page + 1, lesson.slides.len()) }</p>
                 <button class="plain" id="all-lessons" data-testid="all-lessons" onclick={send(Learn::List(true))}>{ words::LESSONS }</button>

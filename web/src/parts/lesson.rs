@@ -41,6 +41,8 @@ pub fn lesson(props: &Props) -> Html {
             <>
                 <h2>{ words::LIVE }</h2><h3>{ &props.name }</h3>
                 <p>{ explained(words::LIVE_TEXT) }</p><p class="note">{ bar::LIVE_NOTE }</p>
+                // `static/room.js` fills it.
+                <tab-room />
                 { tries(&words::LIVE_TRIES, &props.on) }
             </>
         };

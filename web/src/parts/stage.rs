@@ -54,6 +54,8 @@ pub struct Props {
     pub details: Details,
     /// Whether the run's quorums are one vote too small.
     pub weakened: bool,
+    /// The chosen names of tabs.
+    pub names: Shared<Vec<(NodeId, String)>>,
     /// The cursor's time.
     pub time: Micros,
     /// How long a mark lingers.
@@ -78,9 +80,10 @@ const WORDY: f64 = 720.0;
 /// The ring with everything on it.
 #[component]
 pub fn Stage(props: &Props) -> Html {
-    let Props { view, space, details, weakened, selection, tool, offers, .. } = props;
+    let Props { view, space, details, weakened, names, selection, tool, offers, .. } = props;
     let (lasso, glide, redraw) = (use_state(Vec::<Point>::new), use_mut_ref(Glide::default), use_force_update());
-    let wanted = Wanted { view: view.clone(), space: *space, details: *details, weakened: *weakened };
+    let wanted =
+        Wanted { view: view.clone(), space: *space, details: *details, weakened: *weakened, names: names.clone() };
     let cluster = glide.borrow_mut().cluster(wanted, props.pace, js::now_ms());
     let waiting = use_mut_ref(bool::default);
     if glide.borrow().is_moving() && !waiting.replace(true) {

@@ -3,6 +3,7 @@
 //! Where the nodes rest is a function of the view. When the sides of a partition change, the nodes glide there in real
 //! time, so that it looks the same in playback, after a step, after an action by hand and on a live cluster.
 
+use quorumscope_core::types::NodeId;
 use quorumscope_figure::draw::cluster::{Cluster, Details};
 use quorumscope_lab::view::View;
 
@@ -21,6 +22,8 @@ pub struct Wanted {
     pub details: Details,
     /// Whether quorums are one vote too small.
     pub weakened: bool,
+    /// The chosen names of tabs.
+    pub names: Shared<Vec<(NodeId, String)>>,
 }
 
 /// What the last render has computed.
@@ -56,7 +59,8 @@ impl Glide {
             Some((earlier, since)) => goal.coming_from(earlier, (now - since) / GLIDE_MS),
             None => goal.clone(),
         };
-        let cluster = Shared::new(Cluster::new(&wanted.view, layout, wanted.details, wanted.weakened));
+        let cluster =
+            Shared::new(Cluster::with_names(&wanted.view, layout, wanted.details, wanted.weakened, &wanted.names));
         (self.shown, self.goal) = (Some((wanted, cluster.clone())), Some((cast, goal)));
         cluster
     }
@@ -71,7 +75,6 @@ impl Glide {
 #[cfg(test)]
 mod tests {
     use quorumscope_core::record::Endpoint;
-    use quorumscope_core::types::NodeId;
     use quorumscope_lab::view::NodeView;
 
     use super::*;
@@ -83,7 +86,13 @@ mod tests {
             view.nodes.insert(node, NodeView::default());
             view.cut.extend(cut.then_some((Endpoint::Node(node), Endpoint::Node(other))));
         }
-        Wanted { view: Shared::new(view), space: Size::default().into(), details: Details::default(), weakened: false }
+        Wanted {
+            view: Shared::new(view),
+            space: Size::default().into(),
+            details: Details::default(),
+            weakened: false,
+            names: Shared::default(),
+        }
     }
 
     #[test]

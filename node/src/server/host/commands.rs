@@ -18,6 +18,9 @@ use super::{CLIENT, GONE_WITHIN, Lifecycle, Owned, Owner};
 
 impl Owner {
     pub(super) async fn carry_out(&mut self, order: u64, command: Command) -> Result<Progress, Problem> {
+        if let Some(done) = self.carry_out_on_tab(&command) {
+            return done.map(|()| Progress::Done);
+        }
         match command {
             Command::Propose { to, operation } => self.propose(to, &operation)?,
             Command::Crash(node) => return self.crash(node, order).await,
@@ -57,7 +60,7 @@ impl Owner {
             return Err(Code::Malformed.with("the operation cannot be read: encode it as a set, get or delete"));
         };
         self.may_ask(to)?;
-        let acts = self.client.wish(self.clock.now().mono, to, operation);
+        let acts = self.client.wish(self.clock.now().mono, to, operation, 0);
         self.act(None, acts);
         Ok(())
     }
@@ -67,7 +70,7 @@ impl Owner {
             return Err(Code::Malformed.with("the question cannot be read: encode it as a get"));
         };
         self.may_ask(to)?;
-        let act = self.client.read(self.clock.now().mono, to, &key, how);
+        let act = self.client.read(self.clock.now().mono, to, &key, how, 0);
         self.act(None, vec![act]);
         Ok(())
     }
@@ -172,7 +175,7 @@ impl Owner {
 
     fn known(&self, end: Endpoint) -> Result<(), Problem> {
         let known = match end {
-            Endpoint::Node(node) => self.nodes.contains_key(&node),
+            Endpoint::Node(node) => self.cluster.nodes.contains(&node),
             Endpoint::Client(client) => client == CLIENT,
         };
         if known { Ok(()) } else { Err(Code::UnknownNode.with(format!("there is no {end} in this cluster"))) }
@@ -183,15 +186,18 @@ impl Owner {
         for node in groups.iter().flatten() {
             self.known(Endpoint::Node(*node))?;
         }
+        self.cut_into(groups, &self.cluster.nodes.clone());
+        Ok(())
+    }
+
+    pub(super) fn cut_into(&mut self, groups: &[Vec<NodeId>], nodes: &[NodeId]) {
         let group = |node: &NodeId| groups.iter().position(|group| group.contains(node));
-        let nodes = &self.cluster.nodes;
         let pairs = nodes.iter().flat_map(|a| nodes.iter().map(move |b| (a, b)));
         self.cut = pairs
             .filter(|(a, b)| group(a) != group(b))
             .map(|(a, b)| (Endpoint::Node(*a), Endpoint::Node(*b)))
             .collect();
         self.record_cuts();
-        Ok(())
     }
 }
 

@@ -3,7 +3,7 @@
 //! They cover crashes, cut links, client operations and the state of crashed nodes. The host sends a record before the
 //! frames that it causes. It buffers a bounded number while disconnected.
 
-use quorumscope_core::record::{Body, NodeState, NodeStatus, Record};
+use quorumscope_core::record::{Body, Endpoint, NodeState, NodeStatus, Record};
 use quorumscope_core::types::{NodeId, RecordId};
 use quorumscope_core::wire::{Frame, Problem};
 
@@ -11,18 +11,26 @@ use super::{Lifecycle, Owner};
 
 impl Owner {
     pub(super) fn record_cuts(&mut self) {
-        let cut: Vec<_> = self.cut.iter().copied().collect();
+        self.cut_tabs();
+        let cut = self.shown_cuts();
         self.last_cut = Some(self.record(None, None, Body::LinksCut { cut: cut.clone() }));
         self.publish();
         self.link.send(&Frame::Links { cut });
+    }
+
+    /// The cut links without those of the tabs that the live view does not draw.
+    pub(super) fn shown_cuts(&self) -> Vec<(Endpoint, Endpoint)> {
+        let is_shown = |end: &Endpoint| !matches!(end, Endpoint::Node(node) if !self.cluster.nodes.contains(node));
+        self.cut.iter().filter(|(from, to)| is_shown(from) && is_shown(to)).copied().collect()
     }
 
     /// What the host knows and no node says.
     pub(super) fn record_state(&mut self) {
         // The cause tells readers that the links changed earlier, and not now.
         if self.last_cut.is_some() {
-            self.record(None, self.last_cut, Body::LinksCut { cut: self.cut.iter().copied().collect() });
+            self.record(None, self.last_cut, Body::LinksCut { cut: self.shown_cuts() });
         }
+        self.resync_tabs();
         for node in self.cluster.nodes.clone() {
             if let Some(Lifecycle::Down) = self.nodes.get(&node).map(|owned| &owned.state) {
                 self.record_down(node, None);

@@ -26,6 +26,15 @@ pub(super) fn all(config: &NodeConfig) -> Result<(), Mistake> {
     regions(config)?;
     numbers(config)?;
     super::ignored::first(config).map_or(Ok(()), Err)?;
+    let (relay, is_url) = (&config.relay, |url: &String| url.starts_with("ws://") || url.starts_with("wss://"));
+    let has_relay = relay.tabs_host.is_none() || relay.url.is_some();
+    require(has_relay, "tabs_host", "tabs come through a relay; also set url and token_file in [relay]")?;
+    require(
+        relay.tabs_url.is_none() || relay.tabs_host.is_some(),
+        "tabs_url",
+        "tabs_url needs tabs_host; set that too",
+    )?;
+    require(relay.tabs_url.iter().all(is_url), "tabs_url", "tabs_url must begin with ws:// or wss://")?;
     let paired = config.relay.url.is_some() == config.relay.token_file.is_some();
     require(paired, "relay", "[relay] needs both url and token_file; set both or neither")
 }

@@ -4,6 +4,14 @@
 
 use super::{NodeConfig, ProtocolKind, Role};
 
+impl NodeConfig {
+    /// Whether the node runs one Raft group. Only such a node takes browser tabs.
+    #[must_use]
+    pub fn is_plain_raft(&self) -> bool {
+        self.cluster.protocol == ProtocolKind::Raft && self.cluster.shards.is_none() && self.cluster.agents.is_none()
+    }
+}
+
 /// The first such key, and the text of its error.
 pub(super) fn first(config: &NodeConfig) -> Option<(String, String)> {
     let NodeConfig { cluster, node, consensus, telemetry, relay, .. } = config;
@@ -25,6 +33,11 @@ pub(super) fn first(config: &NodeConfig) -> Option<(String, String)> {
     let all = [
         ("relay.url", has_groups && relay.url.is_some(), "does not report to a relay"),
         ("relay.token_file", has_groups && relay.token_file.is_some(), "does not report to a relay"),
+        (
+            "relay.tabs_host",
+            relay.tabs_host.is_some() && !config.is_plain_raft(),
+            "takes no tabs, which run one Raft group",
+        ),
         ("federation.security.signers", has_groups && signs, "takes tokens and no signed proposals"),
         ("telemetry.sample_one_in", has_groups && samples, "exports metrics and no spans"),
         (

@@ -116,6 +116,18 @@ impl Cluster {
     /// Finds room for the words of a view. `weakened` says that its quorums are one vote too small.
     #[must_use]
     pub fn new(view: &View, layout: Layout, details: Details, weakened: bool) -> Self {
+        Self::with_names(view, layout, details, weakened, &[])
+    }
+
+    /// The same with the names that people have chosen for their nodes.
+    #[must_use]
+    pub fn with_names(
+        view: &View,
+        layout: Layout,
+        details: Details,
+        weakened: bool,
+        names: &[(NodeId, String)],
+    ) -> Self {
         let (shapes, mut floor) = (ring::nodes(view, &layout), Floor::default());
         for (shape, goal) in shapes.iter().filter_map(|shape| Some((shape, layout.goal(shape.id)?))) {
             floor.discs.extend(node::discs(shape, layout.radius).map(|(at, radius)| (goal.moved(at.x, at.y), radius)));
@@ -126,7 +138,10 @@ impl Cluster {
         floor.boxes.extend(layout.sides.iter().map(caption));
         let worded = |notes: bool| {
             let mut floor = floor.clone();
-            let words = |shape| labels::of_node(view, shape, &layout, (details, notes), &mut floor);
+            let name = |node| names.iter().find(|(named, _)| *named == node).map(|(_, name)| name.as_str());
+            let words = |shape: &NodeShape| {
+                labels::of_node(view, (shape, name(shape.id)), &layout, (details, notes), &mut floor)
+            };
             let words: Vec<Vec<Shape>> = shapes.iter().map(words).collect();
             (words, floor)
         };

@@ -32,12 +32,18 @@ struct Line {
 /// The words of a node, relative to its centre. They take their room from the floor.
 pub(super) fn of_node(
     view: &View,
-    shape: &NodeShape,
+    (shape, name): (&NodeShape, Option<&str>),
     layout: &Layout,
     (details, notes): (Details, bool),
     floor: &mut Floor,
 ) -> Vec<Shape> {
     let mut lines = lines(view, shape, layout.space.letters, details);
+    let named = |name: &str| Line {
+        text: name.into(),
+        font: font(INK, layout.space.letters * 1.3).bold(),
+        class: "role chosen",
+    };
+    lines.splice(..0, name.map(named));
     lines.retain(|line| notes || line.class != "role note");
     let Some(at) = layout.goal(shape.id).filter(|_| !lines.is_empty()) else { return Vec::new() };
     let (within, middle) = layout.home(shape.id);

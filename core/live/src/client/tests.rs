@@ -32,7 +32,7 @@ fn asked(acts: &[Act]) -> Vec<(NodeId, u64, u32)> {
 
 fn with_session() -> Client {
     let mut client = client();
-    assert_eq!(asked(&client.wish(Mono(0), None, set("1"))), [(N1, 1, 1)]);
+    assert_eq!(asked(&client.wish(Mono(0), None, set("1"), 7)), [(N1, 1, 1)]);
     let acts = client.on_answer(Mono(1), RequestNumber(1), applied(&SessionAnswer::Opened(LogIndex(2))));
     assert_eq!(asked(&acts), [(N1, 2, 1)], "what waited for the session is asked now");
     client
@@ -66,10 +66,12 @@ fn an_answer_is_told_once_and_the_next_request_goes_to_who_gave_it() {
     client.on_wake(Mono(5) + PAUSE);
     let answer = applied(&SessionAnswer::Result(Answer::Value(None).encode()));
     let told = client.on_answer(Mono(9), RequestNumber(2), answer.clone());
-    let expected = Act::Tell { number: RequestNumber(2), verdict: Verdict::Ok, result: "nothing".into() };
+    let (tag, value) = (Some(7), Some(Answer::Value(None)));
+    let expected =
+        Act::Tell { number: RequestNumber(2), tag, answer: value, verdict: Verdict::Ok, result: "nothing".into() };
     assert_eq!(told, [expected]);
     assert_eq!(client.on_answer(Mono(9), RequestNumber(2), answer), []);
-    assert_eq!(asked(&client.wish(Mono(10), None, set("2"))), [(N2, 3, 1)]);
+    assert_eq!(asked(&client.wish(Mono(10), None, set("2"), 7)), [(N2, 3, 1)]);
 }
 
 fn verdict_after(mut client: Client, mut refuse: impl FnMut(&mut Client, Mono)) -> Verdict {
@@ -98,7 +100,7 @@ fn too_many_wishes_find_no_room() {
     let mut client = client();
     let mut taken = 0;
     while client.has_room() {
-        client.wish(Mono(0), None, set("1"));
+        client.wish(Mono(0), None, set("1"), 7);
         taken += 1;
         assert!(taken <= MAX_WAITING);
     }
@@ -107,13 +109,14 @@ fn too_many_wishes_find_no_room() {
 #[test]
 fn a_read_beside_the_log_needs_no_session_and_says_what_it_rests_on() {
     let mut client = client();
-    let act = client.read(Mono(0), Some(N2), "x", ReadHow::Stale);
+    let act = client.read(Mono(0), Some(N2), "x", ReadHow::Stale, 7);
     assert_eq!(asked(&[act]), [(N2, 1, 1)]);
     let answer = Answer::Value(Some("1".into())).encode();
     let (index, result) = (LogIndex(4), SessionAnswer::Result(answer).encode());
     let told = client.on_answer(Mono(1), RequestNumber(1), Outcome::Read { index, how: ReadHow::Stale, result });
     let (number, verdict, result) = (RequestNumber(1), Verdict::Ok, "1 (stale)".to_owned());
-    assert_eq!(told, [Act::Tell { number, verdict, result }]);
+    let answer = Some(Answer::Value(Some("1".into())));
+    assert_eq!(told, [Act::Tell { number, tag: Some(7), answer, verdict, result }]);
     assert_eq!(client.believed, N1, "any node answers a stale read");
 }
 

@@ -1,4 +1,4 @@
-//! The host's client.
+//! The client of the host and of each tab.
 //!
 //! The client opens a session, then numbers its requests. A retry keeps its number, so the cluster executes it once.
 //! The client does no I/O: it takes the time and incoming answers, and returns an [`Act`].
@@ -27,7 +27,7 @@ const MAX_WAITING: usize = 64;
 
 /// What the client wants done.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Act {
+pub enum Act {
     /// Send a request.
     Ask {
         /// To whom.
@@ -43,6 +43,10 @@ pub(crate) enum Act {
     Tell {
         /// About which request.
         number: RequestNumber,
+        /// The caller's number for the operation. `None` for the request that opens the session.
+        tag: Option<u64>,
+        /// The store's answer, if one came.
+        answer: Option<Answer>,
         /// What it believes.
         verdict: Verdict,
         /// The result, as people read it.
@@ -52,7 +56,7 @@ pub(crate) enum Act {
 
 /// What a request asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum RequestKind {
+pub enum RequestKind {
     /// A command, through the log.
     Propose(Proposal),
     /// A question beside it.
@@ -61,13 +65,13 @@ pub(crate) enum RequestKind {
 
 /// A client with a session.
 #[derive(Clone, Debug)]
-pub(crate) struct Client {
+pub struct Client {
     id: ClientId,
     nodes: Vec<NodeId>,
     believed: NodeId,
     session: Session,
     last: RequestNumber,
-    wishes: VecDeque<(Option<NodeId>, Operation)>,
+    wishes: VecDeque<(Option<NodeId>, Operation, u64)>,
     open: BTreeMap<RequestNumber, Open>,
 }
 
@@ -82,7 +86,8 @@ enum Session {
 /// A request without an outcome.
 #[derive(Clone, Debug)]
 struct Open {
-    opens_session: bool,
+    /// `None` for the request that opens the session.
+    tag: Option<u64>,
     /// How it is read beside the log; `None` where it goes through the log.
     how: Option<ReadHow>,
     payload: Bytes,
@@ -98,36 +103,53 @@ struct Open {
 
 impl Client {
     /// A client of these nodes, of which there is at least one.
-    pub(crate) fn new(id: ClientId, nodes: Vec<NodeId>) -> Self {
+    pub fn new(id: ClientId, nodes: Vec<NodeId>) -> Self {
         let believed = nodes.first().copied().unwrap_or_default();
         let session = Session::Closed;
         Self { id, nodes, believed, session, last: RequestNumber(0), wishes: VecDeque::new(), open: BTreeMap::new() }
     }
 
+    /// Its id.
+    #[must_use]
+    pub fn id(&self) -> ClientId {
+        self.id
+    }
+
+    /// Replaces the sorted nodes that it tries in turn.
+    pub fn set_nodes(&mut self, nodes: Vec<NodeId>) {
+        self.nodes = nodes;
+    }
+
+    /// The tags of the operations that have no outcome yet.
+    #[must_use]
+    pub fn tags(&self) -> Vec<u64> {
+        self.open.values().filter_map(|open| open.tag).chain(self.wishes.iter().map(|(.., tag)| *tag)).collect()
+    }
+
     /// Whether one more operation may wait.
-    pub(crate) fn has_room(&self) -> bool {
+    pub fn has_room(&self) -> bool {
         self.wishes.len() + self.open.len() < MAX_WAITING
     }
 
-    /// Submits an operation to this node, or else to the presumed leader.
-    pub(crate) fn wish(&mut self, now: Mono, to: Option<NodeId>, operation: Operation) -> Vec<Act> {
+    /// Submits an operation to this node, or else to the presumed leader. Its outcome carries `tag`.
+    pub fn wish(&mut self, now: Mono, to: Option<NodeId>, operation: Operation, tag: u64) -> Vec<Act> {
         match self.session {
-            Session::Open(session) => vec![self.propose(now, to, session, &operation)],
+            Session::Open(session) => vec![self.propose(now, to, session, &operation, tag)],
             Session::Opening => {
-                self.wishes.push_back((to, operation));
+                self.wishes.push_back((to, operation, tag));
                 Vec::new()
             }
             Session::Closed => {
                 self.session = Session::Opening;
-                self.wishes.push_back((to, operation));
-                let (payload, to) = (Payload::Open.encode(), self.believed);
-                vec![self.begin(now, to, payload, "open a session".into(), true, None)]
+                self.wishes.push_back((to, operation, tag));
+                let (payload, to) = (Payload::Open.encode(), to.unwrap_or(self.believed));
+                vec![self.begin(now, to, payload, "open a session".into(), None, None)]
             }
         }
     }
 
     /// Reads a key at this node, or else at the presumed leader. The read bypasses the log and needs no session.
-    pub(crate) fn read(&mut self, now: Mono, to: Option<NodeId>, key: &str, how: ReadHow) -> Act {
+    pub fn read(&mut self, now: Mono, to: Option<NodeId>, key: &str, how: ReadHow, tag: u64) -> Act {
         let operation = Operation::Get { key: key.into() };
         let way = match how {
             ReadHow::Index => "read index",
@@ -135,23 +157,23 @@ impl Client {
             ReadHow::Stale => "stale",
         };
         let text = format!("{operation} ({way})");
-        self.begin(now, to.unwrap_or(self.believed), operation.encode(), text, false, Some(how))
+        self.begin(now, to.unwrap_or(self.believed), operation.encode(), text, Some(tag), Some(how))
     }
 
     /// When it wants to be woken.
-    pub(crate) fn next_deadline(&self) -> Option<Mono> {
+    pub fn next_deadline(&self) -> Option<Mono> {
         self.open.values().map(|open| open.due).min()
     }
 
     /// Answers that have not come in time, and pauses that are over.
-    pub(crate) fn on_wake(&mut self, now: Mono) -> Vec<Act> {
+    pub fn on_wake(&mut self, now: Mono) -> Vec<Act> {
         let due: Vec<RequestNumber> =
             self.open.iter().filter(|(_, open)| open.due <= now).map(|(number, _)| *number).collect();
         due.into_iter().flat_map(|number| self.again(now, number)).collect()
     }
 
     /// An answer arrived. A late one, to a request whose outcome is known, changes nothing.
-    pub(crate) fn on_answer(&mut self, now: Mono, number: RequestNumber, outcome: Outcome) -> Vec<Act> {
+    pub fn on_answer(&mut self, now: Mono, number: RequestNumber, outcome: Outcome) -> Vec<Act> {
         match outcome {
             Outcome::Applied { result, .. } => self.on_result(now, number, &result, ""),
             Outcome::Read { how: ReadHow::Index, result, .. } => self.on_result(now, number, &result, ""),
@@ -178,7 +200,7 @@ impl Client {
                 let Some(open) = self.open.remove(&number) else { return Vec::new() };
                 let verdict = if open.refused { Verdict::Failed } else { Verdict::Unknown };
                 let result = format!("too large: {bytes} bytes, and an entry has at most {limit}");
-                vec![Act::Tell { number, verdict, result }]
+                self.fail(number, &open, verdict, result)
             }
         }
     }
@@ -192,19 +214,21 @@ impl Client {
         }
         let said = SessionAnswer::decode(result);
         let opened = if let Some(SessionAnswer::Opened(entry)) = said { Some(entry) } else { None };
+        let answer = match &said {
+            Some(SessionAnswer::Result(bytes) | SessionAnswer::Bound { result: bytes, .. }) => Answer::decode(bytes),
+            Some(_) | None => None,
+        };
         let (verdict, result) = match said {
             Some(SessionAnswer::Opened(_) | SessionAnswer::Closed) => (Verdict::Ok, "done".into()),
-            Some(SessionAnswer::Result(bytes) | SessionAnswer::Bound { result: bytes, .. }) => {
-                match Answer::decode(&bytes) {
-                    Some(Answer::Value(value)) => (Verdict::Ok, value.unwrap_or_else(|| "nothing".into()) + remark),
-                    Some(Answer::Refused(refusal)) => (Verdict::Ok, format!("refused: {refusal}")),
-                    Some(Answer::Written { written, .. }) => (Verdict::Ok, written.to_string()),
-                    Some(Answer::Item(item)) => {
-                        (Verdict::Ok, item.map_or("nothing".into(), |item| item.to_string()) + remark)
-                    }
-                    Some(Answer::Malformed) | None => (Verdict::Unknown, "unreadable answer".into()),
+            Some(SessionAnswer::Result(_) | SessionAnswer::Bound { .. }) => match answer.clone() {
+                Some(Answer::Value(value)) => (Verdict::Ok, value.unwrap_or_else(|| "nothing".into()) + remark),
+                Some(Answer::Refused(refusal)) => (Verdict::Ok, format!("refused: {refusal}")),
+                Some(Answer::Written { written, .. }) => (Verdict::Ok, written.to_string()),
+                Some(Answer::Item(item)) => {
+                    (Verdict::Ok, item.map_or("nothing".into(), |item| item.to_string()) + remark)
                 }
-            }
+                Some(Answer::Malformed) | None => (Verdict::Unknown, "unreadable answer".into()),
+            },
             Some(SessionAnswer::NoSession) => {
                 self.session = Session::Closed; // evicted: the next wish opens a new one
                 (Verdict::Unknown, "no session".into())
@@ -214,25 +238,24 @@ impl Client {
             Some(SessionAnswer::NotHere) => (Verdict::Failed, "not held there".into()),
             Some(SessionAnswer::Malformed) | None => (Verdict::Unknown, "unreadable answer".into()),
         };
-        let mut acts = vec![Act::Tell { number, verdict, result }];
-        if open.opens_session {
-            let Some(session) = opened else {
-                self.session = Session::Closed; // the next wish tries again
-                return acts;
-            };
+        if open.tag.is_none() && opened.is_none() {
+            return self.fail(number, &open, verdict, result);
+        }
+        let mut acts = vec![Act::Tell { number, tag: open.tag, answer, verdict, result }];
+        if let (None, Some(session)) = (open.tag, opened) {
             self.session = Session::Open(session);
             let wishes = std::mem::take(&mut self.wishes);
-            acts.extend(wishes.into_iter().map(|(to, operation)| self.propose(now, to, session, &operation)));
+            acts.extend(wishes.into_iter().map(|(to, operation, tag)| self.propose(now, to, session, &operation, tag)));
         }
         acts
     }
 
-    fn propose(&mut self, now: Mono, to: Option<NodeId>, session: LogIndex, operation: &Operation) -> Act {
+    fn propose(&mut self, now: Mono, to: Option<NodeId>, session: LogIndex, operation: &Operation, tag: u64) -> Act {
         // Everything below the oldest open request is answered.
         let oldest = self.open.keys().next().map_or(self.last.0 + 1, |number| number.0);
         let acknowledged = RequestNumber(oldest.saturating_sub(1));
         let payload = Payload::Command { session, acknowledged, command: operation.encode() }.encode();
-        self.begin(now, to.unwrap_or(self.believed), payload, operation.to_string(), false, None)
+        self.begin(now, to.unwrap_or(self.believed), payload, operation.to_string(), Some(tag), None)
     }
 
     fn begin(
@@ -241,12 +264,12 @@ impl Client {
         to: NodeId,
         payload: Bytes,
         text: String,
-        opens_session: bool,
+        tag: Option<u64>,
         how: Option<ReadHow>,
     ) -> Act {
         self.last = RequestNumber(self.last.0 + 1);
         let due = now + TIMEOUT;
-        let open = Open { opens_session, how, payload, text, to, attempt: 1, asked: true, refused: true, due };
+        let open = Open { tag, how, payload, text, to, attempt: 1, asked: true, refused: true, due };
         let act = self.ask(self.last, &open);
         self.open.insert(self.last, open);
         act
@@ -285,7 +308,8 @@ impl Client {
             self.believed = open.to;
         }
         if open.attempt >= MAX_ATTEMPTS {
-            return self.give_up(number, &open);
+            let verdict = if open.refused { Verdict::Failed } else { Verdict::Unknown };
+            return self.fail(number, &open, verdict, "gave up".into());
         }
         open.attempt += 1;
         open.asked = true;
@@ -295,15 +319,15 @@ impl Client {
         vec![act]
     }
 
-    fn give_up(&mut self, number: RequestNumber, open: &Open) -> Vec<Act> {
-        let verdict = if open.refused { Verdict::Failed } else { Verdict::Unknown };
-        let mut acts = vec![Act::Tell { number, verdict, result: "gave up".into() }];
-        if open.opens_session {
+    fn fail(&mut self, number: RequestNumber, open: &Open, verdict: Verdict, result: String) -> Vec<Act> {
+        let mut acts = vec![Act::Tell { number, tag: open.tag, answer: None, verdict, result }];
+        if open.tag.is_none() {
             // Nothing was executed without a session: what waited for it has failed with it.
             self.session = Session::Closed;
-            for _ in std::mem::take(&mut self.wishes) {
+            for (.., tag) in std::mem::take(&mut self.wishes) {
                 self.last = RequestNumber(self.last.0 + 1);
-                acts.push(Act::Tell { number: self.last, verdict: Verdict::Failed, result: "no session".into() });
+                let (verdict, result) = (Verdict::Failed, "no session".into());
+                acts.push(Act::Tell { number: self.last, tag: Some(tag), answer: None, verdict, result });
             }
         }
         acts

@@ -1,0 +1,122 @@
+//! `quorumscope relay`: the page and a switch for tabs, without a host and without nodes.
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use quorumscope_relay::{Relay, Settings, Switch, SwitchSettings};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use crate::failure::Failure;
+use crate::native::told_to_stop;
+use crate::number::whole;
+use crate::{page, serve};
+
+/// The default limit on connections: two thousand followers fit twice.
+pub const MAX_CONNECTIONS: usize = 4_096;
+
+/// The files that the process needs beside its connections.
+const OTHER_FILES: u64 = 128;
+
+/// Carry the messages of browser tabs, and serve the page that they run
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example:
+  openssl rand -hex 16 > relay.token
+  quorumscope relay --token-file relay.token --listen 0.0.0.0:8081
+  quorumscope serve --class --relay http://192.168.1.7:8081 --relay-token-file relay.token")]
+pub struct Arguments {
+    /// Address to listen on; port 0 picks a free port
+    #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:8081", value_parser = serve::listen)]
+    listen: SocketAddr,
+    /// File with a secret of 16 to 128 characters. A host needs it to open a room
+    #[arg(long, value_name = "FILE")]
+    token_file: PathBuf,
+    /// Most connections
+    #[arg(long, value_name = "N", default_value_t = MAX_CONNECTIONS, value_parser = whole::<usize>(1..=1_000_000))]
+    max_connections: usize,
+    /// PEM file with the certificate chain; the relay then speaks TLS
+    #[arg(long, value_name = "FILE", requires = "tls_key")]
+    tls_cert: Option<PathBuf>,
+    /// PEM file with the certificate's key
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    tls_key: Option<PathBuf>,
+    /// Act as one with all relays that have this NATS server and the same token
+    #[cfg(feature = "nats")]
+    #[arg(long, value_name = "URL")]
+    nats: Option<String>,
+    /// Folder of the built page [default: the page inside the binary, or else dist]
+    #[arg(long, value_name = "DIR")]
+    page: Option<PathBuf>,
+    /// A host name under which the relay may be called, beside localhost and IP addresses; may be given several times
+    #[arg(long, value_name = "NAME")]
+    allow_host: Vec<String>,
+}
+
+/// Serves until it is told to stop.
+pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| Failure::environment(format!("cannot start threads: {error}")))?;
+    let served = runtime.block_on(serve(arguments));
+    runtime.shutdown_background();
+    served.map(|()| ExitCode::SUCCESS)
+}
+
+async fn serve(arguments: &Arguments) -> Result<(), Failure> {
+    let token = read_token(&arguments.token_file).map_err(Failure::input)?;
+    let tls = arguments.tls_cert.as_deref().zip(arguments.tls_key.as_deref());
+    let tls = tls.map(|(chain, key)| quorumscope_node::tls::acceptor(chain, key)).transpose();
+    let tls = tls.map_err(|error| Failure::input(error.to_string()))?;
+    let page = Some(page::choose(arguments.page.as_deref())).filter(|page| page.text("tab.html").is_some());
+    match (&page, &arguments.page) {
+        (None, Some(folder)) => {
+            let problem = format!("{} holds no tab.html: give the folder of a built page", folder.display());
+            return Err(Failure::input(problem));
+        }
+        (None, None) => eprintln!("note: there is no page, so no invitation will open: {}", page::GET_A_PAGE),
+        (Some(_), _) => {}
+    }
+    let settings = SwitchSettings { token, max_connections: allow_connections(arguments.max_connections) };
+    if settings.max_connections < arguments.max_connections {
+        eprintln!("note: the limit on open files allows {} connections; raise `ulimit -Hn`", settings.max_connections);
+    }
+    let switch = switch(settings, arguments).await?;
+    let settings =
+        Settings { listen: arguments.listen, page, allowed_hosts: arguments.allow_host.clone(), rooms: Vec::new() };
+    let relay = Relay::bind(settings).await.map_err(|error| Failure::environment(error.to_string()))?;
+    println!("relay         {}://{}", if tls.is_some() { "https" } else { "http" }, serve::reachable(relay.address()));
+    println!("Give its address to `quorumscope serve --relay`. Stop with Ctrl-C.");
+    let served = relay.with_switch(switch).run_with(tls, told_to_stop()).await;
+    served.map_err(|error| Failure::environment(error.to_string()))
+}
+
+#[cfg_attr(not(feature = "nats"), allow(unused_variables, clippy::unused_async, reason = "only NATS needs them"))]
+async fn switch(settings: SwitchSettings, arguments: &Arguments) -> Result<Arc<Switch>, Failure> {
+    #[cfg(feature = "nats")]
+    if let Some(url) = &arguments.nats {
+        return Switch::over_nats(settings, url).await.map_err(|error| Failure::environment(error.to_string()));
+    }
+    Ok(Arc::new(Switch::new(settings)))
+}
+
+/// Reads a relay's token.
+pub fn read_token(file: &Path) -> Result<String, String> {
+    let fix = "write a secret into it, for example with `openssl rand -hex 16`";
+    match std::fs::read_to_string(file) {
+        Ok(token) if (16..=128).contains(&token.trim().len()) => Ok(token.trim().into()),
+        Ok(_) => Err(format!("{}: a token has 16 to 128 characters; {fix}", file.display())),
+        Err(error) => Err(format!("{}: {error}; {fix}", file.display())),
+    }
+}
+
+/// Raises the limit on open files as far as these connections need. Returns how many of them fit.
+pub fn allow_connections(wanted: usize) -> usize {
+    let (needed, limit) = (wanted as u64 + OTHER_FILES, getrlimit(Resource::Nofile));
+    if limit.current.is_some_and(|current| current < needed) {
+        // The next reading shows whether it has worked.
+        let _ =
+            setrlimit(Resource::Nofile, Rlimit { current: Some(needed.min(limit.maximum.unwrap_or(needed))), ..limit });
+    }
+    let files = getrlimit(Resource::Nofile).current.unwrap_or(needed).saturating_sub(OTHER_FILES).max(1);
+    usize::try_from(files).map_or(wanted, |files| files.min(wanted))
+}

@@ -1,0 +1,158 @@
+//! The options of `serve` for browser tabs and for a class.
+
+use std::io::IsTerminal as _;
+use std::net::{SocketAddr, UdpSocket};
+use std::path::{Path, PathBuf};
+
+use hyper::Uri;
+use quorumscope_core::types::Span;
+use quorumscope_live::policy::Mode;
+use quorumscope_node::{TabSettings, qr_code};
+
+use super::{ServeError, reachable};
+use crate::number::whole;
+
+/// The live view draws every tab beside native nodes, so they are few.
+const PLACES: (usize, usize) = (8, 32);
+
+/// The default and the most phones of a class. A phone that leads must write to all others.
+const CLASS_PLACES: (usize, usize) = (100, 200);
+
+#[derive(Debug, clap::Args)]
+#[command(next_help_heading = "Browser tabs")]
+pub struct Options {
+    /// Let phones be the cluster: print a QR code, and listen on all addresses
+    #[arg(long, conflicts_with_all = ["nodes", "spares", "profile", "data", "watch"])]
+    pub class: bool,
+    /// Number of phones that vote
+    #[arg(long, value_name = "N", default_value_t = 5, requires = "class", value_parser = whole::<usize>(1..=9))]
+    seats: usize,
+    /// Most tabs that are nodes [default: 8, and 100 in a class]
+    #[arg(long, value_name = "N", value_parser = whole::<usize>(1..=CLASS_PLACES.1 as u64))]
+    places: Option<usize>,
+    /// Time for which an invitation admits tabs [default: 2h]
+    #[arg(long, value_name = "TIME")]
+    invitation_lasts: Option<Span>,
+    /// Address under which browsers reach the relay [default: that of --relay, or else this machine's]
+    #[arg(long, value_name = "URL", value_parser = origin)]
+    public_url: Option<String>,
+    /// Let tabs join through this `quorumscope relay`, and not through this process
+    #[arg(long, value_name = "URL", value_parser = origin)]
+    pub relay: Option<String>,
+    /// File with the token of that relay. With --watch, the nodes' token counts
+    #[arg(long, value_name = "FILE", requires = "relay", conflicts_with = "watch")]
+    pub relay_token_file: Option<PathBuf>,
+    /// Let tabs join the watched nodes. The file keeps the host's key, and is made if it is missing
+    #[arg(long, value_name = "FILE", requires = "watch")]
+    pub tabs: Option<PathBuf>,
+}
+
+/// Reads a URL without a path.
+fn origin(text: &str) -> Result<String, &'static str> {
+    let uri: Option<Uri> = text.parse().ok();
+    let is_origin = |uri: &Uri| {
+        matches!(uri.scheme_str(), Some("http" | "https")) && uri.path_and_query().is_none_or(|it| it == "/")
+    };
+    let origin = uri.filter(is_origin).map(|_| text.trim_end_matches('/').into());
+    origin.ok_or("write a URL without a path, as https://relay.example.org or http://192.168.1.7:8081")
+}
+
+impl Options {
+    /// Whether an option is set that means nothing without tabs.
+    pub fn are_set(&self) -> bool {
+        self.places.is_some() || self.invitation_lasts.is_some() || self.public_url.is_some() || self.relay.is_some()
+    }
+
+    /// The name in `--public-url`, which this process must answer to.
+    pub fn public_name(&self) -> Option<String> {
+        Some(self.public_url.as_ref()?.parse::<Uri>().ok()?.host()?.into())
+    }
+
+    /// The settings for a server that listens on this address.
+    pub fn settings(&self, listens: SocketAddr, data: Option<&Path>) -> Result<TabSettings, ServeError> {
+        let (usual, most) = if self.class { CLASS_PLACES } else { PLACES };
+        let places = self.places.unwrap_or(usual);
+        if places > most {
+            return Err(ServeError::Input(format!(
+                "the live view draws at most {most} tabs; lower --places, or use --class"
+            )));
+        }
+        if self.class && places < self.seats {
+            return Err(ServeError::Input(format!("{} seats need as many places; raise --places", self.seats)));
+        }
+        let public_relay = match self.public_url.clone().or_else(|| self.relay.clone()) {
+            Some(url) => url,
+            None => format!("http://{}", self.own_address(listens)?),
+        };
+        Ok(TabSettings {
+            mode: if self.class { Mode::Class { seats: self.seats } } else { Mode::Natives },
+            places,
+            invitation_lasts: self.invitation_lasts.unwrap_or(Span::from_secs(120 * 60)),
+            relay: self.relay.clone().unwrap_or_else(|| format!("http://{}", reachable(listens))),
+            public_relay,
+            file: self.tabs.clone().or_else(|| data.map(|data| data.join("tabs.json"))),
+        })
+    }
+
+    /// The address of this machine on its network. Connecting a UDP socket asks the routing table, and sends nothing.
+    fn own_address(&self, listens: SocketAddr) -> Result<SocketAddr, ServeError> {
+        let routed = || {
+            let socket = UdpSocket::bind("0.0.0.0:0").ok()?;
+            socket.connect("198.51.100.1:9").and_then(|()| socket.local_addr()).ok()
+        };
+        match listens.ip().is_unspecified().then(routed) {
+            Some(Some(own)) => Ok(SocketAddr::new(own.ip(), listens.port())),
+            Some(None) if self.class => Err(ServeError::NoNetwork),
+            Some(None) | None => Ok(reachable(listens)),
+        }
+    }
+
+    /// The line that says what a class needs.
+    pub fn what_runs(&self) -> String {
+        format!(
+            "A class with {} seats. Open the live cluster on the projector, and let the phones scan the code.",
+            self.seats
+        )
+    }
+}
+
+/// A link's QR code for a terminal, two rows in each line. Scanners need dark modules in a light margin.
+pub fn printable_code(link: &str) -> String {
+    const MARGIN: usize = 2;
+    let rows = qr_code(link);
+    let is_dark = |x: usize, y: usize| {
+        let module = y.checked_sub(MARGIN).zip(x.checked_sub(MARGIN)).and_then(|(y, x)| rows.get(y)?.as_bytes().get(x));
+        module == Some(&b'1')
+    };
+    let (black_on_white, reset) = if std::io::stdout().is_terminal() { ("\x1b[30;107m", "\x1b[0m") } else { ("", "") };
+    let size = rows.len() + 2 * MARGIN;
+    let line = |y| {
+        let cell = |x| [' ', '▄', '▀', '█'][2 * usize::from(is_dark(x, y)) + usize::from(is_dark(x, y + 1))];
+        format!("{black_on_white}{}{reset}\n", (0..size).map(cell).collect::<String>())
+    };
+    (0..size).step_by(2).map(line).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_relay_is_named_without_a_path() {
+        assert_eq!(origin("https://relay.example.org/").as_deref(), Ok("https://relay.example.org"));
+        for text in ["relay.example.org", "ws://a:1", "http://a/tab.html", "http://a?b", ""] {
+            assert!(origin(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_printed_code_has_every_module_in_its_place() {
+        let link = "http://192.168.1.7:8080/tab.html#join=abc";
+        let (rows, printed) = (qr_code(link), printable_code(link).replace("\x1b[30;107m", "").replace("\x1b[0m", ""));
+        let half = |line: &str, dark: char| {
+            line.chars().map(|cell| if cell == '█' || cell == dark { '1' } else { '0' }).collect()
+        };
+        let read: Vec<String> = printed.lines().flat_map(|line| [half(line, '▀'), half(line, '▄')]).collect();
+        assert_eq!(read[2..2 + rows.len()], rows.iter().map(|row| format!("00{row}00")).collect::<Vec<_>>());
+    }
+}

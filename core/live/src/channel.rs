@@ -1,0 +1,238 @@
+//! A sealed channel between two parties, over a relay that may lose, alter, repeat or misroute packets.
+//!
+//! The handshake is Noise NN (Noise specification §7.5), followed by a signature of each end over the handshake's hash.
+//! Each packet is then sealed alone, with a rising counter. Noise's own transport would fail for good after one lost
+//! packet. Read `endpoint` next, which keeps one channel for each peer.
+
+use bytes::Bytes;
+use chacha20poly1305::aead::{Aead as _, KeyInit as _};
+use chacha20poly1305::{ChaCha20Poly1305, Nonce};
+use quorumscope_core::crypto::Signature;
+use quorumscope_core::wire::MAX_FRAME_BYTES;
+use serde::{Deserialize, Serialize};
+use snow::params::{CipherChoice, DHChoice, HashChoice};
+use snow::resolvers::{CryptoResolver, DefaultResolver};
+use snow::types::{Cipher, Dh, Hash, Random};
+use snow::{Builder, HandshakeState};
+
+use crate::frame::{self, Lane, PART_BYTES};
+use crate::trust::{self, Address, Credential, Key, Room};
+
+const PATTERN: &str = "Noise_NN_25519_ChaChaPoly_SHA256";
+
+/// The longest message: an append, a part of a snapshot, or a node's state.
+pub(crate) const MAX_MESSAGE_BYTES: usize = MAX_FRAME_BYTES;
+
+/// Names a frame of a tab's store. The start is a random number, so two copies of a store differ in it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Mark {
+    pub(crate) frame: u64,
+    pub(crate) start: u64,
+}
+
+/// What the relay carries.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Packet {
+    /// The first message of Noise.
+    Open(Bytes),
+    /// The second message of Noise, and the responder's hello.
+    Accept(Bytes, Sealed),
+    /// The initiator's hello.
+    Finish(Sealed),
+    /// A part of a message.
+    Sealed(Sealed),
+    /// The receiver lacks this session, so the sender must open another.
+    Unknown(u32),
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Sealed {
+    pub(crate) session: u32,
+    lane: Lane,
+    counter: u64,
+    bytes: Bytes,
+}
+
+/// Each end sends one, under the session's keys.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Hello {
+    pub(crate) credential: Credential,
+    /// Whom the sender believes that it talks to.
+    pub(crate) to: Address,
+    /// The last frame of the receiver's store that the sender has heard of.
+    pub(crate) seen: Mark,
+    signature: Signature,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Part {
+    mark: Mark,
+    is_first: bool,
+    is_last: bool,
+    bytes: Bytes,
+}
+
+/// A handshake that waits for its answer.
+pub(crate) struct Opening {
+    state: HandshakeState,
+    pub(crate) message: Bytes,
+}
+
+/// The keys and counters of one handshake.
+pub(crate) struct Session {
+    pub(crate) id: u32,
+    hash: Vec<u8>,
+    is_initiator: bool,
+    sealing: ChaCha20Poly1305,
+    opening: ChaCha20Poly1305,
+    lanes: [Counters; 2],
+}
+
+#[derive(Default)]
+struct Counters {
+    sent: u64,
+    received: u64,
+    /// The parts of a message so far, unless one of them was lost.
+    parts: Option<Vec<u8>>,
+}
+
+/// Gives Noise its one ephemeral key, because this crate has no entropy of its own.
+#[derive(Clone)]
+struct Seeded([u8; 32]);
+
+impl Random for Seeded {
+    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), snow::Error> {
+        let key: &mut [u8; 32] = bytes.try_into().map_err(|_| snow::Error::Rng)?;
+        *key = self.0;
+        Ok(())
+    }
+}
+
+impl CryptoResolver for Seeded {
+    fn resolve_rng(&self) -> Option<Box<dyn Random>> {
+        Some(Box::new(self.clone()))
+    }
+
+    fn resolve_dh(&self, choice: &DHChoice) -> Option<Box<dyn Dh>> {
+        DefaultResolver.resolve_dh(choice)
+    }
+
+    fn resolve_hash(&self, choice: &HashChoice) -> Option<Box<dyn Hash>> {
+        DefaultResolver.resolve_hash(choice)
+    }
+
+    fn resolve_cipher(&self, choice: &CipherChoice) -> Option<Box<dyn Cipher>> {
+        DefaultResolver.resolve_cipher(choice)
+    }
+}
+
+fn builder(random: [u8; 32]) -> Option<Builder<'static>> {
+    Some(Builder::with_resolver(PATTERN.parse().ok()?, Box::new(Seeded(random))))
+}
+
+fn next_message(state: &mut HandshakeState) -> Option<Bytes> {
+    let mut message = [0; 64];
+    let length = state.write_message(&[], &mut message).ok()?;
+    message.get(..length).map(Bytes::copy_from_slice)
+}
+
+impl Opening {
+    pub(crate) fn new(random: [u8; 32]) -> Option<Self> {
+        let mut state = builder(random)?.build_initiator().ok()?;
+        Some(Self { message: next_message(&mut state)?, state })
+    }
+
+    /// Reads the answer. After a wrong one it can still read the right one.
+    pub(crate) fn finish(&mut self, answer: &[u8]) -> Option<Session> {
+        self.state.read_message(answer, &mut []).ok()?;
+        Session::of(&mut self.state)
+    }
+}
+
+impl Session {
+    /// Answers the first message of a handshake.
+    pub(crate) fn accept(first: &[u8], random: [u8; 32]) -> Option<(Self, Bytes)> {
+        let mut state = builder(random)?.build_responder().ok()?;
+        state.read_message(first, &mut []).ok()?;
+        let answer = next_message(&mut state)?;
+        Some((Self::of(&mut state)?, answer))
+    }
+
+    fn of(state: &mut HandshakeState) -> Option<Self> {
+        let (hash, is_initiator) = (state.get_handshake_hash().to_vec(), state.is_initiator());
+        let (first, second) = state.dangerously_get_raw_split();
+        let (sealing, opening) = if is_initiator { (first, second) } else { (second, first) };
+        Some(Self {
+            id: u32::from_le_bytes(*hash.first_chunk()?),
+            hash,
+            is_initiator,
+            sealing: ChaCha20Poly1305::new(&sealing.into()),
+            opening: ChaCha20Poly1305::new(&opening.into()),
+            lanes: Default::default(),
+        })
+    }
+
+    /// Signs the handshake. A party in the middle has two handshakes with different hashes, so it cannot pass this on.
+    pub(crate) fn hello(&mut self, key: &Key, credential: Credential, to: Address, seen: Mark) -> Sealed {
+        let signature = key.sign("hello", &(&self.hash, self.is_initiator, credential, to, seen));
+        self.seal(Lane::Control, &frame::write(&Hello { credential, to, seen, signature }))
+    }
+
+    /// Returns the other end's hello, if that end belongs to the room and is `from`, and if it meant `own`.
+    pub(crate) fn check(&mut self, sealed: &Sealed, room: &Room, from: Address, own: Address) -> Option<Hello> {
+        let hello: Hello = frame::read(&self.unseal(sealed)?)?;
+        let Hello { credential, to, seen, signature } = &hello;
+        let signed = (&self.hash, !self.is_initiator, credential, to, seen);
+        let holds = (credential.address(), *to) == (from, own)
+            && credential.holds_in(room)
+            && trust::verify(credential.key(), "hello", &signed, signature);
+        holds.then_some(hello)
+    }
+
+    /// Seals a message in one or more parts.
+    pub(crate) fn send(&mut self, lane: Lane, mark: Mark, message: &Bytes) -> Vec<Sealed> {
+        let seal = |start: usize| {
+            let end = message.len().min(start + PART_BYTES);
+            let part =
+                Part { mark, is_first: start == 0, is_last: end == message.len(), bytes: message.slice(start..end) };
+            self.seal(lane, &frame::write(&part))
+        };
+        (0..message.len()).step_by(PART_BYTES).map(seal).collect()
+    }
+
+    /// Takes one part, and returns the message that it completes. A message may have `limit` bytes.
+    pub(crate) fn receive(&mut self, sealed: &Sealed, limit: usize) -> Option<(Mark, Vec<u8>)> {
+        let Part { mark, is_first, is_last, bytes } = frame::read(&self.unseal(sealed)?)?;
+        let parts = &mut self.lanes[sealed.lane as usize].parts;
+        let mut message = if is_first { Vec::new() } else { parts.take()? };
+        message.extend_from_slice(&bytes);
+        *parts = Some(message).filter(|message| message.len() <= limit);
+        parts.take_if(|_| is_last).map(|message| (mark, message))
+    }
+
+    fn seal(&mut self, lane: Lane, plain: &[u8]) -> Sealed {
+        let counters = &mut self.lanes[lane as usize];
+        counters.sent += 1;
+        let bytes = self.sealing.encrypt(&nonce(lane, counters.sent), plain).expect("a part is short enough");
+        Sealed { session: self.id, lane, counter: counters.sent, bytes: bytes.into() }
+    }
+
+    fn unseal(&mut self, Sealed { lane, counter, bytes, .. }: &Sealed) -> Option<Vec<u8>> {
+        let counters = &mut self.lanes[*lane as usize];
+        if *counter <= counters.received {
+            return None;
+        }
+        let plain = self.opening.decrypt(&nonce(*lane, *counter), &bytes[..]).ok()?;
+        if *counter > counters.received + 1 {
+            counters.parts = None;
+        }
+        counters.received = *counter;
+        Some(plain)
+    }
+}
+
+fn nonce(lane: Lane, counter: u64) -> Nonce {
+    let mut nonce = [lane as u8; 12];
+    nonce[4..].copy_from_slice(&counter.to_le_bytes());
+    nonce.into()
+}

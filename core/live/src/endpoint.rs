@@ -1,0 +1,259 @@
+//! One party's side of a room: its entrance at the relay, and a sealed channel to each peer.
+//!
+//! Sending opens a channel if there is none. The endpoint repeats handshakes, and no message: its users repeat what
+//! they need.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use quorumscope_core::types::{Mono, Span};
+
+use crate::channel::{Hello, MAX_MESSAGE_BYTES, Mark, Opening, Packet, Sealed, Session};
+use crate::frame::{self, Down, Entrance, Lane, Refusal, Up};
+use crate::message::Message;
+use crate::trust::{Address, Credential, Entropy, Key, Room};
+
+/// A party pings its relay this often.
+pub const PING_EVERY: Span = Span::from_secs(5);
+
+/// An unanswered handshake is repeated after this time.
+const REOPEN_AFTER: Span = Span::from_millis(400);
+
+/// The newest messages for one peer wait for its handshake.
+const MAX_WAITING: usize = 4;
+
+/// The peers of one endpoint. One more replaces the guest that has been silent for longest.
+const MAX_PEERS: usize = 4_096;
+
+/// A guest's message holds a secret and a name.
+const MAX_GUEST_BYTES: usize = 256;
+
+/// What a frame meant.
+#[derive(Debug)]
+pub(crate) enum Event {
+    /// The relay has admitted this endpoint.
+    Entered,
+    /// A message of the party with this credential.
+    Message(Credential, Message),
+    /// A trusted peer has heard of this frame of our store.
+    Seen(Mark),
+    Broadcast(Bytes),
+    Gone(Address),
+    Refused(Refusal),
+}
+
+pub(crate) struct Endpoint {
+    /// Frames for the relay.
+    pub(crate) frames: Vec<Bytes>,
+    /// The frame of a tab's store on which the next messages rest.
+    pub(crate) mark: Mark,
+    pub(crate) room: Room,
+    pub(crate) key: Key,
+    pub(crate) entropy: Entropy,
+    credential: Credential,
+    start: u64,
+    challenge: Option<[u8; 32]>,
+    is_entered: bool,
+    next_ping: Mono,
+    peers: BTreeMap<Address, Peer>,
+}
+
+#[derive(Default)]
+struct Peer {
+    /// The newest first. There are two if both ends opened at once.
+    sessions: VecDeque<(Session, Credential)>,
+    opening: Option<(Opening, Mono)>,
+    /// A handshake that lacks the initiator's hello: its first message, our answer, and its session.
+    accepted: Option<(Bytes, Bytes, Session)>,
+    waiting: VecDeque<(Lane, Bytes)>,
+    seen: Mark,
+    heard: Mono,
+}
+
+impl Endpoint {
+    pub(crate) fn new(room: Room, key: Key, credential: Credential, start: u64, entropy: Entropy) -> Self {
+        Self {
+            frames: Vec::new(),
+            mark: Mark::default(),
+            room,
+            key,
+            entropy,
+            credential,
+            start,
+            challenge: None,
+            is_entered: false,
+            next_ping: Mono(0),
+            peers: BTreeMap::new(),
+        }
+    }
+
+    pub(crate) fn is_entered(&self) -> bool {
+        self.is_entered
+    }
+
+    /// Takes another identity. Peers learn of it in new handshakes.
+    pub(crate) fn set_credential(&mut self, key: Key, credential: Credential) {
+        (self.key, self.credential, self.is_entered) = (key, credential, false);
+        self.peers.values_mut().for_each(|peer| *peer = Peer { seen: peer.seen, ..Peer::default() });
+        self.enter();
+    }
+
+    pub(crate) fn on_closed(&mut self) {
+        (self.challenge, self.is_entered) = (None, false);
+        self.frames.clear();
+    }
+
+    pub(crate) fn on_wake(&mut self, now: Mono) {
+        if self.is_entered && now >= self.next_ping {
+            self.next_ping = now + PING_EVERY;
+            self.frames.push(frame::encode(&Up::Ping));
+        }
+    }
+
+    pub(crate) fn on_frame(&mut self, now: Mono, bytes: &[u8]) -> Option<Event> {
+        match frame::decode(bytes).unwrap_or(Down::Refused(Refusal::Malformed)) {
+            Down::Challenge(challenge) => {
+                (self.challenge, self.is_entered) = (Some(challenge), false);
+                self.enter();
+                None
+            }
+            Down::Entered(address) => {
+                self.is_entered = address == self.credential.address();
+                self.is_entered.then_some(Event::Entered)
+            }
+            Down::Deliver { from, packet } => self.on_packet(now, from, frame::read(&packet)?),
+            Down::Broadcast(bytes) => Some(Event::Broadcast(bytes)),
+            Down::Gone(address) => Some(Event::Gone(address)),
+            Down::Pong => None,
+            Down::Refused(refusal) => Some(Event::Refused(refusal)),
+        }
+    }
+
+    /// Returns `false` if the message is lost already.
+    pub(crate) fn send(&mut self, now: Mono, to: Address, message: &Message) -> bool {
+        let (lane, bytes) = (message.lane(), frame::write(message));
+        if !self.is_entered || bytes.len() > MAX_MESSAGE_BYTES {
+            return false;
+        }
+        let peer = self.peer(to);
+        if peer.waiting.len() == MAX_WAITING {
+            peer.waiting.pop_front();
+        }
+        peer.waiting.push_back((lane, bytes));
+        self.flush(now, to);
+        true
+    }
+
+    pub(crate) fn broadcast(&mut self, bytes: Bytes) {
+        if self.is_entered {
+            self.frames.push(frame::encode(&Up::Broadcast(bytes)));
+        }
+    }
+
+    fn enter(&mut self) {
+        if let Some(challenge) = &self.challenge {
+            let entrance = Entrance::new(challenge, self.room, self.credential, self.start, &self.key);
+            self.frames.push(frame::encode(&Up::Enter(Box::new(entrance))));
+        }
+    }
+
+    fn peer(&mut self, address: Address) -> &mut Peer {
+        if self.peers.len() >= MAX_PEERS && !self.peers.contains_key(&address) {
+            let worth = |(address, peer): &(&Address, &Peer)| (!matches!(address, Address::Guest(_)), peer.heard);
+            let least = self.peers.iter().min_by_key(worth).map(|(address, _)| *address);
+            self.peers.remove(&least.unwrap_or(address));
+        }
+        self.peers.entry(address).or_default()
+    }
+
+    /// Sends what waits for a peer, or else the first message of a handshake.
+    fn flush(&mut self, now: Mono, to: Address) {
+        let Some(peer) = self.peers.get_mut(&to) else { return };
+        if let Some((session, _)) = peer.sessions.front_mut() {
+            for (lane, message) in peer.waiting.drain(..) {
+                let parts = session.send(lane, self.mark, &message).into_iter();
+                self.frames.extend(parts.map(|part| addressed(to, lane, &Packet::Sealed(part))));
+            }
+            return;
+        }
+        if peer.opening.is_none() {
+            peer.opening = Opening::new(self.entropy.bytes()).map(|opening| (opening, now));
+        }
+        if let Some((opening, due)) = peer.opening.as_mut().filter(|(_, due)| now >= *due) {
+            *due = now + REOPEN_AFTER;
+            self.frames.push(addressed(to, Lane::Control, &Packet::Open(opening.message.clone())));
+        }
+    }
+
+    fn on_packet(&mut self, now: Mono, from: Address, packet: Packet) -> Option<Event> {
+        match packet {
+            Packet::Open(first) => self.on_open(now, from, first).and(None),
+            Packet::Accept(answer, hello) => {
+                let peer = self.peers.get_mut(&from)?;
+                let mut session = peer.opening.as_mut()?.0.finish(&answer)?;
+                peer.opening = None;
+                let hello = session.check(&hello, &self.room, from, self.credential.address())?;
+                let own = session.hello(&self.key, self.credential, from, peer.seen);
+                self.frames.push(addressed(from, Lane::Control, &Packet::Finish(own)));
+                self.establish(now, from, session, &hello)
+            }
+            Packet::Finish(hello) => {
+                let accepted = &mut self.peers.get_mut(&from)?.accepted;
+                let hello = accepted.as_mut()?.2.check(&hello, &self.room, from, self.credential.address())?;
+                let (_, _, session) = accepted.take()?;
+                self.establish(now, from, session, &hello)
+            }
+            Packet::Sealed(sealed) => self.on_sealed(now, from, &sealed),
+            Packet::Unknown(id) => {
+                self.peers.get_mut(&from)?.sessions.retain(|(session, _)| session.id != id);
+                self.flush(now, from);
+                None
+            }
+        }
+    }
+
+    /// A repeated first message gets the same answer, because the initiator may be reading that one.
+    fn on_open(&mut self, now: Mono, from: Address, first: Bytes) -> Option<()> {
+        if matches!(from, Address::Guest(_)) && self.credential.address() != Address::Host {
+            return None;
+        }
+        let peer = self.peer(from);
+        peer.heard = now;
+        let seen = peer.seen;
+        if peer.accepted.as_ref().is_none_or(|(known, ..)| *known != first) {
+            let (mut session, answer) = Session::accept(&first, self.entropy.bytes())?;
+            let accept = Packet::Accept(answer, session.hello(&self.key, self.credential, from, seen));
+            self.peer(from).accepted = Some((first, addressed(from, Lane::Control, &accept), session));
+        }
+        self.frames.push(self.peers.get(&from)?.accepted.as_ref()?.1.clone());
+        Some(())
+    }
+
+    fn establish(&mut self, now: Mono, from: Address, session: Session, hello: &Hello) -> Option<Event> {
+        let peer = self.peers.get_mut(&from)?;
+        peer.sessions.truncate(1);
+        peer.sessions.push_front((session, hello.credential));
+        self.flush(now, from);
+        // A learner could otherwise make every voter give up its store.
+        hello.credential.is_trusted().then_some(Event::Seen(hello.seen))
+    }
+
+    fn on_sealed(&mut self, now: Mono, from: Address, sealed: &Sealed) -> Option<Event> {
+        let is_meant = |(session, _): &&mut (Session, Credential)| session.id == sealed.session;
+        let found = self.peers.get_mut(&from).and_then(|Peer { sessions, seen, heard, .. }| {
+            sessions.iter_mut().find(is_meant).map(|found| (found, seen, heard))
+        });
+        let Some(((session, credential), seen, heard)) = found else {
+            self.frames.push(addressed(from, Lane::Control, &Packet::Unknown(sealed.session)));
+            return None;
+        };
+        let limit = if matches!(from, Address::Guest(_)) { MAX_GUEST_BYTES } else { MAX_MESSAGE_BYTES };
+        let (mark, message) = session.receive(sealed, limit)?;
+        (*seen, *heard) = (mark.max(*seen), now);
+        Some(Event::Message(*credential, frame::read(&message)?))
+    }
+}
+
+fn addressed(to: Address, lane: Lane, packet: &Packet) -> Bytes {
+    frame::encode(&Up::Send { to, lane, packet: frame::write(packet) })
+}

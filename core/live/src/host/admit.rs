@@ -1,0 +1,113 @@
+//! Who gets an id?
+
+use quorumscope_core::crypto::PublicKey;
+use quorumscope_core::types::{NodeId, Span};
+use serde::{Deserialize, Serialize};
+use subtle::ConstantTimeEq as _;
+
+use super::{Host, Known};
+use crate::message::{Admission, Message, Rejection};
+use crate::trust::{self, Address, Credential, Grant, Key, Rights};
+
+/// An applicant loses its place if it has not stored its grant after this time.
+pub(super) const STORE_WITHIN: Span = Span::from_secs(30);
+
+/// What a host keeps between its runs. It holds the host's secret key, and no names.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Kept {
+    pub(super) secret: [u8; 32],
+    pub(super) cluster: u64,
+    pub(super) next_id: NodeId,
+    /// Each tab, its key, and whether it is to vote.
+    pub(super) tabs: Vec<(NodeId, PublicKey, bool)>,
+}
+
+impl Kept {
+    /// A new host with this secret key.
+    #[must_use]
+    pub fn new(secret: [u8; 32]) -> Self {
+        Self { secret, cluster: 0, next_id: NodeId(0), tabs: Vec::new() }
+    }
+
+    /// The host's public key.
+    #[must_use]
+    pub fn key(&self) -> PublicKey {
+        Key::new(self.secret).public()
+    }
+
+    /// A token for a relay in the host's own process. It stays the same, so the room keeps its name.
+    #[must_use]
+    pub fn own_token(&self) -> String {
+        format!("{:032x}", u128::from_le_bytes(trust::digest("token", &self.secret)))
+    }
+}
+
+/// Says nothing: secrets do not belong in logs.
+impl core::fmt::Debug for Kept {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.write_str("Kept(…)")
+    }
+}
+
+impl Host {
+    pub(super) fn kept(&self) -> Kept {
+        let tabs = self.nodes.iter().filter(|(node, _)| self.is_tab(**node));
+        Kept {
+            secret: self.endpoint.key.secret(),
+            cluster: self.settings.terms.cluster,
+            next_id: self.next_id,
+            tabs: tabs.map(|(node, known)| (*node, known.key, known.is_wanted)).collect(),
+        }
+    }
+
+    pub(super) fn on_guest(&mut self, guest: &Credential, message: Message) {
+        let (address, key) = (guest.address(), *guest.key());
+        match message {
+            Message::Apply { secret } => match self.admit(key, &secret) {
+                Ok(node) => self.grant(address, node, !self.is_tab(node)),
+                Err(rejection) => _ = self.endpoint.send(self.now.mono, address, &Message::Refused(rejection)),
+            },
+            Message::Predict { secret, question, choice } if self.is_invited(&secret) => {
+                self.on_prediction(address, key, question, choice);
+            }
+            // Guests send nothing else.
+            _ => {}
+        }
+    }
+
+    /// A tab gets its id again only until it has reported under it. Its key is in memory alone until then.
+    fn admit(&mut self, key: PublicKey, secret: &[u8; 16]) -> Result<NodeId, Rejection> {
+        let is_known =
+            |(node, known): &(&NodeId, &Known)| known.key == key && (known.is_applicant || !self.is_tab(**node));
+        if let Some((node, _)) = self.nodes.iter().find(is_known) {
+            return Ok(*node);
+        }
+        if !self.is_invited(secret) || self.now.wall >= self.desk.expires {
+            return Err(Rejection::Expired);
+        }
+        if self.nodes.keys().filter(|node| self.is_tab(**node)).count() >= self.settings.places {
+            return Err(Rejection::Full { is_class: self.settings.terms.is_class });
+        }
+        if self.members.is_none() {
+            return Err(Rejection::NoLeader);
+        }
+        let node = self.next_id;
+        self.next_id = NodeId(node.0.checked_add(1).ok_or(Rejection::Expired)?);
+        self.nodes.insert(node, Known { is_applicant: true, ..Known::new(key, self.now) });
+        self.has_changed = true;
+        Ok(node)
+    }
+
+    fn is_invited(&self, secret: &[u8; 16]) -> bool {
+        secret.ct_eq(&self.desk.secret).into()
+    }
+
+    pub(super) fn grant(&mut self, to: Address, node: NodeId, may_vote: bool) {
+        let Some(known) = self.nodes.get(&node) else { return };
+        let (terms, may_write) = (self.settings.terms.clone(), may_vote || !self.settings.has_daemons);
+        let rights = Rights { cluster: terms.cluster, node, key: known.key, may_vote, may_write };
+        let admission = Admission { grant: Grant::new(&self.endpoint.key, rights), terms };
+        self.endpoint.send(self.now.mono, to, &Message::Granted(Box::new(admission)));
+    }
+}

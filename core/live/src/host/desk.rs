@@ -1,0 +1,321 @@
+//! The presenter's side of a host: what the presenter may wish, and what the projector shows.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use quorumscope_core::crypto::PublicKey;
+use quorumscope_core::types::{NodeId, Wall};
+use serde::{Deserialize, Serialize};
+
+use super::{Host, Known};
+use crate::frame::PART_BYTES;
+use crate::message::{Bulletin, Message, Slide};
+use crate::policy::{Mode, votes_beside};
+use crate::trust::{Address, Invitation};
+
+/// The predictions of one question.
+const MAX_PREDICTIONS: usize = 4_096;
+
+/// The choices of one question.
+const MAX_CHOICES: usize = 16;
+
+/// The removed tabs that are remembered, so that they do not apply again by themselves.
+const MAX_REMOVED: usize = 256;
+
+/// What a presenter asks for.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Wish {
+    /// Give this tab a vote. In a class it takes the seat of the voter that has been silent for longest, or of the first.
+    Seat(NodeId),
+    /// Take this tab's vote. In a class the next learner gets it.
+    Unseat(NodeId),
+    /// Remove this tab.
+    Remove(NodeId),
+    /// Seat the tabs that have come, although they are fewer than the seats.
+    Start,
+    /// Replace the invitation.
+    Invite,
+    /// Show this slide to the class, or none.
+    Show(Option<Slide>),
+    /// Cut the room in two. The owner carries this out, and the next two.
+    Cut,
+    /// Mend all links.
+    Heal,
+    /// Begin a new cluster.
+    NewRound,
+}
+
+/// The state of a room.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Overview {
+    /// The seats of a class. `None` beside native nodes.
+    pub seats: Option<usize>,
+    /// Whether a native node still leads the class.
+    pub is_founding: bool,
+    /// The most tabs.
+    pub places: usize,
+    /// The tabs, by id.
+    pub tabs: Vec<Place>,
+    /// The leader, if one answers.
+    pub leader: Option<NodeId>,
+    /// Whether a link is cut.
+    pub is_cut: bool,
+    /// Whether the relay has admitted the host.
+    pub has_relay: bool,
+    /// The whole minutes, rounded up, for which the invitation still admits tabs.
+    pub minutes_left: u64,
+    /// The slide that the class follows.
+    pub slide: Option<Slide>,
+    /// The number of predictions for each of its choices.
+    pub tally: Vec<usize>,
+}
+
+/// One tab of an [`Overview`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Place {
+    /// Its id.
+    pub node: NodeId,
+    /// Its chosen name, or an empty text.
+    pub name: String,
+    /// `voter`, `learner`, or `joining` while the leader's configuration lacks it.
+    pub part: &'static str,
+    /// Whether it answers.
+    pub is_awake: bool,
+    /// Whether a wish for it waits.
+    pub is_changing: bool,
+}
+
+pub(super) struct Desk {
+    pub(super) secret: [u8; 16],
+    pub(super) expires: Wall,
+    pub(super) starts_early: bool,
+    pub(super) removed: VecDeque<NodeId>,
+    bulletin: Bulletin,
+    signed: Option<Bytes>,
+    predictions: BTreeMap<PublicKey, u8>,
+}
+
+impl Desk {
+    pub(super) fn new(secret: [u8; 16], expires: Wall) -> Self {
+        let (removed, predictions, bulletin) = (VecDeque::new(), BTreeMap::new(), Bulletin { number: 0, slide: None });
+        Self { secret, expires, starts_early: false, removed, bulletin, signed: None, predictions }
+    }
+}
+
+impl Host {
+    /// The current invitation.
+    #[must_use]
+    pub fn invitation(&self) -> Invitation {
+        Invitation { room: self.room(), secret: self.desk.secret }
+    }
+
+    /// Takes a wish. The policy carries it out as soon as that is safe.
+    ///
+    /// # Errors
+    /// One sentence that says why the wish cannot be met.
+    pub fn wish(&mut self, wish: Wish) -> Result<(), String> {
+        match wish {
+            Wish::Seat(tab) => return self.seat(tab),
+            Wish::Unseat(tab) => return self.unseat(tab),
+            Wish::Remove(tab) => {
+                self.tab(tab)?;
+                if self.votes(tab) {
+                    return Err(format!("{tab} has a vote. Take its vote first."));
+                }
+                self.forget(tab);
+                self.desk.removed.truncate(MAX_REMOVED - 1);
+                self.desk.removed.push_front(tab);
+                self.send(tab, &Message::Refused(crate::message::Rejection::Removed));
+            }
+            Wish::Start if self.learners().next().is_none() => {
+                return Err("No tab has joined yet. Wait for one.".into());
+            }
+            Wish::Start => self.desk.starts_early = true,
+            Wish::Invite => {
+                self.desk.secret = self.endpoint.entropy.bytes();
+                self.desk.expires = self.now.wall + self.settings.invitation_lasts;
+            }
+            Wish::Show(slide) => return self.show(slide),
+            Wish::Cut | Wish::Heal | Wish::NewRound => {
+                return Err("Only a class can do this. Start with --class.".into());
+            }
+        }
+        Ok(())
+    }
+
+    /// The two sides of a cut. The first has the leader and a minority of the seats, and the learners alternate.
+    #[must_use]
+    pub fn sides(&self) -> [Vec<NodeId>; 2] {
+        let leader = self.leader().map(|(leader, _)| leader);
+        let (mut voters, learners): (Vec<NodeId>, Vec<NodeId>) = self.nodes.keys().partition(|node| self.votes(**node));
+        voters.sort_by_key(|voter| Some(*voter) != leader);
+        let majority = voters.split_off(voters.len() / 2);
+        let half = |first| learners.iter().copied().skip(first).step_by(2);
+        [voters.into_iter().chain(half(0)).collect(), majority.into_iter().chain(half(1)).collect()]
+    }
+
+    /// Begins a new cluster with a new native node. All tabs lose their ids and apply again, so the invitation is renewed.
+    pub fn begin_round(&mut self, cluster: u64, natives: Vec<(NodeId, PublicKey)>) {
+        self.nodes = natives.iter().map(|(node, key)| (*node, Known::new(*key, self.now))).collect();
+        (self.settings.terms.cluster, self.settings.natives) = (cluster, natives);
+        (self.members, self.step, self.desk.starts_early, self.has_changed) = (None, None, false, true);
+        self.desk.expires = self.now.wall + self.settings.invitation_lasts;
+        self.cut.clear();
+        self.shown.clear();
+    }
+
+    /// The room's state.
+    #[must_use]
+    pub fn overview(&self) -> Overview {
+        let place = |(node, known): (&NodeId, &Known)| Place {
+            node: *node,
+            name: known.name.clone(),
+            part: match &self.members {
+                Some(members) if members.is_voter(*node) => "voter",
+                Some(members) if members.contains(*node) => "learner",
+                Some(_) | None => "joining",
+            },
+            is_awake: known.is_awake(self.now.mono),
+            is_changing: if self.votes(*node) { known.is_dismissed } else { known.is_wanted },
+        };
+        let slide = self.desk.bulletin.slide.as_ref().map(|(_, slide)| slide.clone());
+        let count = |choice| self.desk.predictions.values().filter(|chosen| usize::from(**chosen) == choice).count();
+        let seats = if let Mode::Class { seats } = self.settings.mode { Some(seats) } else { None };
+        Overview {
+            seats,
+            is_founding: seats.is_some() && (self.members.is_none() || self.native_voters() > 0),
+            places: self.settings.places,
+            tabs: self.nodes.iter().filter(|(node, _)| self.is_tab(**node)).map(place).collect(),
+            leader: self.leader().map(|(leader, _)| leader),
+            is_cut: !self.cut.is_empty(),
+            has_relay: self.endpoint.is_entered(),
+            minutes_left: (self.desk.expires - self.now.wall).0.div_ceil(60_000_000),
+            tally: (0..slide.as_ref().map_or(0, |slide| slide.choices.len())).map(count).collect(),
+            slide,
+        }
+    }
+
+    /// Each key has one prediction. A later one replaces it while the question is open.
+    pub(super) fn on_prediction(&mut self, from: Address, key: PublicKey, question: u64, choice: u8) {
+        let is_open = |(asked, slide): &(u64, Slide)| {
+            *asked == question && slide.asks && usize::from(choice) < slide.choices.len()
+        };
+        let predictions = &mut self.desk.predictions;
+        if self.desk.bulletin.slide.as_ref().is_some_and(is_open)
+            && (predictions.len() < MAX_PREDICTIONS || predictions.contains_key(&key))
+        {
+            predictions.insert(key, choice);
+            self.endpoint.send(self.now.mono, from, &Message::Counted { question, choice });
+        }
+    }
+
+    /// A relay keeps nothing for a late follower, so the host repeats its bulletin.
+    pub(super) fn broadcast(&mut self) {
+        self.desk.signed.clone().into_iter().for_each(|signed| self.endpoint.broadcast(signed));
+    }
+
+    fn show(&mut self, slide: Option<Slide>) -> Result<(), String> {
+        let number = self.now.wall.0.max(self.desk.bulletin.number + 1);
+        let last = self.desk.bulletin.slide.as_ref();
+        // Going back to a question asks it anew.
+        let goes_on =
+            last.zip(slide.as_ref()).filter(|((_, last), next)| last.link == next.link && (last.asks || !next.asks));
+        let question = goes_on.map_or(number, |((question, _), _)| *question);
+        let is_sound =
+            slide.as_ref().is_none_or(|it| it.link.starts_with("#learn=") && it.choices.len() <= MAX_CHOICES);
+        let bulletin = Bulletin { number, slide: slide.map(|slide| (question, slide)) };
+        let signed = bulletin.sign(&self.endpoint.key);
+        if !is_sound || signed.len() > PART_BYTES {
+            return Err("This lesson is too long for the phones. Split it into two files.".into());
+        }
+        if question == number {
+            self.desk.predictions.clear();
+        }
+        (self.desk.bulletin, self.desk.signed) = (bulletin, Some(signed));
+        self.broadcast();
+        Ok(())
+    }
+
+    fn seat(&mut self, tab: NodeId) -> Result<(), String> {
+        self.tab(tab)?;
+        let voters: Vec<(&NodeId, &Known)> = self.nodes.iter().filter(|(node, _)| self.votes(**node)).collect();
+        let leaving = match self.settings.mode {
+            _ if self.votes(tab) => return Err(format!("{tab} has a vote already.")),
+            Mode::Natives => {
+                let wanted = self.nodes.iter().filter(|(node, known)| known.is_wanted && **node != tab).count();
+                if wanted >= votes_beside(self.native_voters()) {
+                    return Err(
+                        "Native nodes must keep a majority. Take another tab's vote, or start more nodes.".into()
+                    );
+                }
+                None
+            }
+            Mode::Class { seats } if self.native_voters() > 0 || voters.len() < seats => None,
+            Mode::Class { .. } => {
+                let silence = |known: &Known| (!known.is_awake(self.now.mono)).then(|| self.now.mono - known.heard);
+                voters
+                    .iter()
+                    .rev()
+                    .max_by_key(|(_, known)| (known.is_dismissed, silence(known)))
+                    .map(|(node, _)| **node)
+            }
+        };
+        if let Some(leaving) = leaving {
+            self.may_rotate(leaving)?;
+            self.tab(leaving)?.is_dismissed = true;
+        }
+        self.tab(tab)?.is_wanted = true;
+        self.has_changed = true;
+        Ok(())
+    }
+
+    fn unseat(&mut self, tab: NodeId) -> Result<(), String> {
+        self.tab(tab)?;
+        let votes = self.votes(tab);
+        if votes && self.settings.terms.is_class {
+            if self.learners().next().is_none() {
+                return Err("No learner is awake to take this seat. Let one more phone join.".into());
+            }
+            self.may_rotate(tab)?;
+        }
+        let known = self.tab(tab)?;
+        (known.is_wanted, known.is_dismissed) = (false, votes);
+        self.has_changed = true;
+        Ok(())
+    }
+
+    fn may_rotate(&self, seat: NodeId) -> Result<(), String> {
+        let sleeps = self.nodes.keys().find(|node| self.votes(**node) && !self.is_awake(**node));
+        match sleeps {
+            _ if !self.cut.is_empty() => Err("Seats stay while the room is cut. Heal it first.".into()),
+            _ if self.leader().is_none() => {
+                Err("Only a leader can swap seats, and none answers. Wake a majority, or begin a new round.".into())
+            }
+            Some(silent) if self.is_awake(seat) => {
+                Err(format!("An awake seat changes only while all seats answer. Swap {silent} first."))
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    fn tab(&mut self, tab: NodeId) -> Result<&mut Known, String> {
+        let is_tab = self.is_tab(tab);
+        self.nodes.get_mut(&tab).filter(|_| is_tab).ok_or_else(|| format!("{tab} is no tab of this room."))
+    }
+
+    fn votes(&self, node: NodeId) -> bool {
+        self.members.as_ref().is_some_and(|members| members.is_voter(node))
+    }
+
+    fn learners(&self) -> impl Iterator<Item = NodeId> {
+        let learners = self.members.iter().flat_map(|members| members.learners.iter().copied());
+        learners.filter(|node| self.is_tab(*node) && self.is_awake(*node))
+    }
+
+    fn native_voters(&self) -> usize {
+        self.members.iter().flat_map(|members| &members.voters).filter(|node| !self.is_tab(**node)).count()
+    }
+}

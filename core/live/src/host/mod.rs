@@ -1,0 +1,406 @@
+//! The host of a room: it admits tabs, keeps their roster, and asks the leader for the changes that the policy wants.
+//!
+//! The roster is not in the cluster's log, because that log may stand still. The owner passes frames and time, and then
+//! takes an [`Output`]. `admit` handles applications, `desk` the presenter, and `records` the live view.
+
+mod admit;
+mod desk;
+mod records;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use quorumscope_core::crypto::PublicKey;
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocol::Role;
+use quorumscope_core::record::{Body, NodeState, Record};
+use quorumscope_core::types::{LogIndex, Mono, NodeId, Now, RecordId, Span, Time};
+use quorumscope_core::wire::Answer;
+
+pub use admit::Kept;
+pub use desk::{Overview, Place, Wish};
+
+use crate::client::RequestKind;
+use crate::endpoint::{Endpoint, Event};
+use crate::frame::Refusal;
+use crate::message::{Message, Notice, Order, Rejection, Report, Terms, tidy};
+use crate::policy::{self, Mode, REMOVE_AFTER, Seen, Step};
+use crate::trust::{Address, Credential, Entropy, Key, Rights, Room};
+
+/// Each node gets a notice this often.
+const NOTICE_EVERY: Span = Span::from_secs(1);
+
+/// A node is awake while its last report is younger than this.
+const AWAKE_FOR: Span = Span::from_millis(3_500);
+
+/// The host repeats a step after this time, if it still applies.
+const REPEAT_AFTER: Span = Span::from_millis(500);
+
+/// A learner has caught up if it lacks at most this many committed entries. The leader checks again.
+const NEAR_ENTRIES: u64 = 256;
+
+/// What a host starts with.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The cluster.
+    pub terms: Terms,
+    /// Who holds the votes.
+    pub mode: Mode,
+    /// The native nodes and their keys.
+    pub natives: Vec<(NodeId, PublicKey)>,
+    /// The most tabs.
+    pub places: usize,
+    /// How long an invitation admits tabs.
+    pub invitation_lasts: Span,
+    /// Whether the native nodes are daemons. Their clients cannot reach a tab, so a tab hands leadership back. A learner
+    /// cannot write then, because it has no token of their API.
+    pub has_daemons: bool,
+}
+
+/// What the owner must do, in this order.
+#[derive(Debug, Default)]
+pub struct Output {
+    /// Store this durably before any frame leaves. Otherwise a restarted host could give an id twice.
+    pub kept: Option<Kept>,
+    /// Frames for the relay.
+    pub frames: Vec<Bytes>,
+    /// The records of tabs, for the live view.
+    pub records: Vec<Record>,
+    /// What the host records about a tab itself.
+    pub notes: Vec<(NodeId, Body)>,
+    /// Answers of tabs to the host's client.
+    pub answers: Vec<Answer>,
+    /// The relay's refusal.
+    pub refusal: Option<Refusal>,
+}
+
+/// A room's host.
+pub struct Host {
+    settings: Settings,
+    endpoint: Endpoint,
+    now: Now,
+    at: Time,
+    nodes: BTreeMap<NodeId, Known>,
+    next_id: NodeId,
+    /// The newest configuration that a leader has reported.
+    members: Option<Membership>,
+    /// The tabs that the live view draws.
+    shown: Vec<NodeId>,
+    cut: BTreeSet<(NodeId, NodeId)>,
+    /// The last step, and when it may be repeated.
+    step: Option<(Step, Mono)>,
+    next_notices: Mono,
+    has_changed: bool,
+    desk: desk::Desk,
+    output: Output,
+}
+
+/// A native node, or a tab with a place.
+#[derive(Debug)]
+struct Known {
+    key: PublicKey,
+    name: String,
+    /// Its last report in this run of the host. A tab sends the first after it has stored its grant.
+    report: Option<Report>,
+    heard: Mono,
+    /// The relay has seen its connection end since then.
+    is_gone: bool,
+    /// It has not reported under its id yet.
+    is_applicant: bool,
+    may_vote: bool,
+    is_wanted: bool,
+    is_dismissed: bool,
+    turns: u32,
+    resync: u64,
+    /// The number of the next batch of records, unless one is missing.
+    batch: Option<u64>,
+    /// Its store as its records show it, for observers who come while it is down.
+    stored: Option<Box<NodeState>>,
+}
+
+impl Known {
+    fn new(key: PublicKey, now: Now) -> Self {
+        Self {
+            key,
+            name: String::new(),
+            report: None,
+            heard: now.mono,
+            is_gone: true,
+            is_applicant: false,
+            may_vote: false,
+            is_wanted: false,
+            is_dismissed: false,
+            turns: 0,
+            // It differs from the numbers of an earlier host.
+            resync: now.wall.0,
+            batch: None,
+            stored: None,
+        }
+    }
+
+    fn is_awake(&self, now: Mono) -> bool {
+        !self.is_gone && now - self.heard < AWAKE_FOR
+    }
+}
+
+impl Host {
+    /// Starts the host of `kept`, on relays with this token.
+    #[must_use]
+    pub fn new(settings: Settings, kept: &Kept, token: &str, mut entropy: Entropy, now: Now) -> Self {
+        let key = Key::new(kept.secret);
+        let (room, credential) = (Room::new(token, &key.public()), Credential::Host(key.public()));
+        let natives = settings.natives.iter().map(|(node, key)| (*node, Known::new(*key, now)));
+        let is_same = kept.cluster == settings.terms.cluster;
+        let tabs = kept.tabs.iter().filter(|_| is_same);
+        let tabs = tabs.map(|&(node, key, is_wanted)| (node, Known { is_wanted, ..Known::new(key, now) }));
+        Self {
+            nodes: natives.chain(tabs).collect(),
+            next_id: kept.next_id.max(settings.terms.first_tab),
+            desk: desk::Desk::new(entropy.bytes(), now.wall + settings.invitation_lasts),
+            endpoint: Endpoint::new(room, key, credential, now.wall.0, entropy),
+            settings,
+            now,
+            at: Time(0),
+            members: None,
+            shown: Vec::new(),
+            cut: BTreeSet::new(),
+            step: None,
+            next_notices: now.mono,
+            has_changed: true,
+            output: Output::default(),
+        }
+    }
+
+    /// The room.
+    #[must_use]
+    pub fn room(&self) -> Room {
+        self.endpoint.room
+    }
+
+    /// The tabs that the live view draws.
+    #[must_use]
+    pub fn shown(&self) -> &[NodeId] {
+        &self.shown
+    }
+
+    /// The newest configuration that a leader has reported.
+    #[must_use]
+    pub fn members(&self) -> Option<&Membership> {
+        self.members.as_ref()
+    }
+
+    /// Whether this node is a tab with a place.
+    #[must_use]
+    pub fn has_tab(&self, node: NodeId) -> bool {
+        self.is_tab(node) && self.nodes.contains_key(&node)
+    }
+
+    /// Sets the time of the calls that follow. `at` is the cluster's time.
+    pub fn set_time(&mut self, now: Now, at: Time) {
+        (self.now, self.at) = (now, at);
+    }
+
+    /// Replaces the links that the nodes must not use, each in one direction.
+    pub fn set_cut(&mut self, cut: BTreeSet<(NodeId, NodeId)>) {
+        (self.cut, self.next_notices) = (cut, self.now.mono);
+    }
+
+    /// Sends an order to a node. Returns `false` if it does not answer.
+    pub fn order(&mut self, node: NodeId, order: Order) -> bool {
+        self.is_awake(node) && self.send(node, &Message::Order(order))
+    }
+
+    /// Sends a request of the host's client to a tab. Returns `false` if it does not answer.
+    pub fn ask(&mut self, tab: NodeId, id: RecordId, request: RequestKind) -> bool {
+        let message = match request {
+            RequestKind::Propose(proposal) => Message::Propose(Some(id), proposal),
+            RequestKind::Read(read) => Message::Read(Some(id), read),
+        };
+        self.is_awake(tab) && self.send(tab, &message)
+    }
+
+    /// Handles a frame of the relay, or the end of the connection.
+    pub fn on_frame(&mut self, frame: Option<&[u8]>) {
+        let Some(frame) = frame else { return self.endpoint.on_closed() };
+        match self.endpoint.on_frame(self.now.mono, frame) {
+            Some(Event::Entered) => self.next_notices = self.now.mono,
+            Some(Event::Message(from @ Credential::Guest(_), message)) => self.on_guest(&from, message),
+            Some(Event::Message(Credential::Node(grant), message)) => self.on_node(&grant.rights, message),
+            Some(Event::Gone(Address::Node(node))) => {
+                self.nodes.entry(node).and_modify(|known| known.is_gone = true);
+            }
+            Some(Event::Refused(refusal)) => self.output.refusal = Some(refusal),
+            Some(Event::Message(Credential::Host(_), _) | Event::Gone(_) | Event::Seen(_) | Event::Broadcast(_))
+            | None => {}
+        }
+    }
+
+    /// Does what is due, and returns the owner's work. The owner calls it after each event, and ten times a second.
+    pub fn flush(&mut self) -> Output {
+        let now = self.now.mono;
+        self.endpoint.on_wake(now);
+        self.forget_the_silent();
+        self.apply_policy();
+        self.choose_shown();
+        self.note_crashes();
+        if now >= self.next_notices {
+            self.next_notices = now + NOTICE_EVERY;
+            self.nodes.keys().copied().collect::<Vec<_>>().into_iter().for_each(|node| self.notify(node));
+            self.broadcast();
+        }
+        let kept = core::mem::take(&mut self.has_changed).then(|| self.kept());
+        Output { kept, frames: core::mem::take(&mut self.endpoint.frames), ..core::mem::take(&mut self.output) }
+    }
+
+    fn on_node(&mut self, rights: &Rights, message: Message) {
+        let (node, now) = (rights.node, self.now.mono);
+        let is_ours = rights.cluster == self.settings.terms.cluster;
+        let Some(known) = self.nodes.get_mut(&node).filter(|known| is_ours && known.key == rights.key) else {
+            let rejection = if self.desk.removed.contains(&node) { Rejection::Removed } else { Rejection::Unknown };
+            self.send(node, &Message::Refused(rejection));
+            return;
+        };
+        match message {
+            Message::Report(report) => {
+                let was_awake = known.is_awake(now);
+                (known.heard, known.is_gone, known.is_applicant) = (now, false, false);
+                (known.may_vote, known.report) = (rights.may_vote, Some(*report));
+                if !was_awake {
+                    self.notify(node);
+                }
+            }
+            Message::Name(name) => {
+                known.name = tidy(&name);
+                self.notify(node);
+            }
+            Message::Leave if self.is_tab(node) => self.forget(node),
+            Message::Records { number, is_whole, records } => self.on_records(node, number, is_whole, &records),
+            Message::Predict { question, choice, .. } => {
+                self.on_prediction(Address::Node(node), rights.key, question, choice)
+            }
+            Message::Answer(answer) if answer.from == node => self.output.answers.push(answer),
+            // Nodes send the host nothing else.
+            _ => {}
+        }
+    }
+
+    /// A voter keeps its place however long it sleeps: the cluster may need its log.
+    fn forget_the_silent(&mut self) {
+        let Some(members) = &self.members else { return };
+        let is_overdue = |(node, known): &(&NodeId, &Known)| {
+            let limit = if known.is_applicant { admit::STORE_WITHIN } else { REMOVE_AFTER };
+            self.is_tab(**node) && !members.is_voter(**node) && self.now.mono - known.heard >= limit
+        };
+        let overdue: Vec<NodeId> = self.nodes.iter().filter(is_overdue).map(|(node, _)| *node).collect();
+        overdue.into_iter().for_each(|node| self.forget(node));
+    }
+
+    fn forget(&mut self, tab: NodeId) {
+        self.has_changed |= self.nodes.remove(&tab).is_some();
+    }
+
+    /// The awake leader of the highest term. A learner's claim does not count.
+    fn leader(&self) -> Option<(NodeId, &Report)> {
+        let trusted = self.nodes.iter().filter(|(_, known)| known.may_vote && known.is_awake(self.now.mono));
+        let reports = trusted.filter_map(|(node, known)| Some((*node, known.report.as_ref()?)));
+        reports
+            .max_by_key(|(_, report)| (report.term, report.role == Role::Leader))
+            .filter(|(_, it)| it.role == Role::Leader)
+    }
+
+    fn apply_policy(&mut self) {
+        let Some((leader, Report { commit, members: Some((members, is_applied)), .. })) = self.leader() else { return };
+        let (commit, members, is_applied) = (*commit, members.clone(), *is_applied);
+        if self.members.as_ref() != Some(&members) {
+            self.on_members(&members);
+        }
+        // While the room is cut, a node that answers the host may not answer the leader.
+        let seen = self.seen(commit);
+        let step = policy::next(self.settings.mode, &members, &seen, self.desk.starts_early);
+        let changes_voters =
+            |step: &Step| !matches!(step, Step::Change(it) if it.promote.is_empty() && it.demote.is_empty());
+        let step = step.filter(|step| is_applied && (self.cut.is_empty() || !changes_voters(step)));
+        if self.settings.has_daemons && self.is_tab(leader) && self.now.mono >= self.next_notices {
+            let heir =
+                seen.iter().find(|it| it.is_native && it.is_awake && it.is_caught_up && members.is_voter(it.node));
+            heir.into_iter().for_each(|heir| _ = self.order(leader, Order::Transfer(heir.node)));
+        }
+        let is_recent =
+            |step: &Step| self.step.as_ref().is_some_and(|(last, until)| last == step && self.now.mono < *until);
+        let Some(step) = step.filter(|step| !is_recent(step)) else { return };
+        match &step {
+            Step::Trust(tabs) => tabs.iter().for_each(|tab| self.grant(Address::Node(*tab), *tab, true)),
+            Step::Change(change) => _ = self.order(leader, Order::Change(members, change.clone())),
+        }
+        self.step = Some((step, self.now.mono + REPEAT_AFTER));
+    }
+
+    fn on_members(&mut self, members: &Membership) {
+        let is_class = self.settings.terms.is_class;
+        for (node, known) in &mut self.nodes {
+            let voted = self.members.as_ref().is_some_and(|old| old.voters.contains(node));
+            if members.voters.contains(node) {
+                known.turns += u32::from(!voted);
+                known.is_wanted &= !is_class;
+            } else {
+                known.is_dismissed = false;
+            }
+        }
+        // A host that has lost its file must not give the id of a member to a tab with an empty store.
+        let highest = members.members().max().unwrap_or_default();
+        self.next_id = self.next_id.max(NodeId(highest.0.saturating_add(1)));
+        self.members = Some(members.clone());
+    }
+
+    fn seen(&self, commit: LogIndex) -> Vec<Seen> {
+        let seen = |(node, known): (&NodeId, &Known)| Seen {
+            node: *node,
+            is_native: !self.is_tab(*node),
+            is_awake: known.is_awake(self.now.mono),
+            silent_for: self.now.mono - known.heard,
+            is_caught_up: known
+                .report
+                .as_ref()
+                .is_some_and(|it| it.commit.0 > 0 && it.commit.0 + NEAR_ENTRIES >= commit.0),
+            may_vote: known.may_vote,
+            is_wanted: known.is_wanted,
+            is_dismissed: known.is_dismissed,
+            turns: known.turns,
+        };
+        // The operator may have added a daemon that the host does not know. It is no tab that has left.
+        let members = self.members.iter().flat_map(Membership::members);
+        let others = members.filter(|node| !self.is_tab(*node) && !self.nodes.contains_key(node));
+        let others = others.map(|node| Seen { node, is_native: true, ..Seen::default() });
+        self.nodes.iter().map(seen).chain(others).collect()
+    }
+
+    fn notify(&mut self, node: NodeId) {
+        let Some(known) = self.nodes.get(&node).filter(|known| !known.is_applicant) else { return };
+        let named =
+            self.nodes.iter().filter(|(id, it)| !it.name.is_empty() && (**id == node || self.shown.contains(id)));
+        let notice = Notice {
+            wall: self.now.wall,
+            at: self.at,
+            tabs: self.nodes.keys().copied().filter(|node| self.is_tab(*node)).collect(),
+            next_id: self.next_id,
+            shown: self.shown.clone(),
+            resync: known.resync,
+            cut_to: self.nodes.keys().copied().filter(|to| self.cut.contains(&(node, *to))).collect(),
+            cut_from: self.nodes.keys().copied().filter(|from| self.cut.contains(&(*from, node))).collect(),
+            names: named.map(|(node, known)| (*node, known.name.clone())).collect(),
+        };
+        self.send(node, &Message::Notice(Box::new(notice)));
+    }
+
+    fn send(&mut self, node: NodeId, message: &Message) -> bool {
+        self.endpoint.send(self.now.mono, Address::Node(node), message)
+    }
+
+    fn is_tab(&self, node: NodeId) -> bool {
+        node >= self.settings.terms.first_tab
+    }
+
+    fn is_awake(&self, node: NodeId) -> bool {
+        self.nodes.get(&node).is_some_and(|known| known.is_awake(self.now.mono))
+    }
+}

@@ -1,0 +1,105 @@
+//! How does the live view see tabs?
+//!
+//! Shown tabs send their records to the host, which publishes them. After a missing batch it asks for the whole state.
+//! A tab cannot record its own crash, so the host does.
+
+use quorumscope_core::record::{Body, NodeState, NodeStatus, Record};
+use quorumscope_core::storage::change_log;
+use quorumscope_core::types::NodeId;
+
+use super::Host;
+use crate::frame;
+use crate::policy::Mode;
+
+/// A tab's snapshots keep its log far below this. The host keeps no longer copy.
+const MAX_STORED_ENTRIES: usize = 8_192;
+
+impl Host {
+    /// Asks the shown tabs for their whole state, and notes the stores of those that are down.
+    pub fn resync(&mut self) {
+        for tab in self.shown.clone() {
+            let Some(known) = self.nodes.get_mut(&tab) else { continue };
+            known.resync += 1;
+            let down = known.stored.clone().filter(|stored| !stored.up);
+            self.output.notes.extend(down.map(|stored| (tab, Body::NodeState(stored))));
+            self.notify(tab);
+        }
+    }
+
+    /// A class shows its seats. Until it has them, it shows the first tabs that are awake.
+    pub(super) fn choose_shown(&mut self) {
+        let tabs = self.nodes.iter().filter(|(node, known)| self.is_tab(**node) && !known.is_applicant);
+        let shown: Vec<NodeId> = match (self.settings.mode, &self.members) {
+            (Mode::Natives, _) => tabs.map(|(node, _)| *node).collect(),
+            (Mode::Class { .. }, Some(members)) if members.voters.iter().all(|node| self.is_tab(*node)) => {
+                members.members().filter(|node| self.is_tab(*node) && members.is_voter(*node)).collect()
+            }
+            (Mode::Class { seats }, _) => {
+                tabs.filter(|(_, known)| known.is_awake(self.now.mono)).map(|(node, _)| *node).take(seats).collect()
+            }
+        };
+        if shown != self.shown {
+            for (_, known) in self.nodes.iter_mut().filter(|(node, _)| !shown.contains(node)) {
+                (known.batch, known.stored) = (None, None);
+                known.resync += 1;
+            }
+            (self.shown, self.next_notices) = (shown, self.now.mono);
+        }
+    }
+
+    pub(super) fn note_crashes(&mut self) {
+        for (node, known) in &mut self.nodes {
+            let is_awake = known.is_awake(self.now.mono);
+            if let Some(stored) = known.stored.as_mut().filter(|stored| stored.up && !is_awake) {
+                (stored.up, stored.status, known.batch) = (false, NodeStatus::default(), None);
+                self.output.notes.push((*node, Body::Crashed { survived: None }));
+            }
+            if known.batch.is_none() && self.now.mono >= self.next_notices {
+                known.resync += 1;
+            }
+        }
+    }
+
+    pub(super) fn on_records(&mut self, tab: NodeId, number: u64, is_whole: bool, records: &[u8]) {
+        let Some(known) = self.nodes.get_mut(&tab).filter(|_| self.shown.contains(&tab)) else { return };
+        let follows = (is_whole && known.is_awake(self.now.mono)) || known.batch == Some(number);
+        let records = frame::read::<Vec<Record>>(records).filter(|_| follows);
+        known.batch = records.as_ref().and(number.checked_add(1));
+        for mut record in records.into_iter().flatten().filter(|record| is_own(record, tab)) {
+            keep(&mut known.stored, &record.body);
+            record.at = record.at.min(self.at);
+            self.output.records.push(record);
+        }
+    }
+}
+
+/// Whether a node makes such a record about itself.
+fn is_own(record: &Record, tab: NodeId) -> bool {
+    let is_of_others = matches!(
+        record.body,
+        Body::Began(_)
+            | Body::Asked { .. }
+            | Body::Told { .. }
+            | Body::LinksCut { .. }
+            | Body::Decided { .. }
+            | Body::Violated { .. }
+            | Body::Lies { .. }
+            | Body::Gap { .. }
+            | Body::Ended
+    );
+    record.id.origin == tab && record.node == Some(tab) && !is_of_others
+}
+
+/// A tab publishes a write only once it is durable.
+fn keep(stored: &mut Option<Box<NodeState>>, body: &Body) {
+    if let Body::NodeState(state) = body {
+        *stored = Some(state.clone());
+    }
+    if let (Body::WriteBegan(write), Some(state)) = (body, stored)
+        && state.log.len() < MAX_STORED_ENTRIES
+        && change_log(&mut state.base, &mut state.log, write).is_ok()
+    {
+        state.hard = write.hard.clone().unwrap_or_else(|| state.hard.clone());
+        state.snapshot = write.snapshot.as_ref().map(|snapshot| snapshot.meta.clone()).or(state.snapshot.take());
+    }
+}

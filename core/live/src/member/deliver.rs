@@ -1,0 +1,127 @@
+//! What may a peer say?
+//!
+//! Raft takes a request from any sender (thesis §4.2.2), so one append of a learner could overwrite a log. These rules
+//! stand in front of it.
+
+use quorumscope_core::executor::Clock;
+use quorumscope_core::protocol::{Outcome, ReadHow, ReadRequest};
+use quorumscope_core::protocols::raft::{self, AppendOutcome};
+use quorumscope_core::record::DropReason;
+use quorumscope_core::types::RecordId;
+use quorumscope_core::wire::{Answer, MAX_OPERATION_BYTES};
+
+use super::{Member, Node, tab_of};
+use crate::message::{Message, Order};
+use crate::trust::{Credential, Rights};
+
+/// A command with the envelope of its session.
+const MAX_PAYLOAD_BYTES: usize = MAX_OPERATION_BYTES + 64;
+
+/// Tabs may not write to a larger state. Every phone holds all of it in memory.
+const MAX_STATE_BYTES: usize = 16 << 20;
+
+impl Member {
+    /// Passes a message to the node, if its sender may say it. Returns an answer for a tab's own client.
+    pub(crate) fn deliver<C: Clock>(
+        &mut self,
+        node: &mut Node<C>,
+        from: &Credential,
+        message: Message,
+    ) -> Option<Answer> {
+        match from {
+            Credential::Host(_) => self.on_host(node, message),
+            Credential::Node(grant) if self.is_peer(&grant.rights) => {
+                return self.on_peer(node, &grant.rights, message);
+            }
+            Credential::Node(_) | Credential::Guest(_) => {}
+        }
+        None
+    }
+
+    /// Whether a grant is of this cluster, and the host has not revoked it.
+    fn is_peer(&self, peer: &Rights) -> bool {
+        let is_revoked = self.notice.as_ref().is_some_and(|notice| {
+            self.is_tab(peer.node) && peer.node < notice.next_id && !notice.tabs.contains(&peer.node)
+        });
+        !is_revoked && self.rights().is_some_and(|own| own.cluster == peer.cluster && own.node != peer.node)
+    }
+
+    fn on_host<C: Clock>(&mut self, node: &mut Node<C>, message: Message) {
+        match message {
+            Message::Notice(notice) => (self.notice, self.reported) = (Some(*notice), None),
+            Message::Order(Order::Change(members, change)) if members == *node.protocol().membership() => {
+                node.on_change_asked(change);
+            }
+            Message::Order(Order::Transfer(to)) => drop(node.on_transfer_asked(to)),
+            Message::Order(Order::Timeout) => node.on_timeout_asked(),
+            Message::Order(Order::Snapshot) => node.on_snapshot_asked(),
+            Message::Propose(Some(id), proposal) => node.on_request(id, proposal),
+            Message::Read(Some(id), request) => node.on_question(id, without_lease(request)),
+            // An order for other members is out of date. The owner handles admission, and the rest is for the host.
+            _ => {}
+        }
+    }
+
+    fn on_peer<C: Clock>(&self, node: &mut Node<C>, peer: &Rights, message: Message) -> Option<Answer> {
+        let is_cut = self.notice.as_ref().is_some_and(|notice| notice.cut_from.contains(&peer.node));
+        match message {
+            Message::Raft(sequence, message) => {
+                let id = RecordId { origin: peer.node, sequence };
+                if is_cut {
+                    node.on_returned(id, DropReason::Cut);
+                } else if peer.may_vote || may_come_from_learner(node, &message) {
+                    node.on_message(peer.node, id, message);
+                }
+            }
+            _ if is_cut => {}
+            Message::Propose(_, proposal) if peer.may_write && tab_of(proposal.client) == Some(peer.node) => {
+                let is_full = node.snapshot().is_some_and(|snapshot| snapshot.data.len() > MAX_STATE_BYTES);
+                if is_full || proposal.payload.len() > MAX_PAYLOAD_BYTES {
+                    let (from, client, number) = (node.protocol().id(), proposal.client, proposal.number);
+                    let refusal =
+                        Answer { from, client, number, id: RecordId::default(), outcome: Outcome::Overloaded };
+                    node.outbox().answers.push(refusal);
+                } else {
+                    node.on_proposals(vec![proposal]);
+                }
+            }
+            Message::Read(_, request)
+                if tab_of(request.client) == Some(peer.node) && request.query.len() <= MAX_OPERATION_BYTES =>
+            {
+                node.on_reads(vec![without_lease(request)]);
+            }
+            Message::Answer(answer) if peer.may_vote => return Some(answer),
+            // Nodes send each other nothing else.
+            _ => {}
+        }
+        None
+    }
+}
+
+/// A learner asks for read indexes and answers its leader. A higher term in either would depose the leader.
+fn may_come_from_learner<C>(node: &Node<C>, message: &raft::Message) -> bool {
+    let is_passive = match message {
+        raft::Message::AppendEntriesReply(reply) => {
+            !matches!(reply.outcome, AppendOutcome::Matched(index) if index > node.log().last_index())
+        }
+        raft::Message::InstallSnapshotReply(_) | raft::Message::ReadIndex(_) => true,
+        raft::Message::PreVote(_)
+        | raft::Message::PreVoteReply(_)
+        | raft::Message::RequestVote(_)
+        | raft::Message::RequestVoteReply(_)
+        | raft::Message::AppendEntries(_)
+        | raft::Message::InstallSnapshot(_)
+        | raft::Message::ReadIndexReply(_)
+        | raft::Message::TimeoutNow(_)
+        | raft::Message::FeedEdge(_)
+        | raft::Message::Relay(_)
+        | raft::Message::Relayed(_) => false,
+    };
+    is_passive && message.term() <= node.protocol().current_term()
+}
+
+/// A tab's clock may stop while the device sleeps, and its lease would then outlast its leadership.
+fn without_lease(request: ReadRequest) -> ReadRequest {
+    let how = if request.how == ReadHow::Lease { ReadHow::Index } else { request.how };
+    ReadRequest { how, ..request }
+}

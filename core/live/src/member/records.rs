@@ -1,0 +1,77 @@
+//! Which records does the live view get?
+//!
+//! Only those about the nodes that it draws. A leader of 60 learners makes 2,000 records a second, and a phone would
+//! have to send them all.
+
+use std::collections::BTreeSet;
+
+use quorumscope_core::executor::Clock;
+use quorumscope_core::record::{Body, Record};
+use quorumscope_core::types::{Mono, NodeId, RecordId};
+
+use super::{Member, Node};
+use crate::frame;
+use crate::message::Message;
+use crate::trust::Address;
+
+/// The messages to hidden nodes that are remembered until their departure and their loss are recorded.
+const MAX_HIDDEN: usize = 4_096;
+
+#[derive(Default)]
+pub(super) struct Filter {
+    hidden: BTreeSet<RecordId>,
+    /// The host's last request for the whole state that a tab has answered.
+    resync: Option<u64>,
+    batches: u64,
+}
+
+impl Member {
+    /// Removes the records of messages to and from tabs that the live view does not draw.
+    pub fn hide_learners(&mut self, records: &mut Vec<Record>) {
+        let (Some(notice), Some(admission)) = (&self.notice, &self.admission) else { return };
+        let is_shown = |node: NodeId| node < admission.terms.first_tab || notice.shown.contains(&node);
+        let hidden = &mut self.records.hidden;
+        records.retain_mut(|record| match &mut record.body {
+            Body::Sent { to, .. } if !is_shown(*to) => !hidden.insert(record.id),
+            Body::Departed { message, .. } | Body::Delivered { message } | Body::Dropped { message, .. } => {
+                is_shown(message.origin) && !hidden.contains(message)
+            }
+            Body::Status(status) => {
+                status.progress.retain(|progress| is_shown(progress.node));
+                true
+            }
+            _ => true,
+        });
+        while hidden.len() > MAX_HIDDEN {
+            hidden.pop_first();
+        }
+    }
+
+    /// Sends a tab's records to the host. `started` is the record of this start.
+    pub(crate) fn publish<C: Clock>(&mut self, now: Mono, node: &mut Node<C>, started: Body) {
+        let own = node.protocol().id();
+        let wanted = self.notice.as_ref().filter(|notice| notice.shown.contains(&own)).map(|notice| notice.resync);
+        self.send_records(now, node, false);
+        if core::mem::replace(&mut self.records.resync, wanted) == wanted {
+            return;
+        }
+        node.set_watched(wanted.is_some());
+        if wanted.is_some() {
+            if self.records.batches == 0 {
+                node.tell(started);
+            }
+            node.record_state(false, false);
+            self.send_records(now, node, true);
+        }
+    }
+
+    fn send_records<C: Clock>(&mut self, now: Mono, node: &mut Node<C>, is_whole: bool) {
+        let mut records = core::mem::take(&mut node.recorder().records);
+        self.hide_learners(&mut records);
+        if !records.is_empty() {
+            self.records.batches += 1;
+            let message = Message::Records { number: self.records.batches, is_whole, records: frame::write(&records) };
+            self.endpoint.send(now, Address::Host, &message);
+        }
+    }
+}

@@ -1,0 +1,382 @@
+//! A browser tab as a node.
+//!
+//! The owner queues [`Input`]s and repeats one *turn*:
+//!
+//! 1. [`Tab::begin_turn`] handles the queue and returns one frame.
+//! 2. The owner stores it durably, and gives up the tab if that fails.
+//! 3. [`Tab::end_turn`] returns what the tab sends and answers.
+//!
+//! A turn without writes stores an empty frame. Otherwise a frozen tab could wake after a second tab took over its store,
+//! and confirm a deposed leader's read. `place` handles the tab's identity, and `screen` what it shows.
+
+mod place;
+mod screen;
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use quorumscope_core::executor::{self, Recorded};
+use quorumscope_core::machine::kv::{self, Operation};
+use quorumscope_core::machine::session::Sessions;
+use quorumscope_core::protocol::ReadHow;
+use quorumscope_core::protocols::raft::HardState;
+use quorumscope_core::record::{Body, Verdict};
+use quorumscope_core::sim::TRUE_RATE_PPM;
+use quorumscope_core::storage::DiskImage;
+use quorumscope_core::types::{Incarnation, Mono, Now, Span, Ticket, Time, Wall};
+use quorumscope_core::wire::{Answer, MAX_OPERATION_BYTES};
+
+pub use crate::journal::Store;
+pub use screen::{Line, Problem, Screen, Traffic};
+
+use crate::client::{Act, Client, RequestKind};
+use crate::endpoint::Event;
+use crate::journal::{Frame, Journal, Saved};
+use crate::member::{Member, Node, client_of, tab_of};
+use crate::message::Message;
+use crate::trust::{Address, Credential, Entropy, Invitation, Key};
+
+/// Frames that wait while the disk is busy. The tab drops further ones, and their senders repeat them.
+const MAX_QUEUED: usize = 4_096;
+
+/// The tab takes a turn at least this often, for its pings and its application.
+const TURN_EVERY: Span = Span::from_millis(500);
+
+/// Something that happened to a tab.
+#[derive(Clone, Debug)]
+pub enum Input {
+    /// A frame of the relay.
+    Frame(Vec<u8>),
+    /// The connection to the relay has ended.
+    Closed,
+    /// The user asks for an operation. The answer carries this number.
+    Execute(u64, Operation),
+    /// The user chooses a name.
+    Name(String),
+    /// The user predicts this choice of the lesson's question.
+    Predict(u8),
+    /// The user gives up the node.
+    Leave,
+}
+
+/// What a turn has decided.
+#[derive(Debug, Default)]
+pub struct Output {
+    /// Frames for the relay.
+    pub frames: Vec<Bytes>,
+    /// The outcome of each finished operation, by its number.
+    pub outcomes: Vec<(u64, Result<Option<String>, Failure>)>,
+}
+
+/// Why an operation has no result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, thiserror::Error)]
+#[serde(rename_all = "kebab-case")]
+pub enum Failure {
+    /// It did not happen.
+    #[error("This tab is no node yet. Wait until it has joined.")]
+    NoNode,
+    /// It did not happen.
+    #[error("This tab may only read. Ask the host for a vote.")]
+    ReadOnly,
+    /// It did not happen.
+    #[error("Key and value may have {MAX_OPERATION_BYTES} bytes together. Shorten them.")]
+    TooLarge,
+    /// It did not happen.
+    #[error("No leader took the request. Try again when the cluster has a leader and room.")]
+    Refused,
+    /// It may have happened, or may still happen.
+    #[error("No answer came. A write may still take effect, so read the key before you repeat it.")]
+    Unknown,
+}
+
+/// The readings of one turn. The end of a turn uses them too, so it decides nothing on a later clock.
+#[derive(Clone, Copy, Debug, Default)]
+struct Clock {
+    mono: Mono,
+    /// The host's wall clock and the cluster's time, each less `mono`.
+    offsets: (i64, i64),
+}
+
+impl executor::Clock for Clock {
+    fn now(&self) -> Now {
+        Now { mono: self.mono, wall: Wall(self.mono.0.saturating_add_signed(self.offsets.0)) }
+    }
+
+    fn global(&self, mono: Mono) -> Time {
+        Time(mono.0.saturating_add_signed(self.offsets.1))
+    }
+}
+
+/// A tab between its start and its end.
+pub struct Tab {
+    journal: Journal,
+    member: Member,
+    running: Option<Running>,
+    clock: Clock,
+    queue: VecDeque<Input>,
+    /// A frame that must be the next one.
+    due: Option<Due>,
+    /// The last write of the frame that is being stored.
+    writing: Option<Ticket>,
+    outcomes: Vec<(u64, Result<Option<String>, Failure>)>,
+    place: place::Place,
+    traffic: VecDeque<Traffic>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Due {
+    Checkpoint,
+    Retired,
+}
+
+struct Running {
+    node: Node<Clock>,
+    client: Client,
+}
+
+impl Tab {
+    /// Starts from the frames of the room's store, in the order of their keys. `seed` must be secret and new.
+    ///
+    /// The owner stores the returned frame before the first turn. If its key is taken, another tab has written since the
+    /// frames were read, and the owner starts again.
+    pub fn start(
+        invitation: Invitation,
+        frames: impl IntoIterator<Item = (u64, Vec<u8>)>,
+        seed: [u8; 32],
+        now: Mono,
+    ) -> (Self, Store) {
+        let (mut entropy, (mut journal, saved)) = (Entropy::new(seed), Journal::recover(frames));
+        let store = journal.append(&Frame::Start(entropy.number()));
+        let (secret, admission, image) = match saved.map(|saved| *saved) {
+            Some(Saved { secret, admission, image }) => (secret, Some(admission), Some(image)),
+            None => (entropy.bytes(), None, None),
+        };
+        let member = Member::new(invitation.room, Key::new(secret), invitation.secret, admission, store.key, entropy);
+        let mut tab = Self {
+            journal,
+            member,
+            running: None,
+            clock: Clock { mono: now, offsets: (i64::MIN, i64::MIN) },
+            queue: VecDeque::new(),
+            due: None,
+            writing: None,
+            outcomes: Vec::new(),
+            place: place::Place::new(now),
+            traffic: VecDeque::new(),
+        };
+        image.into_iter().for_each(|image| tab.run(image));
+        (tab, store)
+    }
+
+    /// Queues an input for the next turn.
+    pub fn push(&mut self, input: Input) {
+        if self.queue.len() < MAX_QUEUED || !matches!(input, Input::Frame(_)) {
+            self.queue.push_back(input);
+        }
+    }
+
+    /// When the next turn is due.
+    pub fn next_turn(&mut self) -> Mono {
+        let latest = self.clock.mono + TURN_EVERY;
+        let Some(Running { node, client }) = &mut self.running else {
+            return if self.queue.is_empty() { latest } else { Mono(0) };
+        };
+        let outbox = node.outbox();
+        let has_work = !outbox.writes.is_empty() || !outbox.snapshots.is_empty() || !outbox.answers.is_empty();
+        if has_work || !self.queue.is_empty() {
+            return Mono(0);
+        }
+        [node.next_wake(), client.next_deadline()].into_iter().flatten().fold(latest, Mono::min)
+    }
+
+    /// Handles the queue, then the timers. Returns the frame to store; a tab that is no node has none.
+    pub fn begin_turn(&mut self, now: Mono) -> Option<Store> {
+        self.clock.mono = now.max(self.clock.mono);
+        self.set_clock();
+        self.member.endpoint.mark =
+            crate::channel::Mark { frame: self.journal.last().frame + 1, ..self.journal.last() };
+        // Inputs first: a tab that was busy hears its leader before it misses it. A new identity ends the turn.
+        while self.due.is_none()
+            && let Some(input) = self.queue.pop_front()
+        {
+            self.on_input(input);
+        }
+        self.on_wake();
+        let writes = self.running.as_mut().map(|running| core::mem::take(&mut running.node.outbox().writes));
+        self.writing = writes.as_ref().and_then(|writes| writes.last()).map(|write| write.ticket);
+        let frame = match (self.due.take(), writes) {
+            (Some(Due::Retired), _) => Frame::Retired,
+            (None, Some(writes)) if !self.journal.wants_checkpoint() => Frame::Turn(writes),
+            (Some(Due::Checkpoint) | None, _) => {
+                let (image, admission) = (self.running.as_ref()?.node.image(), self.member.admission.clone()?);
+                Frame::Checkpoint(Box::new(Saved { secret: self.member.endpoint.key.secret(), admission, image }))
+            }
+        };
+        Some(self.journal.append(&frame))
+    }
+
+    /// Ends a turn whose frame is durable.
+    pub fn end_turn(&mut self) -> Output {
+        if let Some(Running { node, .. }) = &mut self.running {
+            self.writing.take().into_iter().for_each(|ticket| node.on_written(ticket));
+            self.answer_own_client();
+        }
+        if let Some(Running { node, .. }) = &mut self.running {
+            let (now, incarnation) = (self.clock.mono, Incarnation(self.journal.starts()));
+            for outgoing in &node.outbox().messages {
+                screen::count(&mut self.traffic, &self.member, true, outgoing.to, &outgoing.message);
+            }
+            self.member.send_all(now, node);
+            self.member.publish(
+                now,
+                node,
+                Body::Started { incarnation, mono: now, rate_ppm: TRUE_RATE_PPM, new_disk: false },
+            );
+        }
+        Output {
+            frames: core::mem::take(&mut self.member.endpoint.frames),
+            outcomes: core::mem::take(&mut self.outcomes),
+        }
+    }
+
+    /// Starts the node of the member's admission.
+    fn run(&mut self, image: DiskImage<HardState>) {
+        let Some(admission) = &self.member.admission else { return };
+        let (id, config, starts) = (admission.grant.rights.node, admission.terms.config(), self.journal.starts());
+        let image = DiskImage { incarnation: Incarnation(starts), ..image };
+        // The ids of records count on from the first reading. No frame has a million records, so they always rise.
+        let first_record = i64::try_from(self.journal.last().frame << 20).unwrap_or(i64::MAX);
+        let clock = Clock { offsets: (self.clock.offsets.0, first_record - signed(self.clock.mono.0)), ..self.clock };
+        let node = Recorded::start(&config, id, &image, self.member.endpoint.entropy.number(), clock, None, false);
+        self.running = Some(Running { node, client: Client::new(client_of(id, starts), vec![id]) });
+        self.set_clock();
+    }
+
+    fn set_clock(&mut self) {
+        if let Some(running) = &mut self.running {
+            running.node.set_clock(self.clock);
+        }
+    }
+
+    fn on_input(&mut self, input: Input) {
+        match input {
+            Input::Frame(bytes) => {
+                let event = self.member.endpoint.on_frame(self.clock.mono, &bytes);
+                event.into_iter().for_each(|event| self.on_event(event));
+            }
+            Input::Closed => self.on_closed(),
+            Input::Execute(number, operation) => {
+                if let Err(failure) = self.execute(number, operation) {
+                    self.outcomes.push((number, Err(failure)));
+                }
+            }
+            Input::Name(name) => self.on_name(&name),
+            Input::Predict(choice) => self.on_predict(choice),
+            Input::Leave => self.on_leave(),
+        }
+    }
+
+    fn on_event(&mut self, event: Event) {
+        let Some((from, message)) = self.on_place(event) else { return };
+        match (&from, &message) {
+            // A notice arrives late, never early. So the largest offset is the best, also after the clock stood still.
+            (Credential::Host(_), Message::Notice(notice)) => {
+                let (mono, (wall, at)) = (signed(self.clock.mono.0), self.clock.offsets);
+                let is_new_host = self.member.notice.as_ref().is_some_and(|last| notice.at < last.at);
+                let at = if is_new_host { i64::MIN } else { at };
+                self.clock.offsets = (wall.max(signed(notice.wall.0) - mono), at.max(signed(notice.at.0) - mono));
+                self.set_clock();
+            }
+            (Credential::Node(grant), Message::Raft(_, message)) => {
+                screen::count(&mut self.traffic, &self.member, false, grant.rights.node, message);
+            }
+            _ => {}
+        }
+        let Some(Running { node, .. }) = &mut self.running else { return };
+        self.member.deliver(node, &from, message).into_iter().for_each(|answer| self.on_answer(answer));
+    }
+
+    fn on_wake(&mut self) {
+        let now = self.clock.mono;
+        self.member.on_wake(now);
+        self.repeat_wishes();
+        let Some(Running { node, client }) = &mut self.running else { return };
+        node.on_wake();
+        client.set_nodes(node.protocol().membership().voters.clone());
+        let acts = client.on_wake(now);
+        self.act(acts);
+        self.answer_own_client();
+        let Some(Running { node, .. }) = &mut self.running else { return };
+        for state in core::mem::take(&mut node.outbox().snapshots) {
+            match state.make(Sessions::default()) {
+                Ok(taken) => node.on_snapshot_made(taken),
+                Err(_) => node.halt("the node can read its last snapshot"),
+            }
+        }
+    }
+
+    fn execute(&mut self, number: u64, operation: Operation) -> Result<(), Failure> {
+        let (Some(Running { node, client }), Some(rights)) = (&mut self.running, self.member.rights()) else {
+            return Err(Failure::NoNode);
+        };
+        let now = self.clock.mono;
+        let acts = match operation {
+            _ if operation.encode().len() > MAX_OPERATION_BYTES => return Err(Failure::TooLarge),
+            _ if !client.has_room() => return Err(Failure::Refused),
+            Operation::Get { key } => vec![client.read(now, Some(rights.node), &key, ReadHow::Index, number)],
+            _ if !rights.may_write => return Err(Failure::ReadOnly),
+            operation => client.wish(now, node.protocol().leader(), operation, number),
+        };
+        self.act(acts);
+        Ok(())
+    }
+
+    fn answer_own_client(&mut self) {
+        let Some(Running { node, .. }) = &mut self.running else { return };
+        let own = Some(node.protocol().id());
+        let answers: Vec<Answer> = node.outbox().answers.extract_if(.., |it| tab_of(it.client) == own).collect();
+        answers.iter().for_each(|answer| node.on_answer_taken(answer.id));
+        answers.into_iter().for_each(|answer| self.on_answer(answer));
+    }
+
+    fn on_answer(&mut self, answer: Answer) {
+        if let Some(Running { client, .. }) = self.running.as_mut().filter(|it| it.client.id() == answer.client) {
+            let acts = client.on_answer(self.clock.mono, answer.number, answer.outcome);
+            self.act(acts);
+        }
+    }
+
+    fn act(&mut self, acts: Vec<Act>) {
+        let Some(Running { node, .. }) = &mut self.running else { return };
+        for act in acts {
+            match act {
+                Act::Ask { to, request, .. } => match (request, to == node.protocol().id()) {
+                    (RequestKind::Propose(proposal), true) => node.on_proposals(vec![proposal]),
+                    (RequestKind::Read(read), true) => node.on_reads(vec![read]),
+                    (RequestKind::Propose(proposal), false) => {
+                        self.member.endpoint.send(
+                            self.clock.mono,
+                            Address::Node(to),
+                            &Message::Propose(None, proposal),
+                        );
+                    }
+                    (RequestKind::Read(read), false) => {
+                        self.member.endpoint.send(self.clock.mono, Address::Node(to), &Message::Read(None, read));
+                    }
+                },
+                Act::Tell { tag, verdict, answer, .. } => {
+                    let outcome = match (verdict, answer) {
+                        (Verdict::Ok, Some(kv::Answer::Value(value))) => Ok(value),
+                        (Verdict::Ok | Verdict::Failed, _) => Err(Failure::Refused),
+                        (Verdict::Unknown | Verdict::Early, _) => Err(Failure::Unknown),
+                    };
+                    self.outcomes.extend(tag.map(|tag| (tag, outcome)));
+                }
+            }
+        }
+    }
+}
+
+fn signed(micros: u64) -> i64 {
+    i64::try_from(micros).unwrap_or(i64::MAX)
+}

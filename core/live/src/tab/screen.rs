@@ -1,0 +1,260 @@
+//! What does a tab show? Its own node, and nothing that it has not heard itself.
+
+use std::collections::VecDeque;
+
+use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::machine::session::Payload;
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocol::TimerKind;
+use quorumscope_core::protocols::raft::{AppendOutcome, Message};
+use quorumscope_core::types::{LogIndex, NodeId, Span};
+use serde::Serialize;
+
+use super::Tab;
+use crate::member::Member;
+use crate::message::Slide;
+
+/// The entries and the kinds of messages that a screen lists.
+const LINES: usize = 8;
+
+/// The characters of an entry that a screen shows.
+const LINE_CHARS: usize = 80;
+
+/// The relay or the host counts as gone after this much silence.
+const GONE_AFTER: Span = Span::from_secs(4);
+
+/// What is wrong, and what the user can do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
+#[serde(rename_all = "kebab-case")]
+#[allow(missing_docs, reason = "each sentence is its documentation")]
+pub enum Problem {
+    #[error("The relay does not answer, so check your network while this tab keeps trying.")]
+    NoRelay,
+    #[error("The host does not answer, so ask whether it still runs while this tab keeps trying.")]
+    NoHost,
+    #[error("The relay does not know this room any more, so ask for a new invitation.")]
+    NoRoom,
+    #[error("The relay is full, so wait while this tab keeps trying.")]
+    RelayFull,
+    #[error("The relay runs another version, so load this page again.")]
+    OtherVersion,
+    #[error("A newer copy of this node runs in another browser, so close this tab.")]
+    Copy,
+    #[error("This invitation has expired, so ask for a new one.")]
+    Expired,
+    #[error("The room is full, so keep this tab open until a place is free.")]
+    Full,
+    #[error("The room is full, so keep this tab open to follow the lesson until a place is free.")]
+    ClassFull,
+    #[error("The host has not heard of a leader yet, so wait while this tab keeps trying.")]
+    NoLeader,
+    #[error("The host has removed this node, so load this page again if you want a new one.")]
+    Removed,
+    #[error("You have left the cluster, so load this page again if you want a new node.")]
+    Left,
+    #[error("This node has stopped because its state is damaged, so leave the cluster and join again.")]
+    Broken,
+}
+
+impl Problem {
+    /// Whether it ends once the relay admits the tab.
+    pub(super) fn is_of_relay(self) -> bool {
+        matches!(self, Self::NoRoom | Self::RelayFull | Self::OtherVersion | Self::Copy)
+    }
+}
+
+/// A tab's state after a turn.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Screen {
+    /// Its id. `None` while it is no node.
+    pub node: Option<NodeId>,
+    /// `leader`, `follower`, `pre-candidate`, `candidate` or `learner`; `joining` until its log names it.
+    pub role: &'static str,
+    /// Its term.
+    pub term: u64,
+    /// Whom it voted for in this term.
+    pub voted_for: Option<NodeId>,
+    /// The leader that it knows of.
+    pub leader: Option<NodeId>,
+    /// The voters in its log, of both halves during a change.
+    pub voters: Vec<NodeId>,
+    /// Its commit index.
+    pub commit: u64,
+    /// The length of its election timeout and the rest of it, in milliseconds.
+    pub timer: Option<(u64, u64)>,
+    /// The end of its log, the oldest entry first.
+    pub log: Vec<Line>,
+    /// Its latest kinds of messages, the newest first.
+    pub messages: Vec<Traffic>,
+    /// The chosen names of this tab and the voters.
+    pub names: Vec<(NodeId, String)>,
+    /// The voters that the host has cut it off from.
+    pub cut: Vec<NodeId>,
+    /// Whether it may write.
+    pub may_write: bool,
+    /// Whether it belongs to a class.
+    pub is_class: bool,
+    /// Whether it gave up an earlier id because its store was rolled back.
+    pub was_rolled_back: bool,
+    /// The key of the frame that began this start.
+    pub start_frame: u64,
+    /// The key of its last frame.
+    pub frame: u64,
+    /// What is wrong, and its sentence.
+    pub problem: Option<(Problem, String)>,
+    /// The presenter's slide.
+    pub slide: Option<Slide>,
+    /// The user's choice on that slide, and whether the host has counted it.
+    pub prediction: Option<(u8, bool)>,
+}
+
+/// One entry of the log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Line {
+    /// Its index.
+    pub index: u64,
+    /// Its term.
+    pub term: u64,
+    /// Its content in words.
+    pub text: String,
+}
+
+/// The messages of one kind to or from one peer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Traffic {
+    /// Whether this tab sent them.
+    pub sent: bool,
+    /// The peer.
+    pub peer: NodeId,
+    /// Their kind in words.
+    pub kind: &'static str,
+    /// Their number.
+    pub count: u32,
+}
+
+impl Tab {
+    /// The tab's state. Call it between turns, when all of it is stored.
+    #[must_use]
+    pub fn screen(&self) -> Screen {
+        let slide = self.place.bulletin.as_ref().and_then(|(_, bulletin)| bulletin.slide.as_ref());
+        let is_current = |(question, ..): &(u64, u8, bool)| slide.is_some_and(|(asked, _)| asked == question);
+        let screen = Screen {
+            role: "joining",
+            was_rolled_back: self.place.was_rolled_back,
+            start_frame: self.journal.start().frame,
+            frame: self.journal.last().frame,
+            problem: self.problem().map(|problem| (problem, problem.to_string())),
+            slide: slide.map(|(_, slide)| slide.clone()),
+            prediction: self.place.prediction.filter(is_current).map(|(_, choice, counted)| (choice, counted)),
+            ..Screen::default()
+        };
+        let (Some(running), Some(admission)) = (&self.running, &self.member.admission) else { return screen };
+        let (node, rights) = (&running.node, admission.grant.rights);
+        let (status, members, log) = (node.status(), node.protocol().membership(), node.log());
+        let voters: Vec<NodeId> = members.members().filter(|node| members.is_voter(*node)).collect();
+        let timer = status.timer.filter(|timer| timer.kind == TimerKind::Election && members.is_voter(rights.node));
+        let millis = |span: Span| span.0 / 1_000;
+        let last = log.last_index().0;
+        let entries = (last.saturating_sub(LINES as u64 - 1)..=last).filter_map(|index| log.get(LogIndex(index)));
+        let notice = self.member.notice.as_ref();
+        Screen {
+            node: Some(rights.node),
+            role: if members.contains(rights.node) { status.role.name() } else { screen.role },
+            term: status.term.0,
+            voted_for: status.voted_for,
+            leader: status.leader,
+            commit: status.commit.0,
+            timer: timer
+                .map(|it| (millis(it.deadline - it.armed), millis(it.deadline - self.clock.mono.max(it.armed)))),
+            log: entries.map(|entry| line(entry)).collect(),
+            messages: self.traffic.iter().cloned().collect(),
+            names: notice.map(|notice| notice.names.clone()).unwrap_or_default(),
+            cut: voters.iter().copied().filter(|it| notice.is_some_and(|notice| notice.cut_to.contains(it))).collect(),
+            voters,
+            may_write: rights.may_write,
+            is_class: admission.terms.is_class,
+            ..screen
+        }
+    }
+
+    pub(super) fn name_of(&self, node: NodeId) -> Option<String> {
+        let names = &self.member.notice.as_ref()?.names;
+        names.iter().find(|(named, _)| *named == node).map(|(_, name)| name.clone())
+    }
+
+    fn problem(&self) -> Option<Problem> {
+        let is_silent = self.clock.mono - self.place.heard >= GONE_AFTER;
+        match self.place.refusal {
+            _ if self.running.as_ref().is_some_and(|it| it.node.broken().is_some()) => Some(Problem::Broken),
+            Some(Problem::Full | Problem::ClassFull | Problem::NoLeader) | None
+                if is_silent && !self.member.endpoint.is_entered() =>
+            {
+                Some(Problem::NoRelay)
+            }
+            Some(Problem::NoLeader) | None if is_silent => Some(Problem::NoHost),
+            refusal => refusal,
+        }
+    }
+}
+
+fn line(entry: &Entry) -> Line {
+    let list = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ");
+    let text = match entry.kind {
+        EntryKind::Configuration => match Membership::decode(&entry.payload).unwrap_or_default() {
+            members if members.is_joint() => format!("voters {} → {}", list(&members.outgoing), list(&members.voters)),
+            members => match members.learners.len() {
+                0 => format!("voters {}", list(&members.voters)),
+                1 => format!("voters {}, 1 learner", list(&members.voters)),
+                learners => format!("voters {}, {learners} learners", list(&members.voters)),
+            },
+        },
+        EntryKind::Command => match Payload::decode(&entry.payload) {
+            Some(Payload::Command { command, .. }) => {
+                Operation::decode(&command).map_or("a command".into(), |it| it.to_string())
+            }
+            Some(Payload::Open | Payload::OpenFor { .. }) => "a client opens a session".into(),
+            Some(Payload::Close) => "a client closes its session".into(),
+            None => "a command".into(),
+        },
+        EntryKind::NoOp => "no-op".into(),
+        EntryKind::Tick => "the time".into(),
+        EntryKind::Elided => "a command".into(),
+    };
+    Line { index: entry.index.0, term: entry.term.0, text: text.chars().take(LINE_CHARS).collect() }
+}
+
+/// Counts a message. Those between a leader and hidden learners would crowd out all others.
+pub(super) fn count(traffic: &mut VecDeque<Traffic>, member: &Member, sent: bool, peer: NodeId, message: &Message) {
+    let is_native = member.admission.as_ref().is_some_and(|admission| peer < admission.terms.first_tab);
+    if !is_native && !member.notice.as_ref().is_some_and(|notice| notice.shown.contains(&peer)) {
+        return;
+    }
+    let kind = kind(message);
+    match traffic.iter_mut().find(|known| (known.sent, known.peer, known.kind) == (sent, peer, kind)) {
+        Some(known) => known.count = known.count.saturating_add(1),
+        None => traffic.push_front(Traffic { sent, peer, kind, count: 1 }),
+    }
+    traffic.truncate(LINES);
+}
+
+fn kind(message: &Message) -> &'static str {
+    match message {
+        Message::PreVote(_) => "pre-vote request",
+        Message::PreVoteReply(reply) if reply.vote_granted => "pre-vote",
+        Message::PreVoteReply(_) => "pre-vote refused",
+        Message::RequestVote(_) => "vote request",
+        Message::RequestVoteReply(reply) if reply.vote_granted => "vote",
+        Message::RequestVoteReply(_) => "vote refused",
+        Message::AppendEntries(append) if append.entries.is_empty() => "heartbeat",
+        Message::AppendEntries(_) | Message::FeedEdge(_) | Message::Relay(_) | Message::Relayed(_) => "entries",
+        Message::AppendEntriesReply(reply) if matches!(reply.outcome, AppendOutcome::Matched(_)) => "acknowledgement",
+        Message::AppendEntriesReply(_) => "entries refused",
+        Message::InstallSnapshot(_) => "snapshot",
+        Message::InstallSnapshotReply(_) => "snapshot reply",
+        Message::ReadIndex(_) => "read index request",
+        Message::ReadIndexReply(_) => "read index",
+        Message::TimeoutNow(_) => "handover",
+    }
+}

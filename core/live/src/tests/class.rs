@@ -1,0 +1,151 @@
+//! The host's decisions, from the invitation to a new round.
+
+use super::*;
+use crate::message::Slide;
+use crate::tab::Problem;
+
+/// Three seats and `phones` phones.
+fn class(phones: usize) -> World {
+    let mut world = World::new(1, Mode::Class { seats: 3 }, 4, false);
+    (0..phones).for_each(|_| _ = world.open());
+    world.until("a phone leads", |world| world.voters().len() == 3 && world.host.overview().leader > Some(NodeId(1)));
+    world.natives[0].runs = false;
+    world
+}
+
+fn problem(world: &World, phone: usize) -> Option<Problem> {
+    world.screen(phone).problem.map(|(problem, _)| problem)
+}
+
+#[test]
+fn native_nodes_keep_a_majority_and_a_silent_tab_gets_its_vote_back() {
+    let mut world = World::beside(2);
+    let (first, second) = (world.voter(), world.learner());
+    assert!(world.host.wish(Wish::Seat(world.id(second))).unwrap_err().contains("majority"));
+    world.phones[first].runs = false;
+    world.pass(8);
+    assert_eq!(world.voters().len(), 3);
+    world.until("the demotion", |world| world.voters().len() == 2);
+    world.reload(first);
+    world.until("the promotion", |world| world.voters().len() == 3);
+}
+
+#[test]
+fn a_silent_tab_keeps_its_vote_while_the_native_nodes_alone_are_no_majority() {
+    let mut world = World::beside(2);
+    let phone = world.voter();
+    let leader = world.host.overview().leader.unwrap();
+    world.natives[2 - leader.0 as usize].runs = false;
+    world.pass(5);
+    world.host.wish(Wish::Unseat(world.id(phone))).unwrap();
+    world.pass(3);
+    assert_eq!(world.set(phone, "1"), Ok(None));
+}
+
+#[test]
+fn a_silent_seat_goes_to_a_learner_and_an_awake_one_waits_for_that() {
+    let mut world = class(4);
+    let [sleeper, awake, _, learner] = [0, 1, 2, 3].map(|phone| world.id(phone));
+    assert!(world.host.shown().len() == 3 && !world.host.shown().contains(&learner));
+    world.phones[0].runs = false;
+    world.pass(10);
+    assert!(world.host.wish(Wish::Unseat(awake)).unwrap_err().contains(&format!("Swap {sleeper} first")));
+    assert!(world.voters().contains(&sleeper));
+    world.until("the swap", |world| world.voters().contains(&learner));
+    assert!(!world.voters().contains(&sleeper) && world.voters().len() == 3);
+}
+
+#[test]
+fn a_new_round_gives_every_phone_a_new_id_and_an_empty_log_and_keeps_its_name() {
+    let mut world = class(3);
+    world.phones[0].tab.push(Input::Name("Ada".into()));
+    world.set(0, "1").unwrap();
+    let highest = world.voters().into_iter().max().unwrap();
+    world.host.begin_round(8, vec![(NodeId(1), key_of(8, NodeId(1)).public())]);
+    world.start_native(8, NodeId(1), &[NodeId(1)]);
+    world.until("new seats", |world| world.voters().len() == 3);
+    assert!(world.voters().iter().all(|node| *node > highest));
+    assert_eq!(world.get(0), None);
+    assert!(world.host.overview().tabs.iter().any(|tab| tab.name == "Ada"));
+    assert!(!world.disks[0].values().any(|frame| frame.windows(3).any(|bytes| bytes == b"Ada")), "no name is stored");
+}
+
+#[test]
+fn the_side_of_a_cut_with_the_leader_is_the_minority() {
+    let mut world = class(3);
+    let (old, [small, large]) = (world.host.overview().leader.unwrap(), world.host.sides());
+    assert_eq!(small.iter().filter(|node| world.voters().contains(node)).collect::<Vec<_>>(), [&old]);
+    let pairs = small.iter().flat_map(|a| large.iter().flat_map(move |b| [(*a, *b), (*b, *a)]));
+    world.host.set_cut(pairs.collect());
+    world.until("another leader", |world| world.host.overview().leader.is_some_and(|new| large.contains(&new)));
+}
+
+#[test]
+fn a_phone_without_a_place_follows_and_each_key_has_one_prediction() {
+    let mut world = class(4);
+    let follower = world.open();
+    let slide = Slide { link: "#learn=votes".into(), choices: vec!["yes".into(), "no".into()], asks: true };
+    world.host.wish(Wish::Show(Some(slide.clone()))).unwrap();
+    world.pass(2);
+    assert_eq!(
+        (problem(&world, follower), world.screen(follower).slide),
+        (Some(Problem::ClassFull), Some(slide.clone()))
+    );
+    for (phone, choice) in [(0, 0), (follower, 0), (follower, 1), (1, 2)] {
+        world.phones[phone].tab.push(Input::Predict(choice));
+        world.pass(1);
+    }
+    assert_eq!((world.host.overview().tally, world.screen(follower).prediction), (vec![1, 1], Some((1, true))));
+
+    world.host.wish(Wish::Show(Some(Slide { asks: false, ..slide.clone() }))).unwrap();
+    world.phones[2].tab.push(Input::Predict(0));
+    world.pass(1);
+    assert_eq!(world.host.overview().tally, [1, 1], "a prediction after the run has begun does not count");
+    world.host.wish(Wish::Show(Some(slide))).unwrap();
+    assert_eq!(world.host.overview().tally, [0, 0]);
+}
+
+#[test]
+fn an_old_invitation_admits_no_tab_and_leaves_the_members_alone() {
+    let mut world = World::beside(1);
+    let (member, old) = (world.learner(), world.host.invitation());
+    world.host.wish(Wish::Invite).unwrap();
+    world.disks.push(Disk::new());
+    let replaced = world.open_on(1, old);
+    world.pass(1);
+    assert_eq!(problem(&world, replaced), Some(Problem::Expired));
+
+    world.now = world.now + Span::from_secs(590);
+    for _ in 0..6 {
+        world.pass(2);
+        world.now = world.now + Span::from_secs(590);
+    }
+    let late = world.open();
+    world.pass(2);
+    assert_eq!((problem(&world, late), problem(&world, member)), (Some(Problem::Expired), None));
+}
+
+#[test]
+fn a_learner_that_is_silent_for_ten_minutes_comes_back_under_a_new_id() {
+    let mut world = World::beside(1);
+    let phone = world.learner();
+    let id = world.id(phone);
+    world.phones[phone].runs = false;
+    world.pass(1);
+    world.now = world.now + crate::policy::REMOVE_AFTER;
+    world.until("the removal", |world| !world.host.members().unwrap().contains(id));
+    let phone = world.reload(phone);
+    world.until("a new id", |world| world.screen(phone).node.is_some_and(|new| new > id));
+}
+
+#[test]
+fn a_tab_says_when_the_relay_is_gone() {
+    let mut world = World::beside(1);
+    let phone = world.learner();
+    world.carry = Box::new(|_, _, _| Vec::new());
+    world.pass(5);
+    assert_eq!(problem(&world, phone), Some(Problem::NoHost));
+    world.phones[phone].tab.push(Input::Closed);
+    world.pass(5);
+    assert_eq!(problem(&world, phone), Some(Problem::NoRelay));
+}

@@ -1,0 +1,300 @@
+//! Whole rooms in virtual time: the real host, tabs and members, with a relay and disks that the tests control.
+
+mod class;
+mod storage;
+mod trust;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use quorumscope_core::executor::{self, Recorded};
+use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::raft::{AllOn, Config};
+use quorumscope_core::storage::DiskImage;
+use quorumscope_core::types::{Mono, NodeId, Now, Span, Time, Wall};
+
+use crate::frame::{self, Down, Up};
+use crate::host::{Host, Kept, Settings, Wish};
+use crate::member::{Member, Node};
+use crate::message::Terms;
+use crate::policy::Mode;
+use crate::tab::{Failure, Input, Screen, Store, Tab};
+use crate::trust::{Address, Entropy, Invitation, Key};
+
+const TOKEN: &str = "the relay's token";
+const CLUSTER: u64 = 7;
+const CHALLENGE: [u8; 32] = [9; 32];
+const STEP: Span = Span::from_millis(25);
+
+/// Unix time at the start.
+const WALL: u64 = 1_800_000_000_000_000;
+
+type Disk = BTreeMap<u64, Vec<u8>>;
+
+/// What a relay does with a packet from one address to another.
+type Carry = Box<dyn FnMut(Address, Address, Bytes) -> Vec<(Address, Address, Bytes)>>;
+
+#[derive(Clone, Copy, Debug)]
+struct Clock(Mono);
+
+impl executor::Clock for Clock {
+    fn now(&self) -> Now {
+        Now { mono: self.0, wall: Wall(WALL + self.0.0) }
+    }
+
+    fn global(&self, mono: Mono) -> Time {
+        Time(mono.0)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Party {
+    Host,
+    Native(usize),
+    Tab(usize),
+}
+
+struct Native {
+    node: Node<Clock>,
+    member: Member,
+    runs: bool,
+}
+
+struct Phone {
+    tab: Tab,
+    disk: usize,
+    runs: bool,
+    /// Whether a write has failed because its key was taken.
+    is_fenced: bool,
+    sent: usize,
+    outcomes: BTreeMap<u64, Result<Option<String>, Failure>>,
+}
+
+struct World {
+    now: Mono,
+    entropy: Entropy,
+    host: Host,
+    natives: Vec<Native>,
+    phones: Vec<Phone>,
+    disks: Vec<Disk>,
+    addresses: BTreeMap<Address, Party>,
+    frames: VecDeque<(Party, Bytes)>,
+    carry: Carry,
+}
+
+impl World {
+    fn beside(natives: u32) -> Self {
+        Self::new(natives, Mode::Natives, 3, false)
+    }
+
+    fn new(natives: u32, mode: Mode, places: usize, has_daemons: bool) -> Self {
+        let (mut entropy, voters) = (Entropy::new([1; 32]), (1..=natives).map(NodeId).collect::<Vec<_>>());
+        let Config { election_timeout, heartbeat, .. } = Config::wan(voters.clone(), AllOn);
+        let terms = Terms {
+            cluster: CLUSTER,
+            first_voters: voters.clone(),
+            first_tab: NodeId(natives + 1),
+            election_timeout: election_timeout.0,
+            heartbeat,
+            is_class: mode != Mode::Natives,
+        };
+        let natives = voters.iter().map(|node| (*node, key_of(CLUSTER, *node).public())).collect();
+        let settings = Settings { terms, mode, natives, places, invitation_lasts: Span::from_secs(3_600), has_daemons };
+        let now = executor::Clock::now(&Clock(Mono(0)));
+        let host = Host::new(settings, &Kept::new(entropy.bytes()), TOKEN, Entropy::new(entropy.bytes()), now);
+        let mut world = Self {
+            now: now.mono,
+            entropy,
+            host,
+            natives: Vec::new(),
+            phones: Vec::new(),
+            disks: Vec::new(),
+            addresses: BTreeMap::new(),
+            frames: VecDeque::from([(Party::Host, frame::encode(&Down::Challenge(CHALLENGE)))]),
+            carry: Box::new(|from, to, packet| vec![(from, to, packet)]),
+        };
+        voters.iter().for_each(|node| world.start_native(CLUSTER, *node, &voters));
+        world.until("a leader", |world| world.host.members().is_some());
+        world
+    }
+
+    fn start_native(&mut self, cluster: u64, id: NodeId, voters: &[NodeId]) {
+        let image = DiskImage::formatted(cluster, id, Membership::of(voters.to_vec()));
+        let config = Config::wan(voters.to_vec(), AllOn);
+        let node = Recorded::start(&config, id, &image, self.entropy.number(), Clock(self.now), None, false);
+        let member = Member::native(self.host.room(), key_of(cluster, id), 1, Entropy::new(self.entropy.bytes()));
+        self.down(Party::Native(self.natives.len()), &Down::Challenge(CHALLENGE));
+        self.natives.push(Native { node, member, runs: true });
+    }
+
+    /// Opens the invitation in a new browser.
+    fn open(&mut self) -> usize {
+        self.disks.push(Disk::new());
+        self.open_on(self.disks.len() - 1, self.host.invitation())
+    }
+
+    fn open_on(&mut self, disk: usize, invitation: Invitation) -> usize {
+        let (tab, start) = Tab::start(invitation, self.disks[disk].clone(), self.entropy.bytes(), self.now);
+        assert!(store(&mut self.disks[disk], &start));
+        self.phones.push(Phone { tab, disk, runs: true, is_fenced: false, sent: 0, outcomes: BTreeMap::new() });
+        self.down(Party::Tab(self.phones.len() - 1), &Down::Challenge(CHALLENGE));
+        self.phones.len() - 1
+    }
+
+    /// Ends a tab, and starts another on its disk.
+    fn reload(&mut self, phone: usize) -> usize {
+        self.phones[phone].runs = false;
+        self.open_on(self.phones[phone].disk, self.host.invitation())
+    }
+
+    fn learner(&mut self) -> usize {
+        let phone = self.open();
+        self.until("a learner", |world| world.screen(phone).role == "learner");
+        phone
+    }
+
+    fn voter(&mut self) -> usize {
+        let phone = self.learner();
+        self.host.wish(Wish::Seat(self.id(phone))).unwrap();
+        self.until("a voter", |world| world.voters().contains(&world.id(phone)));
+        phone
+    }
+
+    /// The voters, unless they are changing.
+    fn voters(&self) -> Vec<NodeId> {
+        self.host.members().filter(|members| !members.is_joint()).map(|it| it.voters.clone()).unwrap_or_default()
+    }
+
+    fn screen(&self, phone: usize) -> Screen {
+        self.phones[phone].tab.screen()
+    }
+
+    fn id(&self, phone: usize) -> NodeId {
+        self.screen(phone).node.expect("the tab is a node")
+    }
+
+    fn execute(&mut self, phone: usize, operation: Operation) -> Result<Option<String>, Failure> {
+        let number = self.entropy.number();
+        self.phones[phone].tab.push(Input::Execute(number, operation));
+        self.until("an outcome", |world| world.phones[phone].outcomes.contains_key(&number));
+        self.phones[phone].outcomes[&number].clone()
+    }
+
+    fn set(&mut self, phone: usize, value: &str) -> Result<Option<String>, Failure> {
+        self.execute(phone, Operation::Set { key: "x".into(), value: value.into() })
+    }
+
+    fn get(&mut self, phone: usize) -> Option<String> {
+        self.execute(phone, Operation::Get { key: "x".into() }).unwrap()
+    }
+
+    #[track_caller]
+    fn until(&mut self, what: &str, holds: impl Fn(&Self) -> bool) {
+        let end = self.now + Span::from_secs(90);
+        while !holds(self) {
+            assert!(self.now < end, "{what} does not come: {:?}", self.host.overview());
+            self.step();
+        }
+    }
+
+    fn pass(&mut self, seconds: u64) {
+        let end = self.now + Span::from_secs(seconds);
+        self.until("the time", |world| world.now >= end);
+    }
+
+    fn step(&mut self) {
+        self.now = self.now + STEP;
+        let (now, clock) = (self.now, Clock(self.now));
+        self.host.set_time(executor::Clock::now(&clock), Time(now.0));
+        self.natives.iter_mut().for_each(|native| native.node.set_clock(clock));
+        for (party, bytes) in core::mem::take(&mut self.frames) {
+            match party {
+                Party::Host => self.host.on_frame(Some(&bytes)),
+                Party::Native(at) if self.natives[at].runs => {
+                    let Native { node, member, .. } = &mut self.natives[at];
+                    member.on_frame(now, Some(&bytes), node);
+                }
+                Party::Native(_) => {}
+                Party::Tab(at) => self.phones[at].tab.push(Input::Frame(bytes.to_vec())),
+            }
+        }
+        self.host.flush().frames.iter().for_each(|bytes| self.up(Party::Host, bytes));
+        (0..self.natives.len()).for_each(|at| self.step_native(at));
+        (0..self.phones.len()).for_each(|at| self.step_phone(at));
+    }
+
+    /// Native nodes have direct links and an instant disk.
+    fn step_native(&mut self, at: usize) {
+        let Native { node, member, runs: true } = &mut self.natives[at] else { return };
+        node.on_wake();
+        while let Some(write) = core::mem::take(&mut node.outbox().writes).pop() {
+            node.on_written(write.ticket);
+        }
+        let (frames, from) = (member.flush(self.now, node), node.protocol().id());
+        for outgoing in core::mem::take(&mut node.outbox().messages) {
+            if let Some(peer) = self.natives.iter_mut().find(|it| it.runs && it.node.protocol().id() == outgoing.to) {
+                peer.node.on_message(from, outgoing.id, outgoing.message);
+            }
+        }
+        frames.iter().for_each(|bytes| self.up(Party::Native(at), bytes));
+    }
+
+    fn step_phone(&mut self, at: usize) {
+        let phone = &mut self.phones[at];
+        if !phone.runs || phone.tab.next_turn() > self.now {
+            return;
+        }
+        if phone.tab.begin_turn(self.now).is_some_and(|frame| !store(&mut self.disks[phone.disk], &frame)) {
+            (phone.runs, phone.is_fenced) = (false, true);
+            return;
+        }
+        let output = phone.tab.end_turn();
+        phone.outcomes.extend(output.outcomes);
+        phone.sent += output.frames.len();
+        output.frames.iter().for_each(|bytes| self.up(Party::Tab(at), bytes));
+    }
+
+    fn up(&mut self, party: Party, bytes: &[u8]) {
+        assert!(bytes.len() <= frame::MAX_FRAME_BYTES);
+        let own = self.addresses.iter().find(|(_, holder)| **holder == party).map(|(address, _)| *address);
+        match (frame::decode(bytes).unwrap(), own) {
+            (Up::Enter(entrance), _) => {
+                assert!(entrance.holds(&CHALLENGE, TOKEN));
+                self.addresses.retain(|_, holder| *holder != party);
+                self.addresses.insert(entrance.credential.address(), party);
+                self.down(party, &Down::Entered(entrance.credential.address()));
+            }
+            (Up::Send { to, packet, .. }, Some(from)) => {
+                for (from, to, packet) in (self.carry)(from, to, packet) {
+                    if let Some(receiver) = self.addresses.get(&to) {
+                        self.down(*receiver, &Down::Deliver { from, packet });
+                    }
+                }
+            }
+            (Up::Broadcast(bytes), _) => {
+                let bytes = frame::encode(&Down::Broadcast(bytes));
+                self.frames.extend(self.addresses.values().map(|party| (*party, bytes.clone())));
+            }
+            (Up::Send { .. } | Up::Ping, _) => {}
+        }
+    }
+
+    fn down(&mut self, party: Party, frame: &Down) {
+        self.frames.push_back((party, frame::encode(frame)));
+    }
+}
+
+fn key_of(cluster: u64, node: NodeId) -> Key {
+    Key::new(crate::trust::digest("test", &(cluster, node)))
+}
+
+/// Adds a frame as IndexedDB does. Returns `false` if its key is taken.
+fn store(disk: &mut Disk, Store { key, bytes, prune }: &Store) -> bool {
+    if disk.contains_key(key) {
+        return false;
+    }
+    disk.insert(*key, bytes.to_vec());
+    disk.retain(|key, _| !prune.iter().any(|(first, last)| (first..=last).contains(&key)));
+    true
+}

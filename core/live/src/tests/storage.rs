@@ -1,0 +1,104 @@
+//! A tab keeps its promises over every end of its page, or gives up its id.
+
+use super::*;
+use crate::channel::Mark;
+use crate::journal::{Frame, Journal};
+
+#[test]
+fn a_tab_and_one_of_two_native_nodes_commit_and_the_vote_survives_a_reload() {
+    let mut world = World::beside(2);
+    let phone = world.voter();
+    let (id, leader) = (world.id(phone), world.host.overview().leader.unwrap());
+    world.natives[leader.0 as usize - 1].runs = false;
+    assert_eq!(world.set(phone, "1"), Ok(None));
+    let before = world.screen(phone);
+    assert!(before.voted_for.is_some(), "no leader wins without the tab's vote");
+
+    let phone = world.reload(phone);
+    let after = world.screen(phone);
+    assert_eq!((after.node, after.term, after.voted_for), (Some(id), before.term, before.voted_for));
+    assert_eq!(world.get(phone).as_deref(), Some("1"));
+}
+
+#[test]
+fn a_store_that_is_empty_has_a_gap_or_is_unreadable_gives_a_new_id() {
+    let damages: [fn(&mut Disk); 3] = [
+        Disk::clear,
+        |disk| drop(disk.remove(&(disk.keys().last().unwrap() - 1))),
+        |disk| disk.last_entry().unwrap().get_mut()[0] = 0xff,
+    ];
+    let mut world = World::new(2, Mode::Natives, 8, false);
+    let mut phone = world.learner();
+    for damage in damages {
+        let old = world.id(phone);
+        damage(&mut world.disks[0]);
+        phone = world.reload(phone);
+        assert_eq!(world.screen(phone).node, None);
+        world.until("a learner", |world| world.screen(phone).role == "learner");
+        assert!(world.id(phone) > old);
+    }
+}
+
+#[test]
+fn an_old_copy_of_a_store_retires() {
+    let mut world = World::beside(2);
+    let phone = world.voter();
+    let (id, copy) = (world.id(phone), world.disks[0].clone());
+    world.set(phone, "1").unwrap();
+    world.disks[0] = copy;
+    let phone = world.reload(phone);
+    assert_eq!(world.id(phone), id, "the store alone cannot tell");
+    world.until("a new id", |world| world.screen(phone).node.is_some_and(|new| new != id));
+    assert!(world.screen(phone).was_rolled_back);
+}
+
+#[test]
+fn a_frozen_tab_sends_nothing_after_a_second_one_took_its_store() {
+    let mut world = World::beside(2);
+    let first = world.voter();
+    let second = world.reload(first);
+    // The second tab prunes, and must keep the key that the first will try.
+    for round in 0..20 {
+        world.set(second, &round.to_string().repeat(2_000)).unwrap();
+    }
+    assert!((world.disks[0].len() as u64) < world.screen(second).frame / 2, "checkpoints have pruned the store");
+
+    let sent = world.phones[first].sent;
+    world.phones[first].runs = true;
+    world.pass(1);
+    assert!(world.phones[first].is_fenced, "even a turn without writes stores a frame");
+    assert_eq!(world.phones[first].sent, sent);
+    let third = world.reload(second);
+    assert_eq!(world.get(third), Some("19".repeat(2_000)));
+}
+
+#[test]
+fn a_start_that_lost_its_last_frames_has_not_held_them_however_far_the_next_one_comes() {
+    let mut journal = Journal::default();
+    let frames = [Frame::Start(50), Frame::Turn(Vec::new()), Frame::Start(60), Frame::Turn(Vec::new())];
+    frames.iter().for_each(|frame| drop(journal.append(frame)));
+    let held = |start, frame| journal.has_held(Mark { frame, start });
+    assert_eq!([held(50, 2), held(60, 4)], [true; 2]);
+    assert_eq!([held(50, 3), held(60, 5), held(61, 4)], [false; 3]);
+}
+
+#[test]
+fn a_late_tab_gets_a_snapshot_in_parts() {
+    let mut world = World::beside(2);
+    let writer = world.learner();
+    for key in 0..80 {
+        world.execute(writer, Operation::Set { key: key.to_string(), value: "v".repeat(1_000) }).unwrap();
+    }
+    world.set(writer, "last").unwrap();
+    world.pass(1);
+    for Native { node, .. } in &mut world.natives {
+        node.on_snapshot_asked();
+        let state = node.outbox().snapshots.pop().unwrap();
+        node.on_snapshot_made(state.make(Default::default()).unwrap());
+        assert!(node.snapshot().unwrap().data.len() > 2 * frame::PART_BYTES);
+    }
+    let late = world.learner();
+    assert!(world.screen(late).messages.iter().any(|traffic| traffic.kind == "snapshot"));
+    let late = world.reload(late);
+    assert_eq!(world.get(late).as_deref(), Some("last"));
+}

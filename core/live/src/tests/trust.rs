@@ -1,0 +1,197 @@
+//! Neither a relay nor a learner can change a log.
+
+use quorumscope_core::protocol::{Outcome, ReadHow, ReadRequest, Role};
+use quorumscope_core::protocols::raft::{self, AppendEntries, AppendEntriesReply, AppendOutcome, RequestVote};
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{ClientId, LogIndex, RecordId, RequestNumber, Term};
+
+use super::*;
+use crate::channel::{Mark, Opening, Session};
+use crate::frame::{Entrance, Lane};
+use crate::message::{Message, tidy};
+use crate::tab::Problem;
+use crate::trust::{Credential, Grant, Rights, Room};
+
+#[test]
+fn a_relay_that_alters_repeats_and_misroutes_packets_changes_no_log() {
+    let mut world = World::beside(2);
+    let (voter, learner) = (world.voter(), world.learner());
+    let ids = [world.id(voter), world.id(learner)];
+    let everyone = [Address::Host].into_iter().chain((1..=4).map(|id| Address::Node(NodeId(id)))).collect::<Vec<_>>();
+    let (mut rng, mut past) = (Rng::new(1, 1), Vec::new());
+    world.carry = Box::new(move |from, to, packet| {
+        let mut draw = |bound: usize| rng.below(bound as u64) as usize;
+        past.push((from, to, packet.clone()));
+        let mut altered = packet.to_vec();
+        altered[draw(packet.len())] ^= 1 << draw(8);
+        let forged = match draw(4) {
+            0 => (from, to, altered.into()),
+            1 => past[draw(past.len())].clone(),
+            2 => (from, everyone[draw(5)], packet.clone()),
+            _ => (everyone[draw(5)], to, packet.clone()),
+        };
+        if draw(4) == 0 { vec![forged, (from, to, packet)] } else { vec![(from, to, packet)] }
+    });
+    let (mut phones, mut last) = ([voter, learner], None);
+    for round in 0..12 {
+        // New handshakes meet the same relay.
+        if round % 4 == 0 {
+            phones = phones.map(|phone| world.reload(phone));
+        }
+        assert_eq!(world.set(phones[round % 2], &round.to_string()), Ok(last.replace(round.to_string())));
+    }
+    world.pass(3);
+    assert_eq!(phones.map(|phone| world.id(phone)), ids, "no tab was made to retire");
+    assert_eq!(world.natives[0].node.report().log, world.natives[1].node.report().log);
+    assert_eq!(world.screen(phones[0]).log, world.screen(phones[1]).log);
+}
+
+fn from_tab(world: &World, node: NodeId, may_vote: bool) -> Credential {
+    let rights = Rights { may_vote, node, ..world.natives[0].member.rights().unwrap() };
+    Credential::Node(Grant::new(&Key::new([0; 32]), rights))
+}
+
+/// Whether a message of a higher term from this sender reaches the leader.
+fn deposes(world: &mut World, from: &Credential, message: raft::Message) -> bool {
+    let Native { node, member, .. } = &mut world.natives[0];
+    let term = node.status().term;
+    member.deliver(node, from, Message::Raft(1, message));
+    node.status().term > term
+}
+
+fn append() -> raft::Message {
+    let (prev_log_index, prev_log_term, leader_commit) = (LogIndex(0), Term(0), LogIndex(0));
+    let (term, entries) = (Term(99), Default::default());
+    raft::Message::AppendEntries(AppendEntries {
+        term,
+        prev_log_index,
+        prev_log_term,
+        entries,
+        leader_commit,
+        round: 0,
+    })
+}
+
+#[test]
+fn a_learner_cannot_append_campaign_or_raise_a_term() {
+    let mut world = World::beside(1);
+    let phone = world.learner();
+    world.pass(2);
+    let (id, term) = (world.id(phone), Term(99));
+    let vote = RequestVote { term, last_log_index: LogIndex(99), last_log_term: term, transfer: true };
+    let reply = AppendEntriesReply { term, outcome: AppendOutcome::StaleTerm, round: 0 };
+    let (learner, voter) = (from_tab(&world, id, false), from_tab(&world, id, true));
+    for message in [append(), raft::Message::RequestVote(vote), raft::Message::AppendEntriesReply(reply)] {
+        assert!(!deposes(&mut world, &learner, message));
+    }
+    assert!(deposes(&mut world, &voter, append()), "Raft itself believes the append");
+}
+
+#[test]
+fn the_grant_of_a_removed_tab_counts_no_more() {
+    let mut world = World::beside(1);
+    let phone = world.learner();
+    let id = world.id(phone);
+    world.host.wish(Wish::Remove(id)).unwrap();
+    world.pass(2);
+    assert_eq!(world.screen(phone).problem.map(|(problem, _)| problem), Some(Problem::Removed));
+    assert!(!world.host.members().unwrap().contains(id));
+    let former = from_tab(&world, id, true);
+    assert!(!deposes(&mut world, &former, append()));
+}
+
+#[test]
+fn a_read_through_the_room_never_rests_on_a_lease() {
+    let mut world = World::beside(1);
+    world.pass(1);
+    let Native { node, member, .. } = &mut world.natives[0];
+    assert_eq!(node.status().role, Role::Leader);
+    let query = Operation::Get { key: "x".into() }.encode();
+    let request = ReadRequest { client: ClientId(1), number: RequestNumber(1), how: ReadHow::Lease, query };
+    member.deliver(
+        node,
+        &Credential::Host(Kept::new([0; 32]).key()),
+        Message::Read(Some(RecordId::default()), request),
+    );
+    assert!(matches!(node.outbox().answers[0].outcome, Outcome::Read { how: ReadHow::Index, .. }));
+}
+
+#[test]
+fn beside_daemons_a_learner_only_reads_and_a_tab_hands_leadership_back() {
+    let mut world = World::new(2, Mode::Natives, 3, true);
+    let learner = world.learner();
+    assert_eq!((world.set(learner, "1"), world.get(learner)), (Err(Failure::ReadOnly), None));
+    let voter = world.voter();
+    assert_eq!(world.set(voter, "1"), Ok(None));
+    let (tab, leader) = (world.id(voter), world.host.overview().leader.unwrap());
+    world.host.order(leader, crate::message::Order::Transfer(tab));
+    world.until("the tab leads", |world| world.screen(voter).role == "leader");
+    world.until("a daemon leads", |world| world.host.overview().leader.is_some_and(|leader| leader != tab));
+}
+
+#[test]
+fn a_relay_admits_only_a_signed_challenge_with_a_grant_of_the_rooms_host() {
+    let [host, tab, stranger] = [1, 2, 3].map(|byte| Key::new([byte; 32]));
+    let room = Room::new(TOKEN, &host.public());
+    let rights = Rights { cluster: 1, node: NodeId(4), key: tab.public(), may_vote: false, may_write: true };
+    let grant = Grant::new(&host, rights);
+    let holds = |credential, key| Entrance::new(&CHALLENGE, room, credential, 1, key).holds(&CHALLENGE, TOKEN);
+    assert!(holds(Credential::Node(grant), &tab));
+    let entrance = Entrance::new(&CHALLENGE, room, Credential::Node(grant), 1, &tab);
+    assert!(!entrance.holds(&[0; 32], TOKEN) && !entrance.holds(&CHALLENGE, "another token"));
+    let mut as_first = grant;
+    as_first.rights.node = NodeId(1);
+    assert!(!holds(Credential::Node(as_first), &tab));
+    assert!(!holds(Credential::Node(grant), &stranger));
+    assert!(!holds(Credential::Node(Grant::new(&tab, rights)), &tab));
+    assert!(!holds(Credential::Host(stranger.public()), &stranger));
+}
+
+fn handshake(seed: u8) -> (Session, Session) {
+    let mut opening = Opening::new([seed; 32]).unwrap();
+    let (responder, answer) = Session::accept(&opening.message, [seed + 1; 32]).unwrap();
+    (opening.finish(&answer).unwrap(), responder)
+}
+
+#[test]
+fn a_channel_takes_each_message_once_and_whole_and_survives_loss() {
+    let (mut sender, mut receiver) = handshake(1);
+    let mut send = |lane, bytes: usize| sender.send(lane, Mark::default(), &vec![7; bytes].into());
+    let (bulk, torn, whole) = (send(Lane::Bulk, 1), send(Lane::Control, 70_000), send(Lane::Control, 70_000));
+    let long = send(Lane::Control, 100_001);
+    let mut lengths = |parts: &[&_]| -> Vec<usize> {
+        parts.iter().filter_map(|part| receiver.receive(part, 100_000)).map(|(_, message)| message.len()).collect()
+    };
+    assert_eq!(lengths(&[&torn[0], &torn[2], &torn[1]]), []);
+    assert_eq!(lengths(&[&whole[0], &whole[1], &whole[1], &whole[2], &whole[2]]), [70_000]);
+    assert_eq!(lengths(&[&bulk[0], &bulk[0]]), [1], "the other lane does not overtake it");
+    assert_eq!(lengths(&long.iter().collect::<Vec<_>>()), []);
+}
+
+#[test]
+fn a_hello_holds_for_its_sender_and_its_receiver_alone() {
+    let host = Key::new([1; 32]);
+    let (room, credential) = (Room::new(TOKEN, &host.public()), Credential::Host(host.public()));
+    let (n1, n2) = (Address::Node(NodeId(1)), Address::Node(NodeId(2)));
+    let holds = |key: &Key, from, own| {
+        let (mut sender, mut receiver) = handshake(1);
+        receiver.check(&sender.hello(key, credential, n1, Mark::default()), &room, from, own).is_some()
+    };
+    assert!(holds(&host, Address::Host, n1));
+    assert!(!holds(&host, n2, n1) && !holds(&host, Address::Host, n2) && !holds(&Key::new([2; 32]), Address::Host, n1));
+}
+
+#[test]
+fn an_invitation_fits_a_small_code_and_a_cut_one_is_none() {
+    let invitation = Invitation { room: Room::new(TOKEN, &Key::new([1; 32]).public()), secret: [2; 16] };
+    let link = invitation.link("http://192.168.100.100:8080");
+    assert!(link.len() <= 100, "{link}");
+    assert!(Invitation::from_link(&format!(" {link}\n")) == Some(invitation));
+    assert!((0..link.len()).all(|length| Invitation::from_link(&link[..length]).is_none()));
+}
+
+#[test]
+fn a_name_is_one_short_visible_line() {
+    assert_eq!(tidy("  Ada \n\t Love\u{202e}lace\u{0}, Countess"), "Ada Lovelace, Co");
+    assert_eq!(tidy("<b>Zoë</b>"), "<b>Zoë</b>");
+}

@@ -1,0 +1,181 @@
+//! A WebSocket to a relay that is kept open.
+//!
+//! One task passes binary messages through bounded queues, and reconnects with capped, randomized backoff. A `wss` URL
+//! is checked against the system's certificates, or those of `SSL_CERT_FILE`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{SinkExt as _, StreamExt as _};
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::Span;
+use quorumscope_core::wire::MAX_FRAME_BYTES;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, timeout};
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::RootCertStore;
+use tokio_tungstenite::tungstenite::Message;
+use tokio_tungstenite::tungstenite::http::Uri;
+use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
+use tokio_tungstenite::{WebSocketStream, client_async_with_config};
+
+/// Frames that wait on either side: a second of a busy node's.
+const QUEUE_FRAMES: usize = 4_096;
+
+/// A connection is made within this time.
+const CONNECT_WITHIN: Duration = Duration::from_secs(5);
+
+/// A frame is taken by the relay's machine within this time, or the connection is given up.
+const WRITE_WITHIN: Duration = Duration::from_secs(10);
+
+/// A relay pings or answers pings more often than this. One that says nothing for this long is gone.
+const SILENT_FOR: Duration = Duration::from_secs(30);
+
+/// Shortest and longest pause between two tries.
+const PAUSES: (Span, Span) = (Span::from_millis(20), Span::from_secs(2));
+
+/// A connection that lasted this long was not refused, so the next pause is the shortest.
+const ADMITTED_AFTER: Duration = Duration::from_millis(500);
+
+trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
+
+type Connection = WebSocketStream<Box<dyn Stream>>;
+
+/// A connection that is kept up until it is dropped.
+#[derive(Debug)]
+pub(crate) struct Socket<E> {
+    /// What arrives.
+    pub(crate) events: mpsc::Receiver<E>,
+    /// Why the last try to connect failed. `None` once one has succeeded.
+    pub(crate) failure: watch::Receiver<Option<String>>,
+    out: mpsc::Sender<Bytes>,
+    task: JoinHandle<()>,
+}
+
+impl<E> Drop for Socket<E> {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl<E: Send + 'static> Socket<E> {
+    /// Connects, and keeps connecting. Each connection begins with `greeting`, and `closed` makes the event of its end.
+    /// `read` makes the event of a message, or ends the connection.
+    pub(crate) fn keep(
+        url: String,
+        greeting: Option<Bytes>,
+        seed: u64,
+        read: fn(Bytes) -> Option<E>,
+        closed: fn() -> E,
+    ) -> Self {
+        let (out, mut outgoing) = mpsc::channel(QUEUE_FRAMES);
+        let (incoming, events) = mpsc::channel(QUEUE_FRAMES);
+        let (failed, failure) = watch::channel(None);
+        let task = tokio::spawn(async move {
+            let (mut rng, mut pause) = (Rng::new(seed, 0x11), PAUSES.0);
+            while !incoming.is_closed() {
+                let connected = timeout(CONNECT_WITHIN, connect(&url, greeting.clone())).await;
+                match connected.unwrap_or_else(|_| Err("no answer within 5 seconds".into())) {
+                    Ok(mut connection) => {
+                        failed.send_replace(None);
+                        // Nothing that was queued for an older connection goes out over this one.
+                        while outgoing.try_recv().is_ok() {}
+                        let began = Instant::now();
+                        converse(&mut connection, &mut outgoing, &incoming, read).await;
+                        // The loop ends if the owner is gone.
+                        let _ = incoming.send(closed()).await;
+                        pause = if began.elapsed() >= ADMITTED_AFTER { PAUSES.0 } else { pause };
+                    }
+                    Err(error) => drop(failed.send_replace(Some(error.to_string()))),
+                }
+                tokio::time::sleep(Duration::from_micros(rng.span((Span(pause.0 / 2), pause)).0)).await;
+                pause = Span(pause.0.saturating_mul(2)).min(PAUSES.1);
+            }
+        });
+        Self { events, failure, out, task }
+    }
+
+    /// Returns `false` if the queue is full: the relay does not read.
+    pub(crate) fn send(&self, frame: Bytes) -> bool {
+        self.out.try_send(frame).is_ok()
+    }
+}
+
+async fn connect(url: &str, greeting: Option<Bytes>) -> Result<Connection, Box<dyn std::error::Error + Send + Sync>> {
+    let uri: Uri = url.parse()?;
+    let (host, is_encrypted) =
+        (uri.host().unwrap_or_default().trim_matches(['[', ']']), uri.scheme_str() == Some("wss"));
+    let plain = TcpStream::connect((host, uri.port_u16().unwrap_or(if is_encrypted { 443 } else { 80 }))).await?;
+    // Small frames that wait for each other would cost an election its time.
+    plain.set_nodelay(true)?;
+    let stream: Box<dyn Stream> = if is_encrypted {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        let tls = crate::setup::tls::client().with_root_certificates(roots).with_no_client_auth();
+        Box::new(TlsConnector::from(Arc::new(tls)).connect(host.to_owned().try_into()?, plain).await?)
+    } else {
+        Box::new(plain)
+    };
+    let config = WebSocketConfig::default()
+        .max_message_size(Some(MAX_FRAME_BYTES))
+        .max_frame_size(Some(MAX_FRAME_BYTES))
+        .max_write_buffer_size(2 * MAX_FRAME_BYTES + 64 * 1024);
+    let (mut connection, _) = client_async_with_config(url, stream, Some(config)).await?;
+    if let Some(greeting) = greeting {
+        connection.send(Message::Binary(greeting)).await?;
+    }
+    Ok(connection)
+}
+
+/// Passes frames until the connection ends.
+async fn converse<E>(
+    connection: &mut Connection,
+    outgoing: &mut mpsc::Receiver<Bytes>,
+    incoming: &mpsc::Sender<E>,
+    read: fn(Bytes) -> Option<E>,
+) {
+    let (mut sink, mut source) = connection.split();
+    let reading = async {
+        while let Ok(Some(Ok(message))) = timeout(SILENT_FOR, source.next()).await {
+            match message {
+                Message::Binary(bytes) => {
+                    let Some(event) = read(bytes) else { return };
+                    if incoming.send(event).await.is_err() {
+                        return;
+                    }
+                }
+                Message::Ping(_) | Message::Pong(_) => {}
+                Message::Close(_) | Message::Text(_) | Message::Frame(_) => return,
+            }
+        }
+    };
+    let writing = async {
+        while let Some(first) = outgoing.recv().await {
+            let sending = async {
+                sink.feed(Message::Binary(first)).await?;
+                while let Ok(next) = outgoing.try_recv() {
+                    sink.feed(Message::Binary(next)).await?;
+                }
+                sink.flush().await
+            };
+            if !matches!(timeout(WRITE_WITHIN, sending).await, Ok(Ok(()))) {
+                break;
+            }
+        }
+    };
+    tokio::select! { () = reading => {}, () = writing => {} }
+}
+
+/// A connection to the switch of the relay at this URL, whose path does not count. `None` is the end of a connection.
+pub(crate) fn to_switch(relay: &str, seed: u64) -> Socket<Option<Bytes>> {
+    let (scheme, rest) = relay.split_once("://").unwrap_or(("ws", relay));
+    let scheme = if matches!(scheme, "https" | "wss") { "wss" } else { "ws" };
+    let url = format!("{scheme}://{}{}", rest.split('/').next().unwrap_or(rest), quorumscope_live::frame::PATH);
+    Socket::keep(url, None, seed, |frame| Some(Some(frame)), || None)
+}

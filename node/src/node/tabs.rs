@@ -1,0 +1,58 @@
+//! The node's side of a room with browser tabs.
+//!
+//! `quorumscope_live::member` decides what a tab may say. This file gives it the socket, the clock and the executor.
+
+use std::any::Any;
+
+use bytes::Bytes;
+use quorumscope_live::frame::Refusal;
+use quorumscope_live::member::{Member, Node};
+use quorumscope_live::trust::{Entropy, Key, Room};
+
+use super::event_loop::EventLoop;
+use super::protocols::Native;
+use crate::net::socket::{self, Socket};
+use crate::os::clock::{Clock, unix_now_us};
+use crate::os::entropy::{NoEntropy, random_secret, random_seed};
+
+pub(crate) struct Tabs {
+    pub(super) member: Member,
+    pub(super) socket: Socket<Option<Bytes>>,
+    /// The last refusal that was logged.
+    refusal: Option<Refusal>,
+}
+
+impl Tabs {
+    pub(crate) fn connect(relay: &str, room: Room, key: Key) -> Result<Self, NoEntropy> {
+        let member = Member::native(room, key, unix_now_us(), Entropy::new(random_secret()?));
+        Ok(Self { member, socket: socket::to_switch(relay, random_seed()?), refusal: None })
+    }
+}
+
+impl<P: Native> EventLoop<P> {
+    /// A node that takes no packets of its peers takes none of tabs.
+    pub(super) fn on_tab_frame(&mut self, frame: Option<Bytes>) {
+        let is_deaf = self.work.paused || self.is_leaving() || self.is_stalled();
+        let (now, Some((tabs, node))) = (self.clock.now().mono, self.raft_with_tabs()) else { return };
+        if frame.is_some() && is_deaf {
+            return;
+        }
+        if let Some(refusal) = tabs.member.on_frame(now, frame.as_deref(), node)
+            && tabs.refusal.replace(refusal) != Some(refusal)
+        {
+            tracing::warn!("no tab can reach this node: {refusal}");
+        }
+    }
+
+    pub(super) fn send_to_tabs(&mut self) {
+        let now = self.clock.now().mono;
+        if let Some((tabs, node)) = self.raft_with_tabs() {
+            tabs.member.flush(now, node).into_iter().for_each(|frame| _ = tabs.socket.send(frame));
+        }
+    }
+
+    /// The configuration refuses tabs under the other protocols.
+    fn raft_with_tabs(&mut self) -> Option<(&mut Tabs, &mut Node<Clock>)> {
+        Some((self.tabs.as_mut()?, (&mut self.executor as &mut dyn Any).downcast_mut()?))
+    }
+}

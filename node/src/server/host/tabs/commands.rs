@@ -1,0 +1,80 @@
+//! The live view's commands that concern a tab.
+//!
+//! A tab's vote goes through the host's policy. Only its own browser can crash it.
+
+use quorumscope_core::membership::MembershipChange;
+use quorumscope_core::record::Command;
+use quorumscope_core::types::NodeId;
+use quorumscope_core::wire::{Code, Problem};
+use quorumscope_live::host::{Host, Wish};
+use quorumscope_live::message::Order;
+use quorumscope_live::policy::{Mode, votes_beside};
+
+use crate::server::host::Owner;
+
+impl Owner {
+    /// Returns `None` for a command that the native nodes carry out.
+    pub(in crate::server::host) fn carry_out_on_tab(&mut self, command: &Command) -> Option<Result<(), Problem>> {
+        let hosted = self.tabs.as_mut()?;
+        let (host, is_class) = (&mut hosted.host, hosted.settings.mode != Mode::Natives);
+        let (tab, order) = match *command {
+            Command::Crash(tab) | Command::Pause(tab) | Command::Disk { node: tab, .. } if host.has_tab(tab) => {
+                return Some(refuse(format!("{tab} is a browser tab; close it or lock its phone to crash it")));
+            }
+            Command::Restart(tab) | Command::Resume(tab) if host.has_tab(tab) => {
+                return Some(refuse(format!("{tab} is a browser tab; open its page again to restart it")));
+            }
+            Command::Reconfigure { node, ref change } => return change_members(host, is_class, node, change),
+            Command::Timeout(tab) => (tab, Order::Timeout),
+            Command::Snapshot(tab) => (tab, Order::Snapshot),
+            Command::Transfer { from, to } => (from, Order::Transfer(to)),
+            _ => return None,
+        };
+        host.has_tab(tab).then(|| send(host, tab, order))
+    }
+}
+
+fn change_members(
+    host: &mut Host,
+    is_class: bool,
+    leader: NodeId,
+    change: &MembershipChange,
+) -> Option<Result<(), Problem>> {
+    let MembershipChange { add, promote, remove, observe, demote, edge: _ } = change;
+    let named: Vec<NodeId> = [add, promote, remove, observe, demote].into_iter().flatten().copied().collect();
+    let wish = match named[..] {
+        _ if !named.iter().any(|node| host.has_tab(*node)) => return change_natives(host, is_class, leader, change),
+        [tab] if promote.contains(&tab) => Wish::Seat(tab),
+        [tab] if demote.contains(&tab) => Wish::Unseat(tab),
+        [tab] if remove.contains(&tab) => Wish::Remove(tab),
+        _ => return Some(refuse("the host adds tabs itself, and changes one at a time; choose one tab".into())),
+    };
+    Some(host.wish(wish).or_else(refuse))
+}
+
+fn change_natives(
+    host: &mut Host,
+    is_class: bool,
+    leader: NodeId,
+    change: &MembershipChange,
+) -> Option<Result<(), Problem>> {
+    let members = host.members()?.clone();
+    let after = members.after(change);
+    let voters = after.iter().flat_map(|after| &after.voters);
+    let (tabs, natives): (Vec<NodeId>, Vec<NodeId>) = voters.partition(|node| host.has_tab(**node));
+    if !is_class && tabs.len() > votes_beside(natives.len()) {
+        return Some(refuse("native nodes must keep a majority; take a tab's vote first".into()));
+    }
+    host.has_tab(leader).then(|| match after {
+        Ok(_) => send(host, leader, Order::Change(members, change.clone())),
+        Err(invalid) => refuse(invalid.to_string()),
+    })
+}
+
+fn send(host: &mut Host, tab: NodeId, order: Order) -> Result<(), Problem> {
+    if host.order(tab, order) { Ok(()) } else { refuse(format!("{tab} does not answer; open its page again")) }
+}
+
+fn refuse(reason: String) -> Result<(), Problem> {
+    Err(Code::WrongState.with(reason))
+}

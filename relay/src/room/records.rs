@@ -1,0 +1,127 @@
+//! How do records enter a room's stream?
+//!
+//! Members publish their own, and the host also those of tabs. The relay adds beginnings, gaps and lost messages.
+
+use std::time::Instant;
+
+use bytes::Bytes;
+use quorumscope_core::record::{Began, Body, DropReason, Record};
+use quorumscope_core::types::{Mono, NodeId, RecordId, Time};
+use quorumscope_core::wire::{Batch, Cluster, Code, Frame, Problem, RELAY, Records, Role};
+
+use super::State;
+use crate::order::Item;
+
+/// The origin of the host's own records.
+const HOST: NodeId = NodeId(0);
+
+impl State {
+    /// Takes a member's records into the stream.
+    pub(super) fn publish(&mut self, role: Role, records: Records) -> Result<(), Problem> {
+        let is_own = |record: &Record| match role {
+            Role::Node(node) => record.id.origin == node && record.node == Some(node),
+            // The host also publishes the records of tabs, which are not in the room.
+            Role::Host => !self.nodes.contains_key(&record.id.origin) && record.id.origin != RELAY,
+            Role::Observer | Role::Controller => false,
+        };
+        if !records.records.iter().all(is_own) {
+            return Err(Code::NotAllowed.with("records of others may not be published"));
+        }
+        let items = records.records.into_iter().map(|record| Item::Record(Box::new(record)));
+        let items = items.chain(records.round.map(Item::Round));
+        if let Some(order) = &mut self.order {
+            let ready = order.take(if let Role::Node(node) = role { node } else { HOST }, items, Instant::now());
+            let role_of = |node| if node == HOST { Role::Host } else { Role::Node(node) };
+            ready.into_iter().for_each(|(node, item)| self.append(role_of(node), item));
+        } else {
+            items.for_each(|item| self.append(role, item));
+        }
+        if self.stream.wants_round() {
+            self.begin_round();
+        }
+        Ok(())
+    }
+
+    fn append(&mut self, role: Role, item: Item) {
+        match item {
+            Item::Record(mut record) => {
+                record.at = self.stream.time_of(record.at);
+                self.settle_message(&record);
+                self.stream.push(&record);
+            }
+            Item::Round(round) => self.stream.answered(role, round, Instant::now()),
+            Item::Lost(message) => self.append_own(None, Body::Dropped { message, reason: DropReason::Loss }),
+        }
+    }
+
+    /// The relay cannot tell a watched node that crashed from one that lost only this connection.
+    pub(super) fn lose_sight_of(&mut self, node: NodeId) {
+        let Some(order) = &mut self.order else { return };
+        order.release(node, Instant::now()).into_iter().for_each(|(_, item)| self.append(Role::Node(node), item));
+        if !self.only_watches {
+            return;
+        }
+        let text = format!("{node} left the relay, and is shown as crashed until it returns");
+        self.append_own(Some(node), Body::ConditionChanged { text });
+        self.append_own(Some(node), Body::Crashed { survived: None });
+    }
+
+    fn append_own(&mut self, node: Option<NodeId>, body: Body) {
+        let at = self.stream.time_of(self.now());
+        let record = self.own_record(at, node, body);
+        self.stream.push(&record);
+    }
+
+    /// A message that has arrived, or is lost, is not on its way any more.
+    fn settle_message(&mut self, record: &Record) {
+        if let Body::Delivered { message } | Body::Dropped { message, .. } = &record.body
+            && let Some(member) = record.node.and_then(|node| self.nodes.get_mut(&node))
+        {
+            member.in_flight.remove(message);
+        }
+    }
+
+    /// Asks nodes and host for their state.
+    pub(super) fn begin_round(&mut self) {
+        let members = self.nodes.keys().map(|node| Role::Node(*node)).chain(self.host.iter().map(|_| Role::Host));
+        if let Some(round) = self.stream.begin_round(members.collect(), Instant::now()) {
+            self.name_nodes();
+            let frame = Frame::Resync { round };
+            for member in self.nodes.values() {
+                member.peer.send(&frame);
+            }
+            self.tell_host(&frame);
+        }
+    }
+
+    /// A reader that begins here must know which tabs are there.
+    pub(super) fn name_nodes(&mut self) {
+        if let Some(began) = self.cluster.as_ref().filter(|_| self.has_changed).map(began) {
+            self.append_own(None, Body::Began(began));
+        }
+    }
+
+    /// The marks that precede a stretch of records: a beginning for a new reader, and a gap if records are missing.
+    pub(super) fn start_marks(&mut self, at: Time, new: bool, missing: u64) -> Option<Bytes> {
+        let mut marks = Batch::default();
+        if new && let Some(cluster) = &self.cluster {
+            let began = began(cluster);
+            marks.push(&Batch::encode(&self.own_record(at, None, Body::Began(began))));
+        }
+        if missing > 0 {
+            marks.push(&Batch::encode(&self.own_record(at, None, Body::Gap { missing: Some(missing) })));
+        }
+        (!marks.is_empty()).then(|| marks.finish(at))
+    }
+
+    fn own_record(&mut self, at: Time, node: Option<NodeId>, body: Body) -> Record {
+        self.own_records += 1;
+        let id = RecordId { origin: RELAY, sequence: self.own_records };
+        Record { id, cause: None, at, node, mono: Mono(0), body }
+    }
+}
+
+fn began(cluster: &Cluster) -> Began {
+    let Cluster { protocol, name, nodes, voters, clients, .. } = cluster.clone();
+    Began { protocol, name, nodes, voters, clients, seed: None }
+}

@@ -1,0 +1,208 @@
+//! One connection of the switch.
+//!
+//! The party answers a challenge within a few seconds. Then its frames are routed, and its queue is written. A guest
+//! reaches only the host, and only the host reaches all.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
+use axum::response::Response;
+use bytes::Bytes;
+use futures_util::stream::{SplitSink, SplitStream};
+use futures_util::{SinkExt as _, StreamExt as _};
+use quorumscope_live::frame::{self, Down, Entrance, Lane, MAX_FRAME_BYTES, Refusal, Up};
+use quorumscope_live::trust::Address;
+use tokio::sync::{mpsc, watch};
+use tokio::time::timeout;
+
+use super::{Seat, Switch};
+use crate::limits::{HELLO_WITHIN, Rate, SILENT_FOR, WRITE_WITHIN};
+
+type Sink = SplitSink<WebSocket, Message>;
+type Source = SplitStream<WebSocket>;
+
+/// Why a connection ends. `None` if the party has left.
+type Ending = Option<Refusal>;
+
+/// The frames that wait for a guest, for a node and for the host.
+const QUEUE_FRAMES: (usize, usize, usize) = (32, 1_024, 8_192);
+
+/// The frames that each of them may send in a second, and twice as many at a stretch. A leader writes to every learner.
+const FRAMES_PER_SECOND: (u32, u32, u32) = (20, 5_000, 20_000);
+
+/// Most frames are small, and the default buffers would take 256 KiB for each of thousands of followers.
+const BUFFER_BYTES: usize = 4 << 10;
+
+/// Serves a WebSocket until it ends or the relay stops.
+pub(crate) fn open(switch: Arc<Switch>, upgrade: WebSocketUpgrade, mut stop: watch::Receiver<bool>) -> Response {
+    let upgrade = upgrade.max_message_size(MAX_FRAME_BYTES).max_frame_size(MAX_FRAME_BYTES);
+    upgrade.read_buffer_size(BUFFER_BYTES).write_buffer_size(BUFFER_BYTES).on_upgrade(move |socket| async move {
+        let (mut sink, mut source) = socket.split();
+        // A browser's script cannot read an HTTP status, so a full relay refuses with a frame.
+        let place = switch.places.try_acquire();
+        let ending = tokio::select! {
+            ending = converse(&switch, &mut sink, &mut source), if place.is_ok() => ending,
+            () = std::future::ready(()), if place.is_err() => Some(Refusal::Full),
+            _ = stop.wait_for(|stop| *stop) => Some(Refusal::Stopping),
+        };
+        let goodbye = async {
+            if let Some(refusal) = ending {
+                switch.counters.refused.fetch_add(1, Relaxed);
+                sink.send(Message::Binary(frame::encode(&Down::Refused(refusal)))).await?;
+            }
+            sink.close().await
+        };
+        // The party may be gone.
+        let _ = timeout(Duration::from_secs(1), goodbye).await;
+    })
+}
+
+async fn converse(switch: &Arc<Switch>, sink: &mut Sink, source: &mut Source) -> Ending {
+    let mut challenge = [0; 32];
+    getrandom::fill(&mut challenge).ok()?;
+    sink.send(Message::Binary(frame::encode(&Down::Challenge(challenge)))).await.ok()?;
+    let mut entrance = match timeout(HELLO_WITHIN, first_entrance(source)).await {
+        Ok(Ok(entrance)) => entrance,
+        Ok(Err(ending)) => return ending,
+        Err(_) => return Some(Refusal::TooSlow),
+    };
+    // Each entrance costs two signature checks, so entrances have the rate of a guest.
+    let mut entrances = Rate::new(2 * FRAMES_PER_SECOND.0, 1);
+    loop {
+        if !entrances.allows(Instant::now()) {
+            return Some(Refusal::TooFast);
+        }
+        if !entrance.holds(&challenge, &switch.settings.token) {
+            return Some(Refusal::NotAdmitted);
+        }
+        entrance = match stay(switch, &entrance, sink, source).await {
+            Ok(next) => next,
+            Err(ending) => return ending,
+        };
+    }
+}
+
+/// Frames that were meant for the party's last connection may come first.
+async fn first_entrance(source: &mut Source) -> Result<Box<Entrance>, Ending> {
+    loop {
+        if let Up::Enter(entrance) = next_frame(source).await? {
+            return Ok(entrance);
+        }
+    }
+}
+
+/// Holds an address. Returns the party's next entrance.
+async fn stay(
+    switch: &Arc<Switch>,
+    entrance: &Entrance,
+    sink: &mut Sink,
+    source: &mut Source,
+) -> Result<Box<Entrance>, Ending> {
+    let address = entrance.credential.address();
+    let (queue, mut queued) = mpsc::channel(of_role(address, QUEUE_FRAMES));
+    let (replaced, mut is_replaced) = watch::channel(false);
+    // A new queue has room.
+    let _ = queue.try_send(frame::encode(&Down::Entered(address)));
+    let seat = Seat { start: entrance.start, queue, replaced };
+    switch.take(&entrance.room, address, seat.clone())?;
+    let mut party = Party { switch, room: entrance.room.to_string(), address, seat, has_left: true };
+    #[cfg(feature = "nats")]
+    let _subscription = super::nats::subscribe(switch, &party.room, address).await;
+    let next = tokio::select! {
+        next = party.read(source) => next,
+        ending = write(sink, &mut queued) => Err(ending),
+        _ = is_replaced.wait_for(|replaced| *replaced) => Err(Some(Refusal::Replaced)),
+    };
+    party.has_left = !next.as_ref().is_ok_and(|next| next.credential.address() == address);
+    next
+}
+
+/// Releases its address however the connection ends.
+struct Party<'a> {
+    switch: &'a Switch,
+    room: String,
+    address: Address,
+    seat: Seat,
+    /// Whether the host must hear of its end. A node that enters again with a new grant has not left.
+    has_left: bool,
+}
+
+impl Drop for Party<'_> {
+    fn drop(&mut self) {
+        let held = self.switch.release(&self.room, self.address, &self.seat);
+        if held && self.has_left && matches!(self.address, Address::Node(_)) {
+            self.switch.route(&self.room, Some(Address::Host), Lane::Control, &Down::Gone(self.address));
+        }
+    }
+}
+
+impl Party<'_> {
+    async fn read(&self, source: &mut Source) -> Result<Box<Entrance>, Ending> {
+        let (from, per_second) = (self.address, of_role(self.address, FRAMES_PER_SECOND));
+        let mut rate = Rate::new(2 * per_second, per_second);
+        loop {
+            let frame = timeout(SILENT_FOR, next_frame(source)).await.map_err(|_| Refusal::TooSlow)??;
+            if !rate.allows(Instant::now()) {
+                return Err(Some(Refusal::TooFast));
+            }
+            match frame {
+                Up::Enter(entrance) => return Ok(entrance),
+                Up::Ping => drop(self.seat.queue.try_send(frame::encode(&Down::Pong))),
+                Up::Send { to, lane, packet } if may_reach(from, to) => {
+                    self.switch.route(&self.room, Some(to), lane, &Down::Deliver { from, packet });
+                }
+                Up::Broadcast(bytes) if from == Address::Host => {
+                    self.switch.route(&self.room, None, Lane::Control, &Down::Broadcast(bytes));
+                }
+                // A tab that has just lost its id may still answer its former peers.
+                Up::Send { .. } => {}
+                Up::Broadcast(_) => return Err(Some(Refusal::Malformed)),
+            }
+        }
+    }
+}
+
+fn may_reach(from: Address, to: Address) -> bool {
+    matches!((from, to), (Address::Host, _) | (_, Address::Host) | (Address::Node(_), Address::Node(_)))
+}
+
+fn of_role<T>(address: Address, (guest, node, host): (T, T, T)) -> T {
+    match address {
+        Address::Guest(_) => guest,
+        Address::Node(_) => node,
+        Address::Host => host,
+    }
+}
+
+/// Skips the WebSocket's own pings and pongs. They do not show that a script runs.
+async fn next_frame(source: &mut Source) -> Result<Up, Ending> {
+    loop {
+        match source.next().await {
+            Some(Ok(Message::Binary(bytes))) => return frame::decode(&bytes).ok_or(Some(Refusal::Malformed)),
+            Some(Ok(Message::Ping(_) | Message::Pong(_))) => {}
+            Some(Ok(Message::Text(_))) => return Err(Some(Refusal::Malformed)),
+            Some(Ok(Message::Close(_)) | Err(_)) | None => return Err(None),
+        }
+    }
+}
+
+async fn write(sink: &mut Sink, queued: &mut mpsc::Receiver<Bytes>) -> Ending {
+    while let Some(first) = queued.recv().await {
+        let sending = async {
+            sink.feed(Message::Binary(first)).await?;
+            for _ in 0..queued.len() {
+                let Ok(next) = queued.try_recv() else { break };
+                sink.feed(Message::Binary(next)).await?;
+            }
+            sink.flush().await
+        };
+        match timeout(WRITE_WITHIN, sending).await {
+            Ok(Ok(())) => {}
+            Ok(Err(_)) => return None,
+            Err(_) => return Some(Refusal::TooSlow),
+        }
+    }
+    None
+}

@@ -1,0 +1,53 @@
+//! A listener that speaks TLS. Handshakes run side by side, so a silent client delays no other.
+
+use std::io;
+use std::net::SocketAddr;
+
+use axum::serve::Listener;
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
+
+use crate::limits::HELLO_WITHIN;
+
+/// The handshakes under way. Further clients wait in the system's backlog.
+const MAX_HANDSHAKES: usize = 512;
+
+pub(crate) struct Tls<L> {
+    plain: L,
+    acceptor: TlsAcceptor,
+    handshakes: JoinSet<Option<(TlsStream<TcpStream>, SocketAddr)>>,
+}
+
+impl<L> Tls<L> {
+    pub(crate) fn new(plain: L, acceptor: TlsAcceptor) -> Self {
+        Self { plain, acceptor, handshakes: JoinSet::new() }
+    }
+}
+
+impl<L: Listener<Io = TcpStream, Addr = SocketAddr>> Listener for Tls<L> {
+    type Io = TlsStream<TcpStream>;
+    type Addr = SocketAddr;
+
+    async fn accept(&mut self) -> (Self::Io, SocketAddr) {
+        loop {
+            tokio::select! {
+                (stream, address) = self.plain.accept(), if self.handshakes.len() < MAX_HANDSHAKES => {
+                    let handshake = timeout(HELLO_WITHIN, self.acceptor.accept(stream));
+                    self.handshakes.spawn(async move { Some((handshake.await.ok()?.ok()?, address)) });
+                }
+                Some(done) = self.handshakes.join_next() => {
+                    if let Ok(Some(accepted)) = done {
+                        return accepted;
+                    }
+                }
+            }
+        }
+    }
+
+    fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.plain.local_addr()
+    }
+}

@@ -1,0 +1,155 @@
+// The presenter's view of the tabs of a live cluster: the invitation, who votes, and a class's predictions.
+//
+// It talks to the host through `/desk` with the token of the live view, and fills each `<tab-room>`. A class also gets
+// one beside the page, which stays during a lesson. Names are always set as text.
+
+const RECONNECT_MS = 2_000;
+const REFUSAL_MS = 8_000;
+/** The light margin of a QR code, in modules. */
+const MARGIN = 3;
+
+const make = (tag, properties, ...children) => {
+  const element = Object.assign(document.createElement(tag), properties);
+  element.append(...children.filter((child) => child));
+  return element;
+};
+const command = (name, value) => document.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value } }));
+const count = (number, thing) => `${number} ${thing}${number === 1 ? "" : "s"}`;
+
+let [socket, room, refusal, shownSlide] = [];
+
+const wish = (wish) => socket.readyState === WebSocket.OPEN && socket.send(JSON.stringify(wish));
+
+/** Its name brings the focus back after the next drawing. */
+const button = (text, wanted, properties) => make("button", { name: JSON.stringify(wanted), onclick: () => wish(wanted), ...properties }, text);
+
+function code(rows) {
+  const size = rows.length + 2 * MARGIN;
+  const path = rows.flatMap((row, y) => [...row].map((dark, x) => (dark === "1" ? `M${x + MARGIN} ${y + MARGIN}h1v1h-1z` : ""))).join("");
+  const box = make("div", { innerHTML: `<svg viewBox="0 0 ${size} ${size}" role="img" aria-label="The invitation as a QR code"><path d="${path}"/></svg>` });
+  return box.firstChild;
+}
+
+function invitation({ link, code: rows, minutesLeft, seats, tabs, places }) {
+  if (minutesLeft === 0) return [make("p", {}, "The invitation has expired."), make("div", { className: "wishes" }, button("New invitation", "invite"))];
+  const isLocal = /^(127\.|localhost$|\[::1\])/.test(new URL(link).hostname);
+  const join = make("a", { href: link, target: "_blank", name: "join" }, "Join as a node");
+  const lasts = `${tabs.length >= places ? "All places are taken. " : ""}The invitation lasts ${count(minutesLeft, "more minute")}.`;
+  return [
+    !isLocal && code(rows),
+    isLocal && seats && make("p", { className: "trouble" }, "Phones cannot reach this address. Start without --listen, or name the right one with --public-url."),
+    make("div", { className: "wishes" }, join, button("New invitation", "invite", { title: "The old invitation then admits no tab." })),
+    make("p", { className: "quiet" }, lasts),
+  ];
+}
+
+function row({ node, name, part, isAwake, isChanging }, ...actions) {
+  const state = !isAwake ? "silent" : isChanging ? "changing" : node === room.leader ? "leader" : part;
+  const line = make("li", { className: isAwake ? "" : "asleep" }, make("b", {}, `n${node}`), make("span", {}, name), make("small", {}, state), ...actions);
+  line.dataset.tab = node;
+  return line;
+}
+
+function besideNatives({ tabs }) {
+  const actions = ({ node, part, isChanging }) =>
+    part === "voter" || isChanging
+      ? [button("Take vote", { unseat: node })]
+      : [button("Give vote", { seat: node }), button("✕", { remove: node }, { ariaLabel: `Remove n${node}`, className: "plain" })];
+  return [make("h2", {}, "Browser tabs"), ...invitation(room), make("ul", {}, ...tabs.map((tab) => row(tab, ...actions(tab))))];
+}
+
+function status({ seats, tabs, isFounding, leader, isCut }) {
+  const voters = tabs.filter(({ part }) => part === "voter");
+  const awake = (isFounding ? tabs : voters).filter(({ isAwake }) => isAwake).length;
+  if (isFounding) return `${Math.min(awake, seats)} of ${count(seats, "phone")}. A native node leads until the seats are full.`;
+  if (2 * awake <= voters.length) return `Only ${awake} of ${count(voters.length, "seat")} answer, so nothing commits. Unlock a phone, or begin a new round.`;
+  return leader === null ? "No leader answers the host yet." : isCut ? "The room is cut." : "";
+}
+
+function seats({ tabs, isFounding, isCut }) {
+  const [voters, learners] = [true, false].map((votes) => tabs.filter(({ part }) => (part === "voter") === votes));
+  const learner = ({ node, name, isAwake }) => {
+    const properties = { className: isAwake ? "" : "asleep", title: `Give n${node} a seat. With Shift, remove it.` };
+    return button(name || `n${node}`, { seat: node }, { ...properties, onclick: ({ shiftKey }) => wish(shiftKey ? { remove: node } : { seat: node }) });
+  };
+  const first = isFounding ? button("Start with fewer", "start") : isCut ? button("Heal the room", "heal") : button("Cut the room in two", "cut");
+  return [
+    status(room) && make("p", { role: "status" }, status(room)),
+    voters.length > 0 && make("ul", { ariaLabel: "Seats" }, ...voters.map((tab) => row(tab, button("Swap", { unseat: tab.node }, { ariaLabel: `Swap the seat of n${tab.node}` })))),
+    make("div", { className: "wishes" }, first, button("New round", "new-round")),
+    learners.length > 0 && make("h2", {}, count(learners.length, "learner")),
+    make("div", { className: "learners" }, ...learners.map(learner)),
+  ];
+}
+
+function tally({ slide, tally }) {
+  const all = tally.reduce((sum, each) => sum + each, 0);
+  const bar = (text, choice) => make("li", {}, make("span", {}, text), make("b", {}, `${tally[choice]}`), make("i", { style: `width:${(100 * tally[choice]) / (all || 1)}%` }));
+  return [make("h2", { role: "status" }, count(all, "prediction")), make("ol", { className: "tally" }, ...slide.choices.map(bar))];
+}
+
+function draw() {
+  const parts = () => {
+    const trouble = refusal ?? (socket.readyState !== WebSocket.OPEN ? "The host does not answer." : room.trouble && `Tabs cannot join: ${room.trouble}.`);
+    const note = trouble && make("p", { className: "trouble", role: "alert" }, trouble);
+    if (room.seats === null) return [...besideNatives(room), note];
+    return room.slide ? [note, ...tally(room), ...invitation(room)] : [...invitation(room), note, ...seats(room)];
+  };
+  for (const element of room ? document.querySelectorAll("tab-room") : []) {
+    const focused = element.contains(document.activeElement) && document.activeElement.name;
+    element.replaceChildren(...parts().filter((part) => part));
+    [...element.querySelectorAll("[name]")].find(({ name }) => name === focused)?.focus();
+  }
+}
+
+/** Tells the class which page of a lesson is open. */
+function present() {
+  const page = document.querySelector(".page[data-link]");
+  const choices = page && [...page.querySelectorAll(".choices button")].map((choice) => choice.textContent);
+  const slide = page && { link: page.dataset.link, choices, asks: page.dataset.phase === "asked" };
+  if (JSON.stringify(slide) === shownSlide || socket.readyState !== WebSocket.OPEN || !document.querySelector(".app")) return;
+  shownSlide = JSON.stringify(slide);
+  wish({ show: slide });
+}
+
+function openClass() {
+  document.body.classList.add("class");
+  document.body.append(make("tab-room", { role: "complementary", ariaLabel: "The class" }));
+  new MutationObserver(present).observe(document.body, { subtree: true, childList: true, attributeFilter: ["data-link", "data-phase"] });
+}
+
+function take(message) {
+  if (message.refused) {
+    refusal = message.refused;
+    setTimeout(() => refusal === message.refused && ((refusal = undefined), draw()), REFUSAL_MS);
+  } else if (message.tabs) {
+    // The live view records one cluster.
+    if (room && room.round !== message.round && location.hash.startsWith("#live")) return location.reload();
+    if (!room && message.seats !== null) openClass();
+    room = message;
+    command("names", room.tabs.map(({ node, name }) => `n${node} ${name}`).join("\n"));
+    if (room.seats !== null) present();
+  }
+  draw();
+}
+
+function connect(token) {
+  socket = new WebSocket(`${location.origin.replace(/^http/, "ws")}/desk`);
+  socket.onopen = () => (socket.send(token), (shownSlide = undefined));
+  let isAdmitted = false;
+  socket.onmessage = ({ data }) => ((isAdmitted = true), take(JSON.parse(data)));
+  // A server without tabs, or with another token, is not asked again.
+  socket.onclose = () => (draw(), isAdmitted && setTimeout(connect, RECONNECT_MS, token));
+}
+
+/** Shows the room, if this token is that of a server with tabs. */
+export function open(token) {
+  document.head.append(make("link", { rel: "stylesheet", href: new URL("room.css", import.meta.url) }));
+  connect(token);
+  customElements.define("tab-room", class extends HTMLElement {
+    connectedCallback() {
+      this.classList.add("room");
+      draw();
+    }
+  });
+}

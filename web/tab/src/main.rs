@@ -1,0 +1,116 @@
+//! The wasm module of a tab that is a node. `static/tab-worker.js` runs it.
+//!
+//! This file only converts values. `quorumscope_live::tab` has the logic. Times are `performance.now()`.
+
+use js_sys::{Array, Uint8Array};
+use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::types::Mono;
+use quorumscope_live::tab::{self, Failure, Input, Store};
+use quorumscope_live::trust::Invitation;
+use serde::Serialize;
+use wasm_bindgen::prelude::*;
+
+/// Faster and smaller than the default allocator.
+#[cfg(target_family = "wasm")]
+#[global_allocator]
+static ALLOCATOR: talc::wasm::WasmDynamicTalc = talc::wasm::new_wasm_dynamic_allocator();
+
+/// The name of an invitation's room, or `undefined` if the link is no invitation.
+#[wasm_bindgen(js_name = roomOf)]
+#[must_use]
+pub fn room_of(link: &str) -> Option<String> {
+    Invitation::from_link(link).map(|invitation| invitation.room.to_string())
+}
+
+/// One start of a tab.
+#[wasm_bindgen]
+pub struct Tab {
+    tab: tab::Tab,
+    start: Option<Store>,
+}
+
+#[wasm_bindgen]
+impl Tab {
+    /// Starts from the keys and frames of the store, and 32 random bytes.
+    ///
+    /// # Errors
+    /// The link is no invitation, or the seed has another length.
+    #[wasm_bindgen(constructor)]
+    pub fn new(link: &str, keys: &[f64], frames: &Array, seed: &[u8], now: f64) -> Result<Self, JsError> {
+        let invitation = Invitation::from_link(link).ok_or_else(|| JsError::new("the link is no invitation"))?;
+        let seed = seed.try_into().map_err(|_| JsError::new("a seed has 32 bytes"))?;
+        let frames = frames.iter().map(|frame| frame.dyn_ref().map(Uint8Array::to_vec).unwrap_or_default());
+        let (tab, start) = tab::Tab::start(invitation, keys.iter().map(|key| *key as u64).zip(frames), seed, mono(now));
+        Ok(Self { tab, start: Some(start) })
+    }
+
+    /// The frame that begins this start, as `[key, bytes, ranges to prune]`.
+    #[wasm_bindgen(js_name = startFrame)]
+    pub fn start_frame(&mut self) -> JsValue {
+        store(self.start.take())
+    }
+
+    /// Queues a frame of the relay, or the end of the connection.
+    pub fn receive(&mut self, frame: Option<Vec<u8>>) {
+        self.tab.push(frame.map_or(Input::Closed, Input::Frame));
+    }
+
+    /// Queues `get`, `set`, `delete`, `name`, `predict` or `leave`. The first three have an outcome with this number.
+    pub fn ask(&mut self, number: u32, what: &str, key: String, value: String) {
+        let execute = |operation| Some(Input::Execute(number.into(), operation));
+        let input = match what {
+            "get" => execute(Operation::Get { key }),
+            "set" => execute(Operation::Set { key, value }),
+            "delete" => execute(Operation::Delete { key }),
+            "name" => Some(Input::Name(key)),
+            "predict" => key.parse().ok().map(Input::Predict),
+            "leave" => Some(Input::Leave),
+            _ => None,
+        };
+        input.into_iter().for_each(|input| self.tab.push(input));
+    }
+
+    /// When the next turn is due.
+    #[wasm_bindgen(js_name = nextTurn)]
+    pub fn next_turn(&mut self) -> f64 {
+        self.tab.next_turn().0 as f64 / 1_000.0
+    }
+
+    /// Begins a turn. Returns its frame, or `null`.
+    #[wasm_bindgen(js_name = beginTurn)]
+    pub fn begin_turn(&mut self, now: f64) -> JsValue {
+        store(self.tab.begin_turn(mono(now)))
+    }
+
+    /// Ends a turn. Returns the frames for the relay, and each outcome as `[number, value, code, sentence]`.
+    #[wasm_bindgen(js_name = endTurn)]
+    pub fn end_turn(&mut self) -> JsValue {
+        let output = self.tab.end_turn();
+        let outcome = |(number, outcome): (u64, Result<Option<String>, Failure>)| match outcome {
+            Ok(value) => (number, value, None, None),
+            Err(failure) => (number, None, Some(failure), Some(failure.to_string())),
+        };
+        to_js(&(output.frames, output.outcomes.into_iter().map(outcome).collect::<Vec<_>>()))
+    }
+
+    /// The tab's state.
+    #[must_use]
+    pub fn screen(&self) -> JsValue {
+        to_js(&self.tab.screen())
+    }
+}
+
+fn mono(milliseconds: f64) -> Mono {
+    Mono((milliseconds * 1_000.0) as u64)
+}
+
+fn store(store: Option<Store>) -> JsValue {
+    to_js(&store.map(|Store { key, bytes, prune }| (key, bytes, prune)))
+}
+
+/// `null` if a number is too large for JavaScript. Terms, indexes and keys never are.
+fn to_js(value: &impl Serialize) -> JsValue {
+    value.serialize(&serde_wasm_bindgen::Serializer::new().serialize_missing_as_null(true)).unwrap_or(JsValue::NULL)
+}
+
+fn main() {}
