@@ -4,6 +4,7 @@
 //! one frame after another; while paused, nothing runs. `address` handles links, and `caption` the line below the
 //! picture and its notices.
 
+use quorumscope_core::types::NodeId;
 use web_sys::Element;
 use yew::prelude::*;
 

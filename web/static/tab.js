@@ -14,7 +14,8 @@ const make = (tag, properties, ...children) => {
 /** An unchanged text stays, so that a screen reader does not repeat it. */
 const say = (id, text) => $(id).textContent !== text && ($(id).textContent = text);
 
-const tab = new Tab(location.href);
+/** The node. A browser's console reaches it by `import("./tab.js")`. */
+export const tab = new Tab(location.href);
 let [timer, received, choices, frame] = [];
 
 function nameOf({ names }, node) {

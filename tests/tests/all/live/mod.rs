@@ -5,6 +5,7 @@ mod harness;
 mod nodes;
 mod operator;
 mod relay;
+mod switch;
 
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::record::{Body, Command, DropReason};

@@ -1,0 +1,121 @@
+//! Measures one relay with many followers: `followers BINARY [FOLLOWERS] [SECONDS]`.
+//!
+//! A host broadcasts 300 bytes ten times a second, which is ten times the rate of a class. The second half of the run adds
+//! a follower that never reads. It needs Linux for the relay's processor time and memory.
+
+use std::io::{BufRead as _, BufReader};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use futures_util::{SinkExt as _, StreamExt as _};
+use quorumscope_live::frame::{self, Down, Entrance, Up};
+use quorumscope_live::trust::{Credential, Entropy, Key, Room};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tokio::net::TcpSocket;
+use tokio::sync::mpsc;
+use tokio_tungstenite::tungstenite::Message;
+use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
+use tokio_tungstenite::{WebSocketStream, client_async_with_config};
+
+const TOKEN: &str = "a token for one measurement";
+const EVERY: Duration = Duration::from_millis(100);
+
+type Socket = WebSocketStream<tokio::net::TcpStream>;
+
+async fn enter(address: &str, room: Room, credential: Credential, key: &Key) -> Socket {
+    let socket = TcpSocket::new_v4().unwrap();
+    // A small buffer lets a stalled follower back up into the relay within the run.
+    socket.set_recv_buffer_size(2_048).unwrap();
+    let stream = socket.connect(address.parse().unwrap()).await.unwrap();
+    stream.set_nodelay(true).unwrap();
+    let (url, config) = (format!("ws://{address}{}", frame::PATH), WebSocketConfig::default().read_buffer_size(1_024));
+    let (mut socket, _) = client_async_with_config(url, stream, Some(config)).await.unwrap();
+    let Some(Down::Challenge(challenge)) = next(&mut socket).await else { panic!("the relay sends no challenge") };
+    send(&mut socket, &Up::Enter(Box::new(Entrance::new(&challenge, room, credential, 1, key)))).await;
+    assert!(matches!(next(&mut socket).await, Some(Down::Entered(_))));
+    socket
+}
+
+async fn next(socket: &mut Socket) -> Option<Down> {
+    frame::decode(&socket.next().await?.ok()?.into_data())
+}
+
+async fn send(socket: &mut Socket, frame: &Up) {
+    socket.send(Message::Binary(frame::encode(frame))).await.unwrap();
+}
+
+async fn follow(mut socket: Socket, began: Instant, delays: mpsc::UnboundedSender<Duration>) {
+    let mut pinged = Instant::now();
+    while let Some(frame) = next(&mut socket).await {
+        if let Down::Broadcast(bytes) = frame {
+            let sent = Duration::from_micros(u64::from_le_bytes(*bytes.first_chunk().unwrap()));
+            delays.send(began.elapsed() - sent).unwrap();
+        }
+        if pinged.elapsed() > Duration::from_secs(5) {
+            pinged = Instant::now();
+            send(&mut socket, &Up::Ping).await;
+        }
+    }
+}
+
+/// The processor seconds and the resident mebibytes of a process.
+fn usage(process: u32) -> (f64, f64) {
+    let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap();
+    let field = |at| stat.rsplit(')').next().unwrap().split_whitespace().nth(at).unwrap().parse::<f64>().unwrap();
+    let (ticks, page) = (rustix::param::clock_ticks_per_second() as f64, rustix::param::page_size() as f64);
+    ((field(11) + field(12)) / ticks, field(21) * page / f64::from(1 << 20))
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() {
+    let arguments: Vec<String> = std::env::args().collect();
+    let number = |at: usize, default| arguments.get(at).map_or(default, |text| text.parse().expect("a number"));
+    let (binary, followers, seconds) =
+        (arguments.get(1).expect("the path of quorumscope"), number(2, 2_000), number(3, 20));
+    let files = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files }).unwrap();
+    let token = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&token, TOKEN).unwrap();
+    let mut relay = Command::new(binary);
+    relay.args(["relay", "--listen", "127.0.0.1:0", "--token-file"]).arg(token.path()).stdout(Stdio::piped());
+    let mut relay = relay.spawn().unwrap();
+    let mut lines = BufReader::new(relay.stdout.take().unwrap()).lines();
+    let address = lines.next().unwrap().unwrap().rsplit("//").next().unwrap().to_owned();
+
+    let (mut entropy, began) = (Entropy::new([1; 32]), Instant::now());
+    let key = Key::new(entropy.bytes());
+    let (room, idle) = (Room::new(TOKEN, &key.public()), usage(relay.id()).1);
+    let mut guest = async || {
+        let key = Key::new(entropy.bytes());
+        enter(&address, room, Credential::Guest(key.public()), &key).await
+    };
+    let (delay, mut delays) = mpsc::unbounded_channel();
+    for _ in 0..followers {
+        tokio::spawn(follow(guest().await, began, delay.clone()));
+    }
+    let mut host = enter(&address, room, Credential::Host(key.public()), &key).await;
+    println!("{followers} followers; the idle relay took {idle:.0} MiB");
+    println!("{:<22}{:>10}{:>12}{:>8}{:>11}{:>9}", "", "delivered", "processor", "MiB", "median ms", "p99 ms");
+    for (name, stalls) in [("all read", false), ("one does not read", true)] {
+        let _stalled = if stalls { Some(guest().await) } else { None };
+        let (mut ticks, before, bulletins) = (tokio::time::interval(EVERY), usage(relay.id()).0, seconds * 10);
+        for _ in 0..bulletins {
+            ticks.tick().await;
+            let mut bulletin = u64::try_from(began.elapsed().as_micros()).unwrap().to_le_bytes().to_vec();
+            bulletin.resize(300, 0);
+            send(&mut host, &Up::Broadcast(bulletin.into())).await;
+            next(&mut host).await;
+        }
+        tokio::time::sleep(5 * EVERY).await;
+        let ((after, memory), mut all) =
+            (usage(relay.id()), std::iter::from_fn(|| delays.try_recv().ok()).collect::<Vec<_>>());
+        all.sort_unstable();
+        let at = |share: usize| all[(all.len() - 1) * share / 100].as_secs_f64() * 1e3;
+        let (delivered, busy) = (
+            100.0 * all.len() as f64 / f64::from(bulletins * followers),
+            100.0 * (after - before) / f64::from(seconds),
+        );
+        println!("{name:<22}{delivered:>8.2} %{busy:>10.1} %{memory:>8.0}{:>11.1}{:>9.1}", at(50), at(99));
+    }
+    relay.kill().and_then(|()| relay.wait()).unwrap();
+}

@@ -1,0 +1,93 @@
+// A class, as its lecturer runs it: the projector, and phones that each have their own storage.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Site, axe, screenshot, setHidden, stateOf, surely, until, untilMember, untilState, untilText } from "./harness.mjs";
+
+const NAMES = ["Ada", "Grace", "Leslie", "Barbara", "Nancy", "Diego", "Miguel"];
+
+const press = (page, text) =>
+  until(`the button ${text}`, () => page.$$eval("body > tab-room button", (buttons, text) => !buttons.find((it) => it.textContent === text).click(), text));
+const ring = (page) => page.$$eval(".ring [data-node]", (nodes) => nodes.map((node) => ({ ...node.dataset, name: node.querySelector(".chosen")?.textContent })));
+const theme = (value) => (page) => page.emulateMediaFeatures([{ name: "prefers-color-scheme", value }]);
+
+test("five phones elect a leader, and the presenter swaps, cuts, begins anew and asks a question", async (t) => {
+  const site = new Site(t);
+  const [host, browser] = [await site.serve(["--class", "--places", 6]), await site.browser("chromium")];
+  const began = Date.now();
+  await host.said(/(█▀▀▀▀▀█)/);
+  const projector = await site.open(browser, host.live, { viewport: { width: 1440, height: 900 }, prepare: theme("dark") });
+  await untilText(projector, "body > tab-room", /0 of 5 phones/);
+  const phones = [];
+  const scan = async (name) => {
+    const phone = await site.open(await browser.createBrowserContext(), host.link, { prepare: theme(phones.length % 2 ? "light" : "dark") });
+    phones.push(phone);
+    if (!name) return;
+    await untilMember(phone);
+    await phone.waitForSelector("#name", { visible: true });
+    await phone.type("#name", `${name}\n`);
+  };
+  for (const name of NAMES.slice(0, 3)) await scan(name);
+  await untilText(projector, "body > tab-room", /3 of 5 phones/);
+  await screenshot(projector, "class-filling");
+  for (const name of NAMES.slice(3, 6)) await scan(name);
+  const seated = () => until("five named seats with a leader", async () => {
+    const nodes = await ring(projector);
+    return nodes.length === 5 && nodes.every(({ name, part, status }) => name && part === "voter" && status === "up") && nodes.some(({ role }) => role === "leader") && nodes;
+  });
+  assert.deepEqual((await seated()).map(({ name }) => name), NAMES.slice(0, 5));
+  t.diagnostic(`five phones had a leader ${((Date.now() - began) / 1_000).toFixed(1)} s after the start`);
+  const ids = await Promise.all(phones.map(async (phone) => (await stateOf(phone)).node));
+  const leader = async () => phones[ids.indexOf(await until("a leader", () => host.room().leader))];
+  await surely(phones[5], "set", "x", "1");
+  await screenshot(projector, "class"), await screenshot(await leader(), "leader"), await screenshot(phones[5], "learner");
+  assert.deepEqual(await axe(projector), []);
+
+  // Three locked seats stop the cluster, and unlocking one resumes it.
+  for (const phone of phones.slice(0, 3)) await setHidden(phone, true);
+  await untilText(projector, "body > tab-room", /Only 2 of 5 seats answer/);
+  await until("three crashes", async () => (await ring(projector)).filter(({ status }) => status === "crashed").length === 3);
+  await screenshot(projector, "class-stopped");
+  for (const phone of phones.slice(1, 3)) await setHidden(phone, false);
+  assert.equal(await surely(phones[5], "get", "x"), "1");
+  await until("the swap", async () => host.partOf(ids[5]) === "voter" || void (await projector.$eval(`body > tab-room [data-tab="${ids[0]}"] button`, (swap) => swap.click())));
+  assert.deepEqual((await seated()).map(({ name }) => name), NAMES.slice(1, 6));
+  await setHidden(phones[0], false);
+  await untilState(phones[0], "a learner", ({ role }) => role === "learner");
+
+  await projector.setViewport({ width: 1280, height: 720 });
+  await theme("light")(projector);
+  await projector.click('[data-command="lecture"]');
+  await press(projector, "Cut the room in two");
+  const few = await until("the minority", async () => (await Promise.all(phones.slice(1).map(async (phone) => (await stateOf(phone)).cut.length === 3 && phone))).find(Boolean));
+  await untilState(few, "no leader on the small side", ({ leader }) => leader === null);
+  await until("a leader on the large side", async () => (await stateOf(await leader())).cut.length === 2);
+  await screenshot(projector, "class-cut-lecture"), await screenshot(few, "cut-off");
+  await press(projector, "Heal the room");
+  await surely(few, "set", "x", "2");
+
+  await press(projector, "New round");
+  await until("new ids", async () => (await seated()).every(({ node }) => Number(node.slice(1)) > Math.max(...ids)));
+  assert.equal(await surely(phones[0], "get", "x"), null);
+
+  // The seventh phone finds no place, and follows all the same.
+  await scan();
+  await untilText(phones[6], "#problem", /room is full/);
+  for (const phone of phones.splice(2, 4)) await phone.close();
+  await projector.goto(host.live.replace(/#.*/, "#learn"));
+  await projector.waitForSelector(".page[data-phase=asked]");
+  for (const [at, phone] of phones.entries()) {
+    await (await phone.waitForSelector(`#choices button:nth-child(${at === 0 ? 2 : 1})`)).click();
+    await untilText(phone, "#counted", /Counted/);
+  }
+  await untilText(projector, "body > tab-room h2", /^3 predictions$/);
+  assert.deepEqual(host.room().tally.slice(0, 2), [2, 1]);
+  const followed = (phase) => phones[2].waitForFunction((phase) => document.querySelector("iframe").contentDocument.querySelector(`.follows .page[data-phase=${phase}]`), {}, phase);
+  await followed("asked");
+  await screenshot(projector, "class-tally"), await screenshot(phones[2], "prediction");
+  await projector.keyboard.press("PageDown");
+  await followed("answered");
+  await screenshot(phones[2], "prediction-answered");
+  assert.deepEqual(await axe(phones[2]), []);
+  assert.deepEqual(site.complaints, []);
+});

@@ -1,0 +1,237 @@
+// Processes and browsers for the tests of tabs. All of them listen on loopback, and end with the test that started them.
+//
+// The browsers resolve `lan.test` to loopback. A page from there is no secure context, like one from a LAN address.
+
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { appendFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { delimiter, join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+import puppeteer from "puppeteer-core";
+import WebSocket from "ws";
+
+export { sleep };
+export const ROOT = fileURLToPath(new URL("../../", import.meta.url));
+export const BINARY = process.env.QUORUMSCOPE_BIN ?? join(ROOT, "target/debug/quorumscope");
+export const DIST = process.env.QUORUMSCOPE_PAGE ?? join(ROOT, "dist");
+export const ENGINES = ["chromium", "firefox"];
+export const PHONE = { width: 390, height: 844 };
+
+/** What does not come within this time does not come. */
+const PATIENCE_MS = 90_000;
+const QUIET = "--disable-gpu --disable-quic --no-first-run --disable-background-networking --disable-component-update --disable-sync";
+
+/** Tries until an attempt gives a truthy value, and returns that. */
+export async function until(what, attempt) {
+  let last = "it is not so";
+  for (const end = Date.now() + PATIENCE_MS; Date.now() < end; await sleep(50)) {
+    const value = await Promise.resolve().then(attempt).catch((error) => void (last = error.message));
+    if (value) return value;
+  }
+  throw new Error(`${what}: ${last}`);
+}
+
+function installed(...names) {
+  const folders = [...process.env.PATH.split(delimiter), "/usr/sbin"];
+  const found = names.flatMap((name) => folders.map((folder) => join(folder, name))).find(existsSync);
+  if (!found) throw new Error(`${names[0]} is not installed; ./test tabs installs it`);
+  return found;
+}
+
+/** Below the range that the system hands out, so that no client takes the port of a server while that restarts. */
+let nextPort = 10_000 + (process.pid % 80) * 250;
+
+async function isFree(port) {
+  const server = createServer().listen(port, "127.0.0.1");
+  return once(server, "listening").then(() => once(server.close(), "close"), () => false);
+}
+
+/** A port for which all these offsets are free. */
+export async function freePort(offsets = [0]) {
+  for (;;) {
+    const port = (nextPort += 5);
+    if ((await Promise.all(offsets.map((offset) => isFree(port + offset)))).every(Boolean)) return port;
+  }
+}
+
+/** Owns a folder, processes and browsers. `end` removes them all. */
+export class Site {
+  folder = mkdtempSync(join(tmpdir(), "quorumscope-tabs-"));
+  token = join(this.folder, "relay.token");
+  /** Uncaught errors and warnings of all pages. */
+  complaints = [];
+  #ends = [];
+
+  constructor(test) {
+    writeFileSync(this.token, "a secret that the relay and the host share");
+    test?.after(() => this.end());
+  }
+
+  async end() {
+    for (const end of this.#ends.splice(0).reverse()) await end();
+    rmSync(this.folder, { recursive: true, force: true, maxRetries: 10 });
+  }
+
+  atEnd(action) {
+    this.#ends.push(action);
+  }
+
+  /** Starts a process. Its `said(pattern)` waits for a match in its output, and returns the first group. */
+  start(program, words, env = {}) {
+    const child = spawn(program, words.map(String), { stdio: ["ignore", "pipe", "pipe"], env: { ...process.env, ...env } });
+    const exited = once(child, "exit");
+    let output = "";
+    for (const stream of [child.stdout, child.stderr]) stream.on("data", (data) => (output = (output + data).slice(-65_536)));
+    const kill = async (signal = "SIGKILL") => (child.kill(signal), (await exited)[0]);
+    const said = (pattern) => until(`${words[0]} says ${pattern}`, () => pattern.exec(output)?.[1] ?? Promise.reject(new Error(output)));
+    this.atEnd(kill);
+    return { pid: child.pid, kill, said, again: () => this.start(program, words, env) };
+  }
+
+  /** `quorumscope relay` on a port of its own. */
+  async relay(...words) {
+    const port = await freePort();
+    const relay = this.start(BINARY, ["relay", "--listen", `127.0.0.1:${port}`, "--token-file", this.token, "--page", DIST, "--allow-host", "lan.test", ...words]);
+    return { ...relay, port, url: await relay.said(/relay +(http\S+)/) };
+  }
+
+  async nats() {
+    const port = await freePort();
+    const server = this.start(installed("nats-server"), ["-a", "127.0.0.1", "-p", port]);
+    await server.said(/(Server is ready)/);
+    return { ...server, url: `nats://127.0.0.1:${port}` };
+  }
+
+  /** `quorumscope serve`, with the presenter's connection. `room()` is the last overview. */
+  async serve(words, { port, env } = {}) {
+    port ??= await freePort();
+    const lan = words.includes("--relay") ? [] : ["--public-url", `http://lan.test:${port}`];
+    const server = this.start(BINARY, ["serve", "--listen", `127.0.0.1:${port}`, "--page", DIST, ...lan, ...words], env);
+    const [live, link] = [await server.said(/live cluster +(\S+)\n/), await server.said(/invitation +(\S+)\n/)];
+    const socket = new WebSocket(`ws://127.0.0.1:${port}/desk`).on("error", () => {});
+    let room = { tabs: [] };
+    socket.on("message", (text) => (room = { ...room, ...JSON.parse(text) }));
+    await once(socket, "open");
+    socket.send(live.split("token=")[1]);
+    this.atEnd(() => socket.terminate());
+    const wish = (wish) => socket.send(JSON.stringify(wish));
+    const partOf = (node) => room.tabs.find((tab) => tab.node === node)?.part;
+    // The host refuses a vote until it has heard of the native nodes' configuration, so the wish is repeated.
+    const seat = (node) => until(`n${node} gets a vote`, async () => partOf(node) === "voter" || (wish({ seat: node }), await sleep(200)));
+    return { ...server, live, link, port, room: () => room, wish, partOf, seat };
+  }
+
+  /** Daemons that take tabs, and their host. With `relay`, the tabs come through that one. */
+  async daemons(count, relay, publicUrl = relay && `http://lan.test:${relay.port}`) {
+    const ids = Array.from({ length: count }, (_, at) => at + 1);
+    const [port, base, folder] = [await freePort(), await freePort(ids.flatMap((id) => [id, id + 100])), join(this.folder, "cluster")];
+    execFileSync(BINARY, ["keys", "generate", "--dir", folder, "--nodes", `${count}`, "--port", `${base}`]);
+    const config = (id) => join(folder, `n${id}/node.toml`);
+    ids.forEach((id) => appendFileSync(config(id), `\n[relay]\nurl = "ws://127.0.0.1:${port}/peer"\ntoken_file = "${this.token}"\n`));
+    // Browsers and unoptimised nodes share two cores.
+    const env = { QUORUMSCOPE_CONSENSUS_PROFILE: "wan", QUORUMSCOPE_NODE_ALLOW_FAULTS: "true" };
+    const outside = relay ? ["--relay", relay.url, "--public-url", publicUrl] : [];
+    const host = await this.serve(["--watch", config(1), "--tabs", join(this.folder, "host.json"), ...outside], { port, env });
+    const more = `${await host.said(/(tabs_host = "\w+")/)}\n${relay ? `tabs_url = "ws://127.0.0.1:${relay.port}"\n` : ""}`;
+    const nodes = ids.map((id) => {
+      appendFileSync(config(id), more);
+      execFileSync(BINARY, ["node", "--config", config(id), "--init"], { stdio: "ignore" });
+      return this.start(BINARY, ["node", "--config", config(id)], env);
+    });
+    const headers = { Authorization: `Bearer ${readFileSync(join(folder, "admin.token"), "utf8").trim()}` };
+    const ask = (id, path, options) => fetch(`http://127.0.0.1:${base + id}${path}`, { redirect: "manual", signal: AbortSignal.timeout(5_000), ...options, headers: { ...headers, ...options?.headers } });
+    return { host, nodes, ask };
+  }
+
+  /** A browser on the profile of this name. `kill` ends it as a power cut would end its processes. */
+  async browser(engine, profile = engine, more = []) {
+    const userDataDir = join(this.folder, profile);
+    mkdirSync(userDataDir, { recursive: true });
+    const sandbox = process.getuid?.() === 0 ? ["--no-sandbox"] : [];
+    const options = {
+      chromium: () => ({
+        headless: "shell",
+        executablePath: process.env.CHROME ?? installed("chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"),
+        args: [...QUIET.split(" "), ...sandbox, "--host-resolver-rules=MAP lan.test 127.0.0.1", "--no-proxy-server", ...more],
+      }),
+      firefox: () => ({
+        browser: "firefox",
+        executablePath: installed("firefox-esr", "firefox"),
+        extraPrefsFirefox: { "network.dns.localDomains": "lan.test", "network.proxy.type": 0 },
+      }),
+    }[engine]();
+    const browser = await puppeteer.launch({ userDataDir, timeout: PATIENCE_MS, ...options });
+    const exited = once(browser.process(), "exit");
+    const kill = async () => {
+      try {
+        process.kill(-browser.process().pid, "SIGKILL");
+      } catch {} // It has ended already.
+      await exited;
+    };
+    this.atEnd(kill);
+    return Object.assign(browser, { kill, userDataDir });
+  }
+
+  /** Opens a page in a browser or in one of its contexts. */
+  async open(browser, url, { viewport = PHONE, prepare } = {}) {
+    const page = await browser.newPage();
+    page.setDefaultTimeout(PATIENCE_MS);
+    page.on("pageerror", (error) => this.complaints.push(`${url}: ${error.message}`));
+    page.on("console", (line) => ["error", "warn"].includes(line.type()) && this.complaints.push(`${url}: ${line.text()}`));
+    await page.setViewport(viewport);
+    await prepare?.(page);
+    await page.goto(url);
+    return page;
+  }
+}
+
+/** The state of the node on tab.html. */
+export const stateOf = (page) => page.evaluate(() => import("./tab.js").then(({ tab }) => tab.state));
+
+/** Calls a method of that node. */
+export const call = (page, method, ...words) => page.evaluate((method, words) => import("./tab.js").then(({ tab }) => tab[method](...words)), method, words);
+
+/** Waits until the node on tab.html runs in a state that fits, and returns that. */
+export const untilState = (page, what, fits) =>
+  until(what, async () => {
+    const state = await stateOf(page);
+    if (state.runs && fits(state)) return state;
+    throw new Error(JSON.stringify(state));
+  });
+
+export const untilMember = (page) => untilState(page, "a member", ({ role }) => role !== "joining");
+
+/** Repeats an operation until it has a result. */
+export const surely = async (page, method, ...words) => (await until(`${method} ${words}`, async () => [await call(page, method, ...words)]))[0];
+
+export const textOf = (page, selector) => page.$eval(selector, (element) => element.textContent);
+
+export const untilText = (page, selector, pattern) =>
+  until(`${selector} says ${pattern}`, async () => {
+    const text = await textOf(page, selector);
+    return pattern.test(text) ? text : Promise.reject(new Error(text));
+  });
+
+/** Hides or shows a page, as locking a phone does. */
+export const setHidden = (page, hidden) =>
+  page.evaluate((hidden) => {
+    Object.defineProperty(document, "hidden", { value: hidden, configurable: true });
+    document.dispatchEvent(new Event("visibilitychange"));
+  }, hidden);
+
+export async function screenshot(page, name) {
+  mkdirSync(join(ROOT, "target/screenshots"), { recursive: true });
+  await page.screenshot({ path: join(ROOT, `target/screenshots/tabs-${name}.png`) });
+}
+
+/** Lists what axe-core finds. */
+export async function axe(page) {
+  await page.evaluate(readFileSync(join(ROOT, "xtask/node_modules/axe-core/axe.min.js"), "utf8"));
+  const { violations } = await page.evaluate(() => window.axe.run({ resultTypes: ["violations"], iframes: false }));
+  return violations.flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html.slice(0, 160)}`));
+}
+
+export const median = (numbers) => numbers.toSorted((a, b) => a - b)[Math.floor(numbers.length / 2)];

@@ -1,0 +1,145 @@
+//! Does the host's policy keep a class alive while its phones lock and wake at random?
+//!
+//! The laboratory runs the nodes and its checkers, and `quorumscope_live::policy` changes the members.
+
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocol::Role;
+use quorumscope_core::record::Command;
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{LogIndex, NodeId, Span, Time};
+use quorumscope_lab::scenario::{Run, Scenario};
+use quorumscope_live::policy::{self, Mode, Seen, Step};
+
+const SEATS: usize = 5;
+const PHONES: u32 = 8;
+const TICK: Span = Span::from_millis(500);
+
+/// The host takes a phone for awake this long after its last answer.
+const NOTICED_AFTER: Span = Span::from_millis(3_500);
+
+struct Class {
+    run: Run,
+    rng: Rng,
+    now: Time,
+    /// By node, from n1.
+    seen: Vec<Seen>,
+    /// The configuration that each node had when it was last awake.
+    members: Vec<Membership>,
+    swaps: u32,
+}
+
+impl Class {
+    fn new(seed: u64) -> Self {
+        let toml = format!(
+            "protocol = 'raft'\nnodes = {}\nvoters = 1\nseed = {seed}\nuntil = '600s'\n[protocol-config]\nprofile = 'wan'\n\
+             [[client]]\nid = 'c1'\noperations = 1000\nkeys = 2\nthink = ['1s', '2s']",
+            PHONES + 1
+        );
+        let mut run = Run::new(&Scenario::from_toml(&toml).unwrap()).unwrap();
+        run.set_recording(false);
+        let seen: Vec<Seen> =
+            (1..=PHONES + 1).map(|id| Seen { node: NodeId(id), is_native: id == 1, ..Seen::default() }).collect();
+        Self {
+            run,
+            rng: Rng::new(seed, 35),
+            now: Time(0),
+            members: vec![Membership::default(); seen.len()],
+            seen,
+            swaps: 0,
+        }
+    }
+
+    fn is_up(&self, node: NodeId) -> bool {
+        self.run.simulation().node(node).is_some_and(|face| face.members.is_some())
+    }
+
+    fn commit(&self) -> LogIndex {
+        self.seen.iter().filter_map(|seen| self.run.simulation().node(seen.node)).map(|face| face.commit).max().unwrap()
+    }
+
+    /// A phone locks or wakes about every four seconds, and now and then the presenter rotates a seat.
+    fn disturb(&mut self) {
+        let at = 1 + self.rng.below(PHONES.into()) as usize;
+        let node = self.seen[at].node;
+        match self.rng.below(40) {
+            0..5 if self.is_up(node) => self.run.command(Command::Crash(node)).unwrap(),
+            0..3 => self.run.command(Command::Restart(node)).unwrap(),
+            5 => self.seen[at].is_dismissed = true,
+            _ => {}
+        }
+    }
+
+    fn tick(&mut self) {
+        self.now = self.now + TICK;
+        self.run.run_until(self.now);
+        let commit = self.commit();
+        let mut leader = None;
+        for (seen, known) in self.seen.iter_mut().zip(&mut self.members) {
+            let face = self.run.simulation().node(seen.node).unwrap();
+            seen.silent_for = if face.members.is_some() { Span(0) } else { Span(seen.silent_for.0 + TICK.0) };
+            seen.is_awake = seen.silent_for < NOTICED_AFTER;
+            if let Some(members) = face.members {
+                seen.is_caught_up = face.commit.0 > 0 && face.commit.0 + 256 >= commit.0;
+                known.clone_from(members);
+                leader = leader.max((face.status.role == Role::Leader).then_some((face.status.term, seen.node)));
+            }
+        }
+        let Some((_, leader)) = leader else { return };
+        let members = &self.members[leader.0 as usize - 1];
+        self.seen.iter_mut().for_each(|seen| seen.is_dismissed &= members.voters.contains(&seen.node));
+        match policy::next(Mode::Class { seats: SEATS }, members, &self.seen, false) {
+            Some(Step::Trust(tabs)) => tabs.iter().for_each(|tab| self.seen[tab.0 as usize - 1].may_vote = true),
+            Some(Step::Change(change)) => {
+                let voters = members.after(&change).unwrap().voters;
+                assert!(voters == [NodeId(1)] || voters.len() == SEATS && !voters.contains(&NodeId(1)), "{voters:?}");
+                self.swaps += change.demote.len() as u32;
+                self.run.command(Command::Reconfigure { node: leader, change }).unwrap();
+            }
+            None => {}
+        }
+    }
+
+    /// Wakes each node that holds a seat in some node's log, and no learner. Returns whether a new entry commits.
+    fn resumes(&mut self) -> bool {
+        let highest = self
+            .seen
+            .iter()
+            .filter_map(|seen| self.run.simulation().node(seen.node)?.stored.last().map(|it| it.index))
+            .max();
+        (0..80).any(|_| {
+            let seats =
+                self.seen.iter().map(|seen| seen.node).filter(|node| self.members.iter().any(|it| it.is_voter(*node)));
+            for seat in seats.filter(|seat| !self.is_up(*seat)).collect::<Vec<_>>() {
+                self.run.command(Command::Restart(seat)).unwrap();
+            }
+            self.tick();
+            Some(self.commit()) > highest
+        })
+    }
+}
+
+#[test]
+fn in_a_thousand_classes_the_checkers_hold_and_commits_resume_when_the_seats_wake() {
+    let (mut swaps, mut stops) = (0, 0);
+    for seed in crate::sweep::seeds(0..1_000) {
+        let mut class = Class::new(seed);
+        for _ in 0..2 {
+            for _ in 0..100 {
+                class.disturb();
+                class.tick();
+            }
+            stops += u32::from(class.run.leader().is_none());
+            assert!(class.resumes(), "seed {seed}: nothing commits after {:?}", class.now);
+        }
+        assert_eq!(class.run.simulation().violations(), [], "seed {seed}");
+        let history = class.run.simulation().history();
+        let verdict = quorumscope_lab::check::linearizable::check(history, 1_000_000);
+        assert!(
+            matches!(verdict, quorumscope_lab::check::linearizable::Verdict::Linearizable),
+            "seed {seed}: {verdict:?}"
+        );
+        swaps += class.swaps;
+    }
+    println!("{swaps} swaps, {stops} stops");
+    assert!(swaps > 0 && stops > 0, "the classes met no swap or never stopped");
+}

@@ -1,0 +1,145 @@
+//! Whom does the relay's switch admit, and can one party harm another?
+
+use std::sync::Arc;
+
+use futures_util::{SinkExt as _, StreamExt as _};
+use quorumscope_core::types::NodeId;
+use quorumscope_live::frame::{self, Down, Entrance, Lane, Refusal, Up};
+use quorumscope_live::trust::{Address, Credential, Grant, Key, Rights, Room};
+use quorumscope_relay::{Relay, Settings, Switch, SwitchSettings};
+use tokio::sync::oneshot;
+use tokio_tungstenite::tungstenite::Message;
+
+use super::harness::{Wire, within};
+
+const TOKEN: &str = "the relay's token";
+const N4: Address = Address::Node(NodeId(4));
+
+/// The URL of a switch, and what stops it.
+async fn switch(max_connections: usize) -> (String, oneshot::Sender<()>) {
+    let settings =
+        Settings { listen: "127.0.0.1:0".parse().unwrap(), page: None, allowed_hosts: Vec::new(), rooms: Vec::new() };
+    let relay = Relay::bind(settings).await.unwrap();
+    let (url, (stop, stopped)) = (format!("ws://{}{}", relay.address(), frame::PATH), oneshot::channel());
+    let switch = Switch::new(SwitchSettings { token: TOKEN.into(), max_connections });
+    tokio::spawn(relay.with_switch(Arc::new(switch)).run(async { drop(stopped.await) }));
+    (url, stop)
+}
+
+fn key(byte: u8) -> Key {
+    Key::new([byte; 32])
+}
+
+struct Party(Wire);
+
+impl Party {
+    /// Enters the room of key 1, and returns the relay's answer.
+    async fn enter(url: &str, token: &str, (credential, key): (Credential, Key), start: u64) -> (Self, Down) {
+        let mut party = Self(Wire::connect(url).await);
+        let challenge = match party.next().await {
+            Down::Challenge(challenge) => challenge,
+            refusal => return (party, refusal),
+        };
+        let room = Room::new(token, &self::key(1).public());
+        party.send(&Up::Enter(Box::new(Entrance::new(&challenge, room, credential, start, &key)))).await;
+        let answer = party.next().await;
+        (party, answer)
+    }
+
+    async fn of(url: &str, who: (Credential, Key)) -> Self {
+        let (address, (party, answer)) = (who.0.address(), Self::enter(url, TOKEN, who, 5).await);
+        assert_eq!(answer, Down::Entered(address));
+        party
+    }
+
+    async fn send(&mut self, frame: &Up) {
+        self.0.0.send(Message::Binary(frame::encode(frame))).await.unwrap();
+    }
+
+    async fn say(&mut self, to: Address, text: &'static str) {
+        self.send(&Up::Send { to, lane: Lane::Control, packet: text.into() }).await;
+    }
+
+    async fn next(&mut self) -> Down {
+        frame::decode(&within("a frame", self.0.0.next()).await.unwrap().unwrap().into_data()).unwrap()
+    }
+}
+
+fn host() -> (Credential, Key) {
+    (Credential::Host(key(1).public()), key(1))
+}
+
+fn node() -> (Credential, Key) {
+    let rights = Rights { cluster: 1, node: NodeId(4), key: key(4).public(), may_vote: false, may_write: true };
+    (Credential::Node(Grant::new(&key(1), rights)), key(4))
+}
+
+fn guest(byte: u8) -> (Credential, Key) {
+    (Credential::Guest(key(byte).public()), key(byte))
+}
+
+#[tokio::test]
+async fn another_token_a_borrowed_grant_a_full_relay_and_a_stop_are_each_named() {
+    let (url, stop) = switch(8).await;
+    assert_eq!(Party::enter(&url, "another token", host(), 1).await.1, Down::Refused(Refusal::NotAdmitted));
+    assert_eq!(Party::enter(&url, TOKEN, (node().0, key(9)), 1).await.1, Down::Refused(Refusal::NotAdmitted));
+    let mut host = Party::of(&url, host()).await;
+    drop(stop);
+    assert_eq!(host.next().await, Down::Refused(Refusal::Stopping));
+
+    let (url, _stop) = switch(1).await;
+    let _first = Party::of(&url, guest(8)).await;
+    assert_eq!(Party::enter(&url, TOKEN, guest(9), 1).await.1, Down::Refused(Refusal::Full));
+}
+
+#[tokio::test]
+async fn a_later_start_replaces_a_connection_and_an_earlier_one_does_not() {
+    let (url, _stop) = switch(8).await;
+    let (mut host, mut frozen) = (Party::of(&url, host()).await, Party::of(&url, node()).await);
+    assert_eq!(Party::enter(&url, TOKEN, node(), 4).await.1, Down::Refused(Refusal::Replaced));
+    let (mut next, _) = Party::enter(&url, TOKEN, node(), 6).await;
+    assert_eq!(frozen.next().await, Down::Refused(Refusal::Replaced));
+    next.say(Address::Host, "here").await;
+    assert_eq!(host.next().await, Down::Deliver { from: N4, packet: "here".into() }, "the node has not left");
+    drop(next);
+    assert_eq!(host.next().await, Down::Gone(N4));
+}
+
+#[tokio::test]
+async fn a_guest_reaches_only_the_host_and_only_slowly() {
+    let (url, _stop) = switch(8).await;
+    let (mut host, mut node) = (Party::of(&url, host()).await, Party::of(&url, node()).await);
+    let (mut stranger, mut flooder) = (Party::of(&url, guest(8)).await, Party::of(&url, guest(9)).await);
+    stranger.say(N4, "not for a node").await;
+    stranger.send(&Up::Broadcast("not for all".into())).await;
+    assert_eq!(stranger.next().await, Down::Refused(Refusal::Malformed));
+    host.say(N4, "first").await;
+    assert_eq!(node.next().await, Down::Deliver { from: Address::Host, packet: "first".into() });
+
+    let frame = Message::Binary(frame::encode(&Up::Send { to: N4, lane: Lane::Control, packet: "again".into() }));
+    for _ in 0..200 {
+        flooder.0.0.feed(frame.clone()).await.unwrap();
+    }
+    flooder.0.0.flush().await.unwrap();
+    assert_eq!(flooder.next().await, Down::Refused(Refusal::TooFast));
+}
+
+#[tokio::test]
+async fn a_follower_that_stops_reading_costs_no_other_a_bulletin() {
+    let (url, _stop) = switch(8).await;
+    let (mut host, _stalled) = (Party::of(&url, host()).await, Party::of(&url, guest(8)).await);
+    let mut follower = Party::of(&url, guest(9)).await;
+    // Far more than the stalled follower's socket and queue hold.
+    for number in 0..600_u32 {
+        let bulletin = number.to_le_bytes().repeat(frame::PART_BYTES / 4);
+        host.send(&Up::Broadcast(bulletin.clone().into())).await;
+        assert_eq!(
+            [host.next().await, follower.next().await],
+            [(); 2].map(|()| Down::Broadcast(bulletin.clone().into()))
+        );
+        if number % 50 == 0 {
+            follower.send(&Up::Ping).await;
+            assert_eq!(follower.next().await, Down::Pong);
+        }
+    }
+}
