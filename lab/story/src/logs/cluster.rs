@@ -10,6 +10,8 @@ use super::writers::{self, UNIQUE_ID, resolve};
 use super::{hearsay, mixed};
 use crate::{At, Lane, Story};
 
+/// The name of a member that no line names.
+pub(super) const WRITER: &str = "the writer";
 /// A thread may write a line or two late. More lines behind the time show a clock that was set back.
 const MIN_BEHIND: u64 = 3;
 
@@ -21,6 +23,8 @@ pub(super) struct Cluster {
     pub events: Vec<Event>,
     /// The collectors' names for the writers, which may name the program.
     pub tags: BTreeSet<String>,
+    /// Some log has lines of the level info.
+    pub verbose: bool,
     /// The file of each source.
     pub files: Vec<usize>,
     /// Some clock is corrected by an estimate that may be seconds off.
@@ -147,9 +151,10 @@ pub(super) fn assemble(mut gathered: Gathered, story: &mut Story) -> Option<Clus
     label(&mut members, &gathered, &lanes, story);
     let files = sources.iter().map(|source| source.file).collect();
     let tags = ours.iter().map(|&n| sources[n].tag.clone()).collect();
+    let verbose = ours.iter().any(|&n| sources[n].verbose);
     let thinned = gathered.horizons[Worth::Evidence as usize];
     let mut cluster =
-        Cluster { reader: READERS[reader], members, events, tags, files, rough_clocks: false, mixed, thinned };
+        Cluster { reader: READERS[reader], members, events, tags, verbose, files, rough_clocks: false, mixed, thinned };
     cluster.sort();
     drop_duplicates(&mut cluster, sources, &lanes, story);
     story.formats.push(cluster.reader.format.to_owned());
@@ -237,7 +242,7 @@ fn label(members: &mut [Member], gathered: &Gathered, lanes: &BTreeMap<usize, Wh
             Some(_) => [label, id],
             None => [None, None],
         };
-        let name = own.into_iter().chain(choices).flatten().find(|name| !name.is_empty()).unwrap_or("the writer");
+        let name = own.into_iter().chain(choices).flatten().find(|name| !name.is_empty()).unwrap_or(WRITER);
         // A member that replaces another often takes its name.
         let name = if taken.contains(name) { format!("{name} ({})", n + 1) } else { name.to_owned() };
         if lane.id.is_none() && lane.address.is_none() {

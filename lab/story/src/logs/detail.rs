@@ -30,6 +30,8 @@ impl Detail {
             What::Unreachable if has(&["eartbeat to", "ppendEntries"]) => Self::AsLeader,
             What::Reached if message.starts_with("pipelining") => Self::AsLeader,
             What::HigherTerm if has(&["MsgAppResp", "MsgHeartbeatResp", "has newer term"]) => Self::AsLeader,
+            // A member also answers a stale leader with MsgAppResp, in a term of its own.
+            What::LowerTerm if has(&["MsgHeartbeatResp"]) => Self::AsLeader,
             What::HigherTerm | What::LowerTerm if has(&["MsgApp ", "MsgHeartbeat ", "MsgSnap "]) => Self::FromLeader,
             What::Heard if has(&["cast MsgPreVote"]) => Self::Granted,
             What::Heard if has(&["have a leader", "lease is not expired"]) => Self::HasLeader,
@@ -38,6 +40,13 @@ impl Detail {
             What::Heard if has(&["uplicate", "rejected MsgVote", "rejected vote"]) => Self::VoteGiven,
             _ => Self::Plain,
         }
+    }
+
+    /// MongoDB's candidate logs the reason of each refusal.
+    pub fn of_refusal(line: &str) -> Self {
+        let reasons =
+            [("staler", Self::LogBehind), ("healthy primary", Self::HasLeader), ("already voted", Self::VoteGiven)];
+        reasons.into_iter().find(|(words, _)| line.contains(words)).map_or(Self::Plain, |(_, detail)| detail)
     }
 }
 

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::advice::{advice, to_settle, wanted};
-use super::cluster::Cluster;
 use super::detail::Detail;
+use super::cluster::{Cluster, WRITER};
 use super::event::{Event, Failure, What, Who, Worth};
 use super::leaders::{self, Led};
 use super::scene::Scene;
@@ -78,6 +78,13 @@ pub(super) fn draw(cluster: &Cluster, story: &mut Story) {
     missing(cluster, &leaders, story);
     story.to_settle = to_settle(cluster, &leaders, story);
     story.lines = quotes.lines;
+    let endings = story.leaders.iter_mut().filter_map(|led| led.ending.as_mut()).map(|it| &mut it.explanation);
+    let leaderless = story
+        .leaderless
+        .iter_mut()
+        .flat_map(|it| it.facts.iter_mut().map(|fact| &mut fact.text).chain([&mut it.explanation]));
+    let marks = story.marks.iter_mut().map(|mark| &mut mark.text);
+    endings.chain(leaderless).chain(marks).chain(&mut story.missing).for_each(capitalize);
 }
 
 fn fault(who: Who, from: At, until: At, text: String, lines: Vec<LineId>) -> Span {
@@ -337,11 +344,8 @@ fn election_safety(cluster: &Cluster, leaders: &[Led], quotes: &mut Quotes) -> O
 fn missing(cluster: &Cluster, leaders: &[Led], story: &mut Story) {
     let members = |test: &dyn Fn(Who) -> bool| cluster.names((0..cluster.members.len()).filter(|&who| test(who)));
     let has = |what: What| cluster.events.iter().any(|event| event.what == what);
-    let levels = ["\"info\"", "INFO", "[INF]", "info]", "=info", " I | ", "DEBUG", "\"I\""];
-    let is_info = |event: &Event| {
-        let is_role = event.what.sets_role() && event.what != What::SteppedDown;
-        is_role || matches!(event.what, What::Follows | What::Asked) || levels.iter().any(|it| event.text.contains(it))
-    };
+    // Servers write a step-down as a warning.
+    let is_info = |event: &Event| (event.what.sets_role() && event.what != What::SteppedDown) || event.what == What::Follows;
     let unlogged = members(&|who| cluster.members[who].log.is_none());
     let zoneless = members(&|who| cluster.members[who].zoneless);
     let mut sentences = vec![
@@ -351,7 +355,7 @@ fn missing(cluster: &Cluster, leaders: &[Led], story: &mut Story) {
         cluster.events.iter().any(|event| event.coarse).then(|| "Some lines have whole seconds only.".to_owned()),
         (has(What::Won) && !has(What::GotVote) && story.arrows.is_empty() && cluster.members.len() > 1)
             .then(|| cluster.reader.without_votes.to_owned()),
-        (!cluster.events.iter().any(is_info)).then(|| {
+        (!cluster.verbose && !cluster.events.iter().any(is_info)).then(|| {
             "No line tells of a new role. If the logs hold only warnings, collect them at the level info.".to_owned()
         }),
         (leaders.is_empty() && story.leaderless.is_none())
@@ -382,5 +386,13 @@ fn missing(cluster: &Cluster, leaders: &[Led], story: &mut Story) {
         story.problems.push(format!(
             "The terms start again at {at}: the cluster was built anew, or the files are of two clusters."
         ));
+    }
+}
+
+/// Names keep their case at the start of a sentence. [`WRITER`] is no name.
+pub(crate) fn capitalize(text: &mut String) {
+    let starts = text.match_indices(WRITER).map(|(at, _)| at).filter(|&at| at == 0 || text[..at].ends_with(". "));
+    for at in starts.collect::<Vec<_>>() {
+        text.replace_range(at..=at, "T");
     }
 }

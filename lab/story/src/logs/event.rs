@@ -195,7 +195,7 @@ impl Failure {
         let has = |words: &[&str]| words.iter().any(|word| error.contains(word));
         if has(&["ID mismatch", "wrong cluster", "set IDs do not match", "set names do not match", "cluster name"]) {
             Self::ClusterId
-        } else if has(&["certificate", "SSLHandshake"]) {
+        } else if has(&["x509", "certificate", "SSLHandshake"]) {
             Self::Certificate
         } else if has(&["no such host", "lookup ", "UnknownHost", "HostNotFound", "Could not find address"]) {
             Self::Name

@@ -26,6 +26,10 @@ pub(super) const MAX_MEMBERS: usize = 64;
 const MAX_OPEN: usize = 32;
 /// Threads write out of order, and some lines have whole seconds. A larger step back begins another source.
 pub(super) const MAX_DISORDER: i64 = 2 * SECOND;
+/// The ways in which servers write the levels info and debug.
+const VERBOSE: [&str; 10] = ["\"info\"", "INFO", "[INF]", "info]", "=info", " I | ", "\"I\"", " I  ", "DEBUG", "[DBG]"];
+/// The lines of a source that are searched for these levels.
+const PROBED_LINES: u64 = 200;
 
 /// A run of lines in one file, with one tag and one reader, whose time does not jump back.
 #[derive(Default)]
@@ -38,6 +42,8 @@ pub(super) struct Source {
     pub first: At,
     pub last: At,
     pub lines: u64,
+    /// One of its first lines has the level info or debug.
+    pub verbose: bool,
     /// Some line has no time zone.
     pub zoneless: bool,
     /// The writers that its lines name, in the order of their first lines.
@@ -151,6 +157,9 @@ impl Gathered {
         };
         (source.first, source.last) = (source.first.min(at), source.last.max(at));
         source.lines += 1;
+        if !source.verbose && source.lines < PROBED_LINES {
+            source.verbose = VERBOSE.iter().any(|level| record.text.contains(level));
+        }
         source.zoneless |= !record.stamp.zoned;
         if let Some(said) = said {
             let event =

@@ -130,6 +130,8 @@ pub(super) fn explain(cluster: &Cluster, leaders: &[Led], quotes: &mut Quotes) -
     };
     let mut explanation = format!("No leader {length}: {}", facts.iter().find(|fact| fact.who == told.who)?.text);
     if let Some((_, (_, clause, _))) = main {
+        let own = clause.strip_prefix(cluster.name(told.who)).filter(|rest| rest.starts_with(' '));
+        let clause = own.map_or(clause.clone(), |rest| format!("it{rest}"));
         explanation = format!("{}, and {clause}.", explanation.trim_end_matches('.'));
     }
     let is_down = |who: Who| {
@@ -175,7 +177,7 @@ fn campaigns<'a>(cluster: &Cluster, stretch: &Stretch<'a>, own: &[&'a Event]) ->
         clauses.push(match of(What::TimedOut).count() {
             0 if complaints == 0 => "timed out".to_owned(),
             0 => format!("logged {} that it has no leader", times(complaints)),
-            n => format!("started {}", count(n, "election")),
+            n => format!("began an election {}", times(n)),
         });
     }
     let text = format!("{} {}.", cluster.name(stretch.who), clauses.join(" and "));
@@ -316,7 +318,11 @@ fn votes<'a>(
     if let Some(&tally) = own.iter().rfind(|event| event.what == What::Tally) {
         return found(tally.votes.0.into(), tally.votes.1.into(), String::new(), vec![tally], None);
     }
-    let voters = voters.filter(|voters| voters.contains(&who))?;
+    let Some(voters) = voters.filter(|voters| voters.contains(&who)) else {
+        let (all, stands) = (broken.len() + 1, own.iter().any(|event| event.what.is_campaign()));
+        let text = format!("If these are all the other voters, {name} needs {} votes of {all}, and lacks {}.", all / 2 + 1, all / 2);
+        return (stands && all > 2).then_some(Found { who, text, lines: Vec::new(), reason: None });
+    };
     let (needed, of) = (voters.len() / 2 + 1, format!(" of {}", voters.len()));
     let rounds: Vec<&[&Event]> = own.chunk_by(|_, next| !next.what.is_campaign()).collect();
     let round = rounds.iter().rev().skip(1).find(|round| round.iter().any(|event| event.what == What::Asked));
@@ -346,13 +352,15 @@ fn votes<'a>(
     found(granted.len(), needed, of, lines, reason)
 }
 
-/// The refusals, by voter, candidate and reason. Only the voter logs its reason.
+/// The refusals, by voter, candidate and reason. Mostly only the voter logs its reason.
 fn refusals(cluster: &Cluster, since: At) -> Vec<Found<'_>> {
     let mut all = BTreeMap::<(Who, Who, Detail), Vec<&Event>>::new();
     for event in cluster.events.iter().filter(|event| event.at >= since && event.detail != Detail::Granted) {
         match (event.what, event.peer) {
             (What::Heard, Some(candidate)) => all.entry((event.me, candidate, event.detail)).or_default().push(event),
-            (What::Refused, Some(voter)) => all.entry((voter, event.me, Detail::Plain)).or_default().push(event),
+            (What::Refused, Some(voter)) => {
+                all.entry((voter, event.me, Detail::of_refusal(&event.text))).or_default().push(event)
+            }
             _ => {}
         }
     }

@@ -122,6 +122,7 @@ fn numbered(cluster: &Cluster) -> Vec<Led<'_>> {
             What::TimedOut | What::LostLeader => event.leader.zip(event.was),
             What::Follows | What::TakesOver => event.peer.zip(event.was),
             What::HandsOver | What::SteppedDown | What::Sign(Sign::Leading) => event.was.map(|term| (event.me, term)),
+            What::LowerTerm if is_late_answer(cluster, event) => event.term.map(|term| (event.me, term)),
             _ if event.detail == Detail::FromLeader => event.peer.zip(event.term),
             _ => None,
         };
@@ -182,6 +183,7 @@ fn before_all<'a>(cluster: &'a Cluster, first: Option<&Led>) -> Option<Led<'a>> 
         What::TimedOut | What::LostLeader => event.leader,
         What::Follows | What::TakesOver => event.peer,
         What::StopsSending | What::Resigned | What::SnapshotSent | What::TransferBegun => own(cluster, event),
+        What::LowerTerm => None,
         _ if event.detail == Detail::AsLeader => own(cluster, event),
         _ => None,
     };
@@ -202,6 +204,11 @@ fn own(cluster: &Cluster, event: &Event) -> Option<Who> {
     let stated = |role: &Event| role.what != What::Follower || event.what == What::Resigned;
     let leads = |role: &Event| gives_up(role) && (stated(role) || event.at <= role.latest() + SLACK);
     first_role(cluster, event.me).is_none_or(leads).then_some(event.me)
+}
+
+/// Whether the line answers a heartbeat of a term that the writer led just before its log begins.
+fn is_late_answer(cluster: &Cluster, event: &Event) -> bool {
+    event.detail == Detail::AsLeader && first_role(cluster, event.me).is_none_or(|role| role.at > event.at)
 }
 
 fn first_role(cluster: &Cluster, who: Who) -> Option<&Event> {
@@ -240,8 +247,11 @@ fn is_logged(cluster: &Cluster, led: &Led) -> bool {
     cluster.members[led.leader].log.is_some_and(|(first, _)| first <= led.from)
 }
 
-fn own_end<'a>(cluster: &'a Cluster, led: &Led) -> Option<&'a Event> {
+fn own_end<'a>(cluster: &'a Cluster, led: &Led<'a>) -> Option<&'a Event> {
     let ends = |what: What| what.sets_role() || matches!(what, What::HigherTerm | What::RemovedSelf | What::Resigned);
+    if led.line.what == What::LowerTerm && led.line.me == led.leader {
+        return Some(led.line);
+    }
     let mut own = cluster.since(led.leader, led.from);
     if led.line.what == What::Won {
         own.by_ref().take(MAX_READ).find(|&event| std::ptr::eq(event, led.line));

@@ -42,6 +42,7 @@ mod votes;
 mod wrapper;
 mod writers;
 
+pub(crate) use self::draw::capitalize;
 use self::frame::{Frame, Framed};
 use self::lines::Lines;
 use self::table::Reader;

@@ -98,6 +98,7 @@ fn without_marks(line: &str) -> &str {
 
 /// `grep -n` and editors number the lines. A date and a time of day also begin with digits.
 fn without_number(text: &str) -> Option<&str> {
+    let text = text.strip_prefix("Line ").map_or(text, str::trim_start);
     let rest = text.trim_start_matches(|c: char| c.is_ascii_digit());
     let timed = matches!(text.as_bytes(), [_, _, b':', _, _, b':', ..] | [_, _, _, _, b'-', _, _, b'-', ..]);
     rest.strip_prefix([':', '-', ' ', '\t']).filter(|_| rest.len() < text.len() && !timed)

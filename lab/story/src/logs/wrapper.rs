@@ -3,10 +3,13 @@
 //! `record` reads the layouts of known servers, fast. This file takes what is left: `msg="…"`, brackets, klog, the
 //! place in the source, a collector's JSON. It skips everything that is not a word of a message.
 
+use std::cell::OnceCell;
+
 use super::event::What;
 use super::fields::Fields;
 use super::paste::{LINE_KEYS, WRITER_KEYS};
 use super::record::{self, Layout, Record};
+use super::servers::mongodb_text;
 use super::stamp::{self, MS, SECOND, Stamp};
 use super::table::{Said, Table};
 use super::{READERS, frame};
@@ -31,7 +34,8 @@ pub(super) struct Parsed<'a> {
 /// The clean text of one record.
 pub(super) struct Piece {
     pub text: String,
-    opened: std::cell::OnceCell<Option<String>>,
+    opened: OnceCell<Option<String>>,
+    mongodb: OnceCell<Option<String>>,
 }
 
 /// Reads a line in the layout of a known server.
@@ -43,7 +47,7 @@ pub(super) fn plain<'a>(tables: &[Table], line: &'a str, near: Option<At>) -> Op
 
 impl Piece {
     pub fn new(text: &str) -> Self {
-        Self { text: text.to_owned(), opened: std::cell::OnceCell::new() }
+        Self { text: text.to_owned(), opened: OnceCell::new(), mongodb: OnceCell::new() }
     }
 
     /// Reads the record, in whatever wrapper.
@@ -52,6 +56,10 @@ impl Piece {
         let is_library = |parsed: &Parsed| parsed.reader.is_some_and(|n| libraries().any(|library| library == n));
         if first.as_ref().is_some_and(|parsed| parsed.said.is_some() || !is_library(parsed)) {
             return first;
+        }
+        if let Some(json) = self.mongodb.get_or_init(|| mongodb_text::as_json(&self.text)) {
+            let parsed = plain(tables, json, near)?;
+            return Some(Parsed { record: Record { text: &self.text, ..parsed.record }, ..parsed });
         }
         let found = match &first {
             Some(Parsed { record, .. }) if record.text.starts_with('{') => {

@@ -102,6 +102,7 @@ fn answer(story: &Story) -> String {
     if !story.problems.is_empty() {
         sentences.push(format!("The input has {}; see the end.", count(story.problems.len(), "problem")));
     }
+    sentences.iter_mut().for_each(crate::logs::capitalize);
     sentences.join(" ")
 }
 

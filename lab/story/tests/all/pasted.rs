@@ -332,3 +332,64 @@ fn a_leadership_that_the_application_lost_is_told() {
     assert_eq!(rows(&story), [(None, "elm".to_owned(), Some((Cause::Unknown, false)))]);
     assert!(story.leaderless.unwrap().next.contains("`nomad "));
 }
+
+#[test]
+fn a_late_answer_to_a_heartbeat_shows_that_its_receiver_led() {
+    let line = "2031-03-13 20:18:41.100000 I | raft: a41c07be93d2f615 [term: 9] ignored a KIND message with lower term \
+                from 5d8e2f90c1b7a344 [term: 7]\n";
+    assert_eq!(
+        rows(&open(&line.replace("KIND", "MsgHeartbeatResp"))),
+        [row(7, "a41c07be", Some((Cause::Unknown, false)))]
+    );
+    assert_eq!(rows(&open(&line.replace("KIND", "MsgAppResp"))), []);
+}
+
+#[test]
+fn mongodbs_old_text_is_read_as_its_json() {
+    let lines = [
+        "01.000 This node is elm:27017 in the config",
+        "02.000 election succeeded, assuming primary role in term 4",
+        "20.000 Error in heartbeat (requestId: 7) to fir:27017, response status: HostUnreachable: Connection refused",
+        "21.000 can't see a majority of the set, relinquishing primary",
+        "21.001 transition to SECONDARY from PRIMARY",
+        "31.000 Starting an election, since we've seen no PRIMARY in the past 10000ms",
+        "31.000 conducting a dry run election to see if we could be elected. current term: 4",
+        "31.010 VoteRequester(term 4 dry run) received a no vote from oak:27017 with reason \"candidate's data is staler\"",
+    ];
+    let story = open(&hclog("x", &lines).replace("Z [INFO]  x:", "+0000 I  REPL     [replexec-1]"));
+    tells(
+        &story,
+        &["The last leader was elm in term 4.", "fir refuses its connections", "because the log of elm is behind"],
+    );
+    assert!(story.lines.iter().all(|line| line.text.contains("[replexec-1]")));
+}
+
+#[test]
+fn a_sentence_about_a_writer_without_a_name_begins_with_a_capital() {
+    let story = open(&hclog("raft", &["01.000 failed to contact quorum of nodes, stepping down"]));
+    assert!(told(&story).starts_with("The writer led until"));
+    assert!(story.leaders[0].ending.as_ref().unwrap().explanation.starts_with("The writer ran"));
+}
+
+#[test]
+fn a_remark_is_neither_the_head_of_a_csv_nor_a_member() {
+    let text = sample("slow-sync.log");
+    for remark in ["I read etcd.log, and found this\n", "this is in the log: "] {
+        assert_eq!(rows(&open(&format!("{remark}{text}"))), rows(&open(&text)), "{remark}");
+    }
+}
+
+#[test]
+fn without_a_list_of_voters_the_missing_votes_are_told_with_their_condition() {
+    let failed = |peer: &str| {
+        format!(
+            "01.100 failed to make requestVote RPC: target=\"{{Voter {peer} {peer}:8201}}\" error=\"x509: unknown authority\""
+        )
+    };
+    let stands = "01.000 entering candidate state: node=\"Node at elm:8201 [Candidate]\" term=4";
+    let story = open(&hclog("storage.raft", &[stands, &failed("fir"), &failed("oak")]));
+    tells(
+        &story,
+        &["its TLS with fir and oak fails", "If these are all the other voters, elm needs 2 votes of 3, and lacks 1."],
+    );
+}

@@ -10,6 +10,7 @@ mod end;
 pub(super) mod groups;
 pub(super) mod identity;
 mod mongodb;
+pub(super) mod mongodb_text;
 mod nats;
 mod ovsdb;
 mod rabbitmq;
