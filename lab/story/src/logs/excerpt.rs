@@ -7,7 +7,7 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::event::What;
-use super::gather::MAX_DISORDER;
+use super::gather::{MAX_DISORDER, MAX_MEMBERS};
 use super::stamp::SECOND;
 use super::table::Member;
 use super::wrapper::Parsed;
@@ -109,6 +109,7 @@ impl Naming {
 }
 
 pub(super) fn arrange(entries: &mut Vec<Entry>) -> Arranged {
+    drop_prose(entries);
     let naming = Naming(entries.iter().any(|entry| Naming(true).writer(entry).is_some()));
     let mut arranged = Arranged::default();
     for block in entries.chunk_by_mut(|a, b| a.section == b.section) {
@@ -143,6 +144,18 @@ pub(super) fn arrange(entries: &mut Vec<Entry>) -> Arranged {
     placed.sort_by_key(|&((place, _), _)| place);
     entries.extend(placed.into_iter().map(|((_, section), entry)| Entry { section, ..entry }));
     arranged
+}
+
+/// Words before a single record are a remark, and name no writer. The record is of the same writer as the next.
+fn drop_prose(entries: &mut [Entry]) {
+    let mut counts = BTreeMap::<&str, usize>::new();
+    entries.iter().for_each(|entry| *counts.entry(entry.parsed.record.tag).or_default() += 1);
+    for n in (0..entries.len()).rev() {
+        let tag = entries[n].parsed.record.tag;
+        if counts[tag] == 1 && tag.split_whitespace().count() > 2 {
+            entries[n].parsed.record.tag = entries.get(n + 1).map_or("", |next| next.parsed.record.tag);
+        }
+    }
 }
 
 /// Each two neighbours of one writer vote: by their times, or by their steps if the times are equal.
@@ -186,7 +199,7 @@ fn starts(lines: &[&Entry], naming: Naming) -> Vec<usize> {
             continue;
         }
         parted &= broken || !writers.contains(&writer);
-        if !parted {
+        if !parted || writers.len() == MAX_MEMBERS {
             return vec![0];
         }
         starts.push(start);

@@ -208,7 +208,8 @@ fn own(cluster: &Cluster, event: &Event) -> Option<Who> {
 
 /// Whether the line answers a heartbeat of a term that the writer led just before its log begins.
 fn is_late_answer(cluster: &Cluster, event: &Event) -> bool {
-    event.detail == Detail::AsLeader && first_role(cluster, event.me).is_none_or(|role| role.at > event.at)
+    let mut earlier = cluster.before(event.me, event.at).take(MAX_READ);
+    event.detail == Detail::AsLeader && earlier.all(|other| !other.what.sets_role() && other.what != What::Follows)
 }
 
 fn first_role(cluster: &Cluster, who: Who) -> Option<&Event> {

@@ -50,6 +50,8 @@ use crate::{Axis, Story, time};
 
 /// A file up to this size is held until its end, so that its lines can be put in order. It has some 10,000 lines.
 const MAX_HELD_BYTES: usize = 2 << 20;
+/// Each line that is held costs memory too, however short it is.
+const MAX_HELD_LINES: usize = 40_000;
 /// The files without a year that wait for another file to tell it.
 const MAX_WAITING: usize = 8;
 
@@ -153,6 +155,10 @@ impl Logs {
         let Some(file) = self.story.files.len().checked_sub(1) else { return };
         let mut frame = std::mem::take(&mut self.frame);
         match self.held.take() {
+            Some(bytes) if memchr::memchr_iter(b'\n', &bytes).count() > MAX_HELD_LINES => {
+                frame.push(&bytes, &mut |line| self.lines.read(&line));
+                frame.finish(&mut |line| self.lines.read(&line));
+            }
             Some(bytes) => match self.lines.read_whole(&bytes, self.waiting.len() == MAX_WAITING) {
                 Some(whole) => frame = whole,
                 None => return self.waiting.push((file, bytes)),

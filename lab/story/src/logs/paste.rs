@@ -41,6 +41,8 @@ pub(super) struct Cleaner {
 #[derive(Clone, Copy)]
 struct Columns {
     separator: char,
+    /// How many the head has.
+    count: usize,
     line: Option<usize>,
     writer: Option<usize>,
 }
@@ -63,7 +65,7 @@ impl Cleaner {
             self.columns = Some(columns);
             return String::new();
         }
-        let guessed = || is_row(text).then_some(Columns { separator: ',', line: None, writer: None });
+        let guessed = || is_row(text).then_some(Columns { separator: ',', count: 0, line: None, writer: None });
         let row = self.columns.or_else(guessed).and_then(|columns| row(text, columns));
         row.unwrap_or_else(|| without_place(text))
     }
@@ -114,12 +116,12 @@ fn without_place(text: &str) -> String {
 }
 
 fn head(text: &str) -> Option<Columns> {
-    let is_title = |byte: u8| byte.is_ascii_alphabetic() || b"\",; _.@-8".contains(&byte);
+    let is_title = |byte: u8| byte.is_ascii_alphanumeric() || b"\",; _.@-".contains(&byte);
     let separator = text.bytes().all(is_title).then(|| text.chars().find(|c| matches!(c, ',' | ';')))??;
     let titles: Vec<String> = cells(text, separator).iter().map(|title| title.to_ascii_lowercase()).collect();
-    let is = |title: &String, key: &str| title.rsplit(['.', '@']).next() == Some(key);
+    let is = |title: &String, key: &str| !title.contains(' ') && title.rsplit(['.', '@']).next() == Some(key);
     let column = |keys: &[&str]| keys.iter().find_map(|key| titles.iter().position(|title| is(title, key)));
-    Some(Columns { separator, line: Some(column(&LINE_KEYS)?), writer: column(&WRITER_KEYS) })
+    Some(Columns { separator, count: titles.len(), line: Some(column(&LINE_KEYS)?), writer: column(&WRITER_KEYS) })
 }
 
 /// Whether a line is a row of a CSV whose head was not pasted. Java writes a comma before the milliseconds.
@@ -131,6 +133,7 @@ fn is_row(text: &str) -> bool {
 /// Rewrites a row as a collector would write it: `writer | time line`.
 fn row(text: &str, columns: Columns) -> Option<String> {
     let cells = cells(text, columns.separator);
+    (columns.count == 0 || (cells.len() <= columns.count && !text.starts_with('{'))).then_some(())?;
     let line = columns.line.or_else(|| (0..cells.len()).max_by_key(|&n| cells[n].len()))?;
     let others = || cells.iter().enumerate().filter(|&(n, _)| n != line).map(|(_, cell)| cell.as_str());
     let time = others().find(|cell| stamp::leading(cell).is_some_and(|(_, rest)| rest.is_empty()));

@@ -96,6 +96,10 @@ pub(super) fn writers(gathered: &Gathered, ours: &[usize], files: &[String]) -> 
     let in_raft = |what| !matches!(what, What::Stopping | What::ClockJump | What::NoLeader | What::Announced);
     let mut open: BTreeSet<usize> =
         events.iter().filter(|event| in_raft(event.what)).map(|event| event.source).collect();
+    // A list of the voters holds the writer, unless that has removed itself.
+    let mut listed: BTreeSet<usize> =
+        events.iter().filter(|event| !event.voters.is_empty()).map(|e| e.source).collect();
+    events.iter().filter(|event| event.what == What::RemovedSelf).for_each(|event| _ = listed.remove(&event.source));
     // Each round can settle one more member of a cluster of seven.
     for _ in 0..7 {
         open.retain(|&n| {
@@ -108,11 +112,8 @@ pub(super) fn writers(gathered: &Gathered, ours: &[usize], files: &[String]) -> 
             let possible: Vec<Who> = members.difference(&peers[&n]).copied().collect();
             let idle: Vec<Who> = possible.iter().copied().filter(|who| !busy.contains(who)).collect();
             // An excerpt may name only some members, and not its writer.
-            let own = || events.iter().filter(|event| event.source == n);
-            let listed =
-                || own().any(|event| !event.voters.is_empty()) && own().all(|event| event.what != What::RemovedSelf);
             if let (&[who], _) | (_, &[who]) = (&possible[..], &idle[..])
-                && ((members.len() >= 3 && ours.len() > 1) || listed())
+                && ((members.len() >= 3 && ours.len() > 1) || listed.contains(&n))
             {
                 found.insert(n, who);
             }
