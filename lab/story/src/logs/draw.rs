@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::advice::{advice, to_settle, wanted};
-use super::detail::Detail;
 use super::cluster::{Cluster, WRITER};
+use super::detail::Detail;
 use super::event::{Event, Failure, What, Who, Worth};
 use super::leaders::{self, Led};
 use super::scene::Scene;
@@ -345,7 +345,8 @@ fn missing(cluster: &Cluster, leaders: &[Led], story: &mut Story) {
     let members = |test: &dyn Fn(Who) -> bool| cluster.names((0..cluster.members.len()).filter(|&who| test(who)));
     let has = |what: What| cluster.events.iter().any(|event| event.what == what);
     // Servers write a step-down as a warning.
-    let is_info = |event: &Event| (event.what.sets_role() && event.what != What::SteppedDown) || event.what == What::Follows;
+    let is_info =
+        |event: &Event| (event.what.sets_role() && event.what != What::SteppedDown) || event.what == What::Follows;
     let unlogged = members(&|who| cluster.members[who].log.is_none());
     let zoneless = members(&|who| cluster.members[who].zoneless);
     let mut sentences = vec![

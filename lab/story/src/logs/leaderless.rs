@@ -320,7 +320,11 @@ fn votes<'a>(
     }
     let Some(voters) = voters.filter(|voters| voters.contains(&who)) else {
         let (all, stands) = (broken.len() + 1, own.iter().any(|event| event.what.is_campaign()));
-        let text = format!("If these are all the other voters, {name} needs {} votes of {all}, and lacks {}.", all / 2 + 1, all / 2);
+        let text = format!(
+            "If these are all the other voters, {name} needs {} votes of {all}, and lacks {}.",
+            all / 2 + 1,
+            all / 2
+        );
         return (stands && all > 2).then_some(Found { who, text, lines: Vec::new(), reason: None });
     };
     let (needed, of) = (voters.len() / 2 + 1, format!(" of {}", voters.len()));

@@ -8,8 +8,10 @@ use crate::logs::stamp;
 const MAX_PREFIX: usize = 200;
 
 /// The id of a message, the start of its text with the attributes in braces, and an attribute that the words imply.
+type Sentence = (&'static str, &'static str, Option<(&'static str, &'static str)>);
+
 #[rustfmt::skip]
-const SENTENCES: &[(&str, &str, Option<(&str, &str)>)] = &[
+const SENTENCES: &[Sentence] = &[
     ("4615611", "MongoDB starting", None),
     ("23377", "got signal {signal} ", None),
     ("21393", "This node is {hostAndPort} in the config", None),
