@@ -57,11 +57,15 @@ pub(super) fn find(cluster: &Cluster) -> Vec<Led<'_>> {
         all.insert(0, earlier);
     }
     if let Some(first) = all.first_mut().filter(|first| !first.won) {
-        // A log without an election shows that the leader was the same from its first line.
+        // A log without an election shows that the leader was the same from its first line, unless that
+        // leader started later.
         let witnesses = [Some(first.leader), cluster.reader.followers_name_leaders.then_some(first.line.me)];
         let calm = |&who: &Who| !cluster.before(who, first.from - SECOND).any(|event| event.what.sets_role());
         let begins = witnesses.into_iter().flatten().filter(calm).filter_map(|who| cluster.members[who].log);
-        first.from = begins.map(|(begin, _)| begin).fold(first.from, At::min);
+        let started = cluster.before(first.leader, first.from).find(|event| event.what == What::Started);
+        if started.is_none() {
+            first.from = begins.map(|(begin, _)| begin).fold(first.from, At::min);
+        }
         // So does the leader's log, if it begins with the end of that leadership.
         let end = first_role(cluster, first.leader).filter(|end| gives_up(end) && first.from - end.at < MISSED);
         let fits = |end: &&Event| end.was.or(end.term).zip(first.term).is_none_or(|(own, term)| own >= term);

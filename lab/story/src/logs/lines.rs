@@ -94,6 +94,7 @@ impl Lines {
     pub fn begin_file(&mut self, index: usize) {
         self.file = File { index, ..File::default() };
         self.gathered.begin_file();
+        self.memory.forget_note();
     }
 
     /// Reads the next line of a long file.
@@ -254,6 +255,9 @@ impl Lines {
 
     fn add(&mut self, Parsed { reader, record, said, .. }: &mut Parsed, number: u64, section: usize) {
         let Some(reader) = *reader else { return };
+        if std::mem::replace(&mut self.gathered.section, section) != section {
+            self.memory.forget_note();
+        }
         if let Some((said, server)) = said.as_mut().zip(READERS[reader].server) {
             (server.amend)(&mut self.memory, record, said);
         }
@@ -261,7 +265,6 @@ impl Lines {
         self.file.backwards +=
             self.file.latest.replace(record.stamp.at).map_or(0, |at| at.cmp(&record.stamp.at) as i64);
         self.near = Some(record.stamp.at);
-        self.gathered.section = section;
         self.gathered.add(self.file.index, number, reader, record, said.take());
     }
 

@@ -393,3 +393,24 @@ fn without_a_list_of_voters_the_missing_votes_are_told_with_their_condition() {
         &["its TLS with fir and oak fails", "If these are all the other voters, elm needs 2 votes of 3, and lacks 1."],
     );
 }
+
+#[test]
+fn a_start_before_a_leadership_does_not_end_it() {
+    let files = fault("etcd-3.5-cut-from-leader");
+    let head = |file: usize, lines: usize| String::from_iter(files[file].1.split_inclusive('\n').take(lines).skip(1));
+    let story = open(&format!("first member:\n{}second member:\n{}", head(1, 9), head(0, 30)));
+    assert!(matches!(rows(&story)[0], (Some(2), _, Some((_, false)))), "{:?}", rows(&story));
+}
+
+#[test]
+fn the_vote_of_one_zookeeper_is_not_taken_for_that_of_the_next() {
+    let files = load([1, 2, 3].map(|n| format!("systems/zookeeper/zk{n}.log")));
+    let part = |file: usize, from: usize, lines: usize| {
+        String::from_iter(files[file].1.split_inclusive('\n').skip(from - 1).take(lines))
+    };
+    let (third, first) = (part(2, 118, 14), part(0, 117, 40));
+    let joined = open(&format!("first member:\n{third}second member:\n{first}"));
+    for story in [joined, read(&[("3".to_owned(), &third), ("1".to_owned(), &first)])] {
+        assert_eq!(rows(&story)[0].1, "192.0.2.2:2888");
+    }
+}

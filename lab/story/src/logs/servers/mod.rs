@@ -106,6 +106,11 @@ pub(super) struct Memory {
 }
 
 impl Memory {
+    /// Another member's lines begin.
+    pub fn forget_note(&mut self) {
+        self.note = Default::default();
+    }
+
     /// Takes the line after one that tells of a failure.
     pub fn note_reason(&mut self, file: usize, failure: u64, line: &str) {
         let Some(exception) = zookeeper::exception(line) else { return };
