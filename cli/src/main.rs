@@ -11,6 +11,8 @@ mod federation;
 mod figure;
 mod lesson;
 mod native;
+#[cfg(feature = "nats")]
+mod nats;
 mod number;
 mod operator;
 mod page;

@@ -94,7 +94,11 @@ async fn serve(arguments: &Arguments) -> Result<(), Failure> {
 async fn switch(settings: SwitchSettings, arguments: &Arguments) -> Result<Arc<Switch>, Failure> {
     #[cfg(feature = "nats")]
     if let Some(url) = &arguments.nats {
-        return Switch::over_nats(settings, url).await.map_err(|error| Failure::environment(error.to_string()));
+        let url = crate::nats::Url::parse(url)?;
+        return Switch::over_nats(settings, &url.0, || url.options()).await.map_err(|error| match error {
+            quorumscope_relay::NatsError::Connect(error) => url.failure(&error),
+            other => Failure::environment(format!("{}: {other}", url.name())),
+        });
     }
     Ok(Arc::new(Switch::new(settings)))
 }

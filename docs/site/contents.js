@@ -24,6 +24,7 @@ const sections = {
   "Test and debug": named("logs", "systems", "debugging", "watching", "command-line", "exploring", "exhaustive", "rules"),
   "Run a cluster": named(
     "operating",
+    "tabs",
     "agents",
     "shards",
     "node-configuration",

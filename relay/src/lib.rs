@@ -36,5 +36,7 @@ pub use desk::Desk;
 pub use page::Page;
 pub use server::{LIVE_PATH, PEER_PATH, Relay, RelayError, Settings};
 pub use story::Published;
+#[cfg(feature = "nats")]
+pub use switch::nats::NatsError;
 pub use switch::{Switch, SwitchSettings};
 pub use tokens::{RoomSettings, Tokens};

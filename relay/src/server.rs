@@ -74,9 +74,6 @@ pub enum RelayError {
         /// What the system says.
         source: io::Error,
     },
-    /// The NATS server cannot be used.
-    #[error("cannot use the NATS server: {0}")]
-    Nats(String),
     /// The listener failed while it served.
     #[error("the relay stopped: {0}")]
     Serve(io::Error),

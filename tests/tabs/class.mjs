@@ -9,7 +9,8 @@ const NAMES = ["Ada", "Grace", "Leslie", "Barbara", "Nancy", "Diego", "Miguel"];
 const press = (page, text) =>
   until(`the button ${text}`, () => page.$$eval("body > tab-room button", (buttons, text) => !buttons.find((it) => it.textContent === text).click(), text));
 const ring = (page) => page.$$eval(".ring [data-node]", (nodes) => nodes.map((node) => ({ ...node.dataset, name: node.querySelector(".chosen")?.textContent })));
-const theme = (value) => (page) => page.emulateMediaFeatures([{ name: "prefers-color-scheme", value }]);
+/** Seven pages that draw every frame would starve the nodes on two cores, so they all reduce their motion. */
+const theme = (value) => (page) => page.emulateMediaFeatures([{ name: "prefers-color-scheme", value }, { name: "prefers-reduced-motion", value: "reduce" }]);
 
 test("five phones elect a leader, and the presenter swaps, cuts, begins anew and asks a question", async (t) => {
   const site = new Site(t);

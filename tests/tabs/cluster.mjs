@@ -1,11 +1,11 @@
 // A tab beside native nodes: on the live view, through other relays, and with what can go wrong.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
-import { join } from "node:path";
-import { BINARY, Site, axe, call, screenshot, stateOf, surely, textOf, until, untilMember, untilState, untilText } from "./harness.mjs";
-import { otherSite } from "./site.mjs";
 import { execFileSync } from "node:child_process";
+import { join } from "node:path";
+import { test } from "node:test";
+import { Site, axe, call, screenshot, stateOf, surely, textOf, until, untilMember, untilState, untilText } from "./harness.mjs";
+import { otherSite } from "./site.mjs";
 
 const WIDE = { viewport: { width: 1440, height: 900 } };
 
@@ -117,27 +117,22 @@ test("two relays over NATS act as one, and neither a killed relay nor a killed N
 
 test("a relay speaks TLS, and a host and its tab keep their ids over a restart", async (t) => {
   const site = new Site(t);
-  const keys = join(site.folder, "keys");
-  execFileSync(BINARY, ["keys", "generate", "--dir", keys, "--nodes", "1"]);
-  const relay = await site.relay("--tls-cert", join(keys, "n1/node.crt"), "--tls-key", join(keys, "n1/node.key"));
+  const [certificate, key] = ["relay.crt", "relay.key"].map((name) => join(site.folder, name));
+  const request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=relay -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE";
+  execFileSync("openssl", [...request.split(" "), "-out", certificate, "-keyout", key], { stdio: "ignore" });
+  const relay = await site.relay("--tls-cert", certificate, "--tls-key", key);
   const words = ["--nodes", 1, "--data", join(site.folder, "data"), "--relay", relay.url, "--relay-token-file", site.token];
   const distrustful = await site.serve(words);
   await distrustful.said(/tabs cannot join: .*(certificate)/);
   await distrustful.kill();
 
-  const env = { SSL_CERT_FILE: join(keys, "n1/ca.crt") };
+  const env = { SSL_CERT_FILE: certificate };
   let host = await site.serve(words, { env });
-  // Browsers take no Ed25519 certificate, so the tab comes through a second relay with the same token.
-  assert.equal(await until("the host's entrance", () => host.room().hasRelay && host.room().leader), 1);
-  await host.kill();
-  const plain = await site.relay();
-  words[words.indexOf(relay.url)] = plain.url;
-  host = await site.serve(words);
-  const tab = await site.open(await site.browser("chromium"), host.link);
+  const tab = await site.open(await site.browser("chromium", "trusting", ["--ignore-certificate-errors"]), host.link);
   const { node } = await untilMember(tab);
   await surely(tab, "set", "x", "1");
   await host.kill();
-  host = await site.serve(words);
+  host = await site.serve(words, { env });
   await until("the tab is back", () => host.room().tabs.some((tab) => tab.node === node && tab.isAwake));
   assert.deepEqual([await surely(tab, "get", "x"), (await stateOf(tab)).node], ["1", node]);
 });

@@ -100,9 +100,9 @@ export class Site {
 
   async nats() {
     const port = await freePort();
-    const server = this.start(installed("nats-server"), ["-a", "127.0.0.1", "-p", port]);
+    const server = this.start(installed("nats-server"), ["-a", "127.0.0.1", "-p", port, "--user", "relay", "--pass", "p@ss"]);
     await server.said(/(Server is ready)/);
-    return { ...server, url: `nats://127.0.0.1:${port}` };
+    return { ...server, url: `nats://relay:p%40ss@127.0.0.1:${port}` };
   }
 
   /** `quorumscope serve`, with the presenter's connection. `room()` is the last overview. */

@@ -75,7 +75,7 @@ pub struct App {
     answered: bool,
     /// The place for the signs in the help sheet.
     help: Option<Element>,
-    /// The chosen names of the tabs in a live cluster.
+    /// The tabs of a live cluster with their chosen names, which may be empty.
     names: Shared<Vec<(NodeId, String)>>,
     focus: js::focus::Focus,
     frames: FrameTimes,

@@ -10,7 +10,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_nats::connection::State;
-use async_nats::{Client, ConnectOptions, Subscriber};
+use async_nats::{Client, ConnectError, ConnectOptions, ServerAddr, SubscribeError, Subscriber};
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use quorumscope_live::frame::{Lane, MAX_FRAME_BYTES};
@@ -19,7 +19,6 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::{Switch, SwitchSettings};
-use crate::RelayError;
 
 const PREFIX: &str = "quorumscope.relay";
 
@@ -28,6 +27,20 @@ const QUEUE_FRAMES: usize = 4_096;
 
 /// The client's default would notice a dead server only after minutes.
 const PING_EVERY: Duration = Duration::from_secs(1);
+
+/// Why a NATS server cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum NatsError {
+    /// It does not answer, or refuses the credentials.
+    #[error(transparent)]
+    Connect(#[from] ConnectError),
+    /// The connection has ended at once.
+    #[error(transparent)]
+    Subscribe(#[from] SubscribeError),
+    /// A frame does not fit into one of its messages.
+    #[error("its max_payload is {0} bytes; raise that to 128KB or more")]
+    Payload(usize),
+}
 
 /// One connection for each lane.
 #[derive(Debug)]
@@ -38,25 +51,29 @@ impl Switch {
     ///
     /// # Errors
     /// The server does not answer, or its `max_payload` is too small.
-    pub async fn over_nats(settings: SwitchSettings, url: &str) -> Result<Arc<Self>, RelayError> {
-        let nats = Nats([connect(url).await?, connect(url).await?]);
+    pub async fn over_nats(
+        settings: SwitchSettings,
+        server: &ServerAddr,
+        options: impl Fn() -> ConnectOptions,
+    ) -> Result<Arc<Self>, NatsError> {
+        let nats = Nats([connect(server, options()).await?, connect(server, options()).await?]);
         // One subscription serves all followers, so NATS sends each bulletin once.
-        let bulletins = nats.0[0].0.subscribe(subject("*", None, Lane::Control)).await;
-        let bulletins = bulletins.map_err(|error| RelayError::Nats(error.to_string()))?;
+        let bulletins = nats.0[0].0.subscribe(subject("*", None, Lane::Control)).await?;
         let switch = Arc::new(Self { nats: Some(nats), ..Self::new(settings) });
         tokio::spawn(forward(bulletins, Arc::downgrade(&switch), None));
         Ok(switch)
     }
 }
 
-async fn connect(url: &str) -> Result<(Client, mpsc::Sender<(String, Bytes)>), RelayError> {
-    let options = ConnectOptions::new().name("quorumscope relay").no_echo().ping_interval(PING_EVERY);
-    let client = options.subscription_capacity(QUEUE_FRAMES).connect(url).await;
-    let client =
-        client.map_err(|error| RelayError::Nats(format!("{error}; check --nats, and that the server runs")))?;
+async fn connect(
+    server: &ServerAddr,
+    options: ConnectOptions,
+) -> Result<(Client, mpsc::Sender<(String, Bytes)>), NatsError> {
+    let options = options.name("quorumscope relay").no_echo().ping_interval(PING_EVERY);
+    let client = options.subscription_capacity(QUEUE_FRAMES).connect(server.clone()).await?;
     let limit = client.server_info().max_payload;
     if limit < 2 * MAX_FRAME_BYTES {
-        return Err(RelayError::Nats(format!("its max_payload is {limit} bytes; raise that to 128KB or more")));
+        return Err(NatsError::Payload(limit));
     }
     let (queue, mut queued) = mpsc::channel::<(String, Bytes)>(QUEUE_FRAMES);
     let publisher = client.clone();

@@ -5,6 +5,7 @@
 //! the focus.
 
 use quorumscope_figure::glossary::literal;
+use quorumscope_lab::view::Liveness;
 use yew::prelude::*;
 
 use super::App;
@@ -19,6 +20,7 @@ use crate::parts::icons::{Icon, glyph};
 use crate::parts::part::part;
 use crate::parts::search::SearchField;
 use crate::parts::stage::{HintProps, hint_line};
+use crate::source::Offers;
 use crate::words::{self, act, hints, inspect, share};
 
 /// How long a notice stays, in milliseconds: long enough to read it twice.
@@ -44,11 +46,16 @@ impl App {
                 model.look().map(Into::into).or_else(|| model.sentence().map(|told| literal(&told))).or_else(silence)
             }
         };
+        // Only its own browser can crash or restart a tab, so no hint may suggest that.
+        let view = &model.cursor.view;
+        let is_meant =
+            |tab| view.leader() == Some(tab) || view.nodes.get(&tab).is_some_and(|it| it.liveness != Liveness::Up);
+        let crash = model.offered().crash && !self.names.iter().any(|(tab, _)| is_meant(*tab));
         let props = HintProps {
             view: model.cursor.view.clone(),
             playing: model.playing,
             choosing,
-            offers: model.offered(),
+            offers: Offers { crash, ..model.offered() },
             instead,
         };
         html! { <div class="caption">{ self.note() }{ part(props, hint_line) }{ self.search() }{ self.notice() }</div> }

@@ -70,7 +70,7 @@ impl App {
     pub(super) fn obey(&mut self, context: &Context<Self>, name: &str, value: &str) {
         // `static/room.js` sends a line for each tab: its id, a space, and its name.
         if name == "names" {
-            let named = value.lines().filter_map(|line| line.split_once(' ')).filter(|(_, name)| !name.is_empty());
+            let named = value.lines().filter_map(|line| line.split_once(' '));
             let names = named.filter_map(|(node, name)| Some((node.parse().ok()?, name.into())));
             self.names = Shared::new(names.filter(|_| !self.model.offers.past).collect());
             return;

@@ -15,13 +15,13 @@ use std::time::Duration;
 
 use async_nats::jetstream::context::AccountErrorKind;
 use async_nats::jetstream::{self, stream};
-use async_nats::{Client, ConnectErrorKind, ConnectOptions, Event, ServerAddr};
-use percent_encoding::percent_decode_str;
+use async_nats::{Client, Event};
 use serde::{Deserialize, Serialize};
 
 use super::search::Search;
 use super::tally::Tally;
 use crate::failure::Failure;
+use crate::nats::Url;
 pub(super) use coordinator::coordinate;
 pub(super) use worker::work;
 
@@ -80,17 +80,8 @@ struct Server {
 impl Server {
     /// Fails if the first connection does. Later the client reconnects for as long as it takes.
     async fn connect(url: &str) -> Result<Self, Failure> {
-        let address = url.parse::<ServerAddr>().ok().filter(|it| !it.is_websocket() && !it.host().is_empty());
-        let address = address.ok_or_else(|| Failure::input("--nats: write nats://HOST:PORT or tls://HOST:PORT"))?;
-        let host = if address.host().contains(':') { format!("[{}]", address.host()) } else { address.host().into() };
-        let name = format!("{}://{host}:{}", address.scheme(), address.port());
-        // The client does not read credentials from the URL.
-        let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
-        let options = match (address.username().map(decoded), address.password().map(decoded)) {
-            (Some(user), Some(password)) => ConnectOptions::with_user_and_password(user, password),
-            (Some(token), None) => ConnectOptions::with_token(token),
-            (None, _) => ConnectOptions::new(),
-        };
+        let url = Url::parse(url)?;
+        let (name, options) = (url.name(), url.options());
         let lost = format!("quorumscope: the connection to {name} is lost; the work goes on when it is back");
         let options = options.name("quorumscope explore").ping_interval(PING_EVERY).event_callback(move |event| {
             if event == Event::Disconnected {
@@ -98,15 +89,7 @@ impl Server {
             }
             async {}
         });
-        let client = options.connect(address).await.map_err(|error| {
-            let advice = match error.kind() {
-                ConnectErrorKind::Authentication | ConnectErrorKind::AuthorizationViolation => {
-                    "write nats://USER:PASSWORD@HOST:PORT or nats://TOKEN@HOST:PORT"
-                }
-                _ => "check the address, or start a server with `nats-server -js`",
-            };
-            Failure::environment(format!("cannot connect to {name} ({error}); {advice}"))
-        })?;
+        let client = options.connect(url.0.clone()).await.map_err(|error| url.failure(&error))?;
         let jetstream = jetstream::new(client.clone());
         // Other errors of this call come from fields that old servers lack.
         if let Err(error) = jetstream.query_account().await

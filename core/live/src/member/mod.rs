@@ -22,6 +22,9 @@ use crate::trust::{Address, Credential, Entropy, Key, Rights, Room};
 /// A node without a grant applies this often.
 const APPLY_EVERY: Span = Span::from_millis(500);
 
+/// A node reports at least this often. A host that has forgotten the node sends no notice, and answers only a report.
+const REPORT_EVERY: Span = Span::from_secs(2);
+
 /// A tab's client is its node times this, plus the number of its start. So a late answer finds no later start.
 const CLIENTS_PER_TAB: u64 = 1_000_000;
 
@@ -39,6 +42,7 @@ pub struct Member {
     pub(crate) applies: Option<Mono>,
     /// The last report, unless the host has asked for another.
     reported: Option<Report>,
+    next_report: Mono,
     records: records::Filter,
 }
 
@@ -65,6 +69,7 @@ impl Member {
             notice: None,
             secret,
             reported: None,
+            next_report: Mono(0),
             records: records::Filter::default(),
         }
     }
@@ -160,9 +165,9 @@ impl Member {
         };
         let is_known =
             |known: &Report| (known.role, known.term, &known.members) == (report.role, report.term, &report.members);
-        if !self.reported.as_ref().is_some_and(is_known) && node.broken().is_none() {
+        if (now >= self.next_report || !self.reported.as_ref().is_some_and(is_known)) && node.broken().is_none() {
             self.endpoint.send(now, Address::Host, &Message::Report(Box::new(report.clone())));
-            self.reported = Some(report);
+            (self.reported, self.next_report) = (Some(report), now + REPORT_EVERY);
         }
     }
 

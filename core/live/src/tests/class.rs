@@ -57,13 +57,14 @@ fn a_silent_seat_goes_to_a_learner_and_an_awake_one_waits_for_that() {
 
 #[test]
 fn a_new_round_gives_every_phone_a_new_id_and_an_empty_log_and_keeps_its_name() {
-    let mut world = class(3);
+    let mut world = class(4);
     world.phones[0].tab.push(Input::Name("Ada".into()));
     world.set(0, "1").unwrap();
     let highest = world.voters().into_iter().max().unwrap();
     world.host.begin_round(8, vec![(NodeId(1), key_of(8, NodeId(1)).public())]);
     world.start_native(8, NodeId(1), &[NodeId(1)]);
     world.until("new seats", |world| world.voters().len() == 3);
+    world.until("the learner is back too", |world| world.host.overview().tabs.len() == 4);
     assert!(world.voters().iter().all(|node| *node > highest));
     assert_eq!(world.get(0), None);
     assert!(world.host.overview().tabs.iter().any(|tab| tab.name == "Ada"));

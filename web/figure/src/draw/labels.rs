@@ -43,7 +43,7 @@ pub(super) fn of_node(
         font: font(INK, layout.space.letters * 1.3).bold(),
         class: "role chosen",
     };
-    lines.splice(..0, name.map(named));
+    lines.splice(..0, name.filter(|name| !name.is_empty()).map(named));
     lines.retain(|line| notes || line.class != "role note");
     let Some(at) = layout.goal(shape.id).filter(|_| !lines.is_empty()) else { return Vec::new() };
     let (within, middle) = layout.home(shape.id);
