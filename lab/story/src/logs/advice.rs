@@ -105,7 +105,8 @@ pub(super) fn to_settle(cluster: &Cluster, leaders: &[Led], story: &Story) -> St
     let broken = broken.take(MAX_BROKEN).find(|line| line.last > story.end - 2 * BEFORE && !is_mended(line));
     let refused = recent().take(MAX_READ).find(|event| {
         let reasoned = matches!(event.detail, Detail::HasLeader | Detail::LogBehind | Detail::Stranger);
-        event.what == What::Heard && reasoned && event.at > story.end - 2 * BEFORE
+        let won = last.is_some_and(|led| event.peer == Some(led.leader));
+        event.what == What::Heard && reasoned && !won && event.at > story.end - 2 * BEFORE
     });
     let alone = leaderless::stretches(cluster, last).iter().find(|stretch| !stretch.open).map(|stretch| stretch.who);
     if cluster.mixed {

@@ -83,6 +83,7 @@ const SENTENCES: &[Sentence] = &[
     // An etcd that is embedded in another program, such as k3s, logs no signal.
     (What::Stopping, "closing etcd server", &[]),
     (What::TransferBegun, "leadership transfer starting", &[ME]),
+    (What::Announced, "leadership transfer finished", &[ME, ("new-leader-member-id", "<leader>")]),
     (What::Unreachable, "lost TCP streaming connection with remote peer", &[ME, PEER, ERROR]),
     (What::Unreachable, "peer became inactive<_>", &[("peer-id", "<peer>"), ERROR]),
     (What::Unreachable, "prober detected unhealthy status", &[PEER, ERROR]),
@@ -110,6 +111,7 @@ const SENTENCES: &[Sentence] = &[
     (What::Replayed, "published {Name:<my_name> <_> to cluster <cluster>", &[]),
     (What::Stopping, "received <_> signal, shutting down...", &[]),
     (What::TransferBegun, "<me> starts leadership transfer from <_>", &[]),
+    (What::Announced, "<me> finished leadership transfer from <_> to <leader> (<_>", &[]),
     (What::Unreachable, "lost the TCP streaming connection with peer <peer> (<_>", &[]),
     (What::Unreachable, "failed to reach the peerURL(<_>) of member <peer> (<error>", &[]),
     (What::Unreachable, "failed to read <peer> on <error>", &[]),

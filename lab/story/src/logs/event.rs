@@ -52,7 +52,7 @@ pub(super) enum What {
     NoVoter,
     /// A request has failed, because it knows no leader.
     NoLeader,
-    /// The application has learnt of a new leader, and knows only its name: `leader`.
+    /// The application has learnt of a new `leader`, and knows no term. Consul knows only its name.
     Announced,
     /// The application has noticed that it no longer leads.
     Resigned,

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use crate::{Axis, time};
 
 /// The bytes of a line that are read. Servers write what matters first; a line with a large value can have megabytes.
-const MAX_LINE: usize = 16 * 1024;
+pub(super) const MAX_LINE: usize = 16 * 1024;
 
 /// One line that a server wrote, with the collector's prefix.
 pub(super) struct Framed<'a> {

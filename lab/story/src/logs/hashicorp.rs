@@ -142,7 +142,15 @@ fn member(text: &str) -> Member<'_> {
         let bare = if bare.starts_with("[::]:") || bare.starts_with("0.0.0.0:") { "" } else { bare };
         if bare.contains(':') { ("", bare) } else { (bare, "") }
     };
-    Member { id: id.into(), address: address.into(), ..Member::default() }
+    Member { id: id.into(), address: unless_blanked(address).into(), ..Member::default() }
+}
+
+/// People blank out all addresses alike before they paste. Such an address names no member.
+fn unless_blanked(address: &str) -> &str {
+    let host = address.split(':').next().unwrap_or_default().trim_matches(['<', '>', '[', ']']);
+    let last = host.rsplit('.').next().unwrap_or_default();
+    let crossed = !last.is_empty() && last.bytes().all(|byte| b"xX*".contains(&byte));
+    if crossed || host.eq_ignore_ascii_case("redacted") { "" } else { address }
 }
 
 /// `[{Suffrage:Voter ID:n1 Address:127.0.0.1:23801} …]`, or the JSON of that list.
@@ -154,7 +162,12 @@ fn members(text: &str) -> Vec<Member<'_>> {
         }
         let (suffrage, rest) = server.split_once(" ID:")?;
         let (id, address) = rest.strip_suffix('}')?.split_once(" Address:")?;
-        Some(Member { id: id.into(), address: address.into(), name: "", learner: !suffrage.ends_with(":Voter") })
+        Some(Member {
+            id: id.into(),
+            address: unless_blanked(address).into(),
+            name: "",
+            learner: !suffrage.ends_with(":Voter"),
+        })
     });
     servers.collect()
 }

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::READERS;
 use super::event::{Event, NOBODY, What, Who};
 use super::gather::Gathered;
 use super::scene::MAX_READ;
@@ -22,7 +23,9 @@ pub(super) fn place(events: &mut Vec<Event>, Gathered { names, sources, .. }: &G
     let mut members: BTreeMap<Who, Option<Who>> = names.labels.iter().map(|(&who, &name)| (name, Some(who))).collect();
     let victories: BTreeMap<_, _> = events.iter().filter(|e| e.what == What::Won).map(|e| (e.at, e.me)).collect();
     for (n, event) in events.iter().enumerate().filter(|(_, event)| event.what == What::Announced) {
-        let Some(name) = event.leader.filter(|name| !members.contains_key(name)) else { continue };
+        // etcd announces an id, which needs no search.
+        let is_id = READERS[sources[event.source].reader].followers_name_leaders;
+        let Some(name) = event.leader.filter(|name| !is_id && !members.contains_key(name)) else { continue };
         let host = sources.iter().find(|source| source.tag.split(' ').next() == Some(&names.texts[name]));
         let won = victories.range(event.at - ANNOUNCES..=event.latest() + SECOND).next_back();
         let own = |other: &&Event| other.source == event.source;

@@ -164,6 +164,9 @@ fn campaigns<'a>(cluster: &Cluster, stretch: &Stretch<'a>, own: &[&'a Event]) ->
         leader if leader == stretch.who => None,
         leader => Some(format!("lost its leader {} at {}", cluster.name(leader), of_day(event.at))),
     }));
+    if stretch.first.what == What::SteppedDown {
+        clauses.push(format!("stepped down without a quorum at {}", of_day(stretch.first.at)));
+    }
     let (asked, stood) = (of(What::PreCandidate).count(), of(What::Candidate).count());
     clauses.extend((asked > 0).then(|| format!("asked for pre-votes {}", times(asked))));
     let terms = || of(What::Candidate).filter_map(|event| event.term);

@@ -59,7 +59,14 @@ pub(super) fn find(cluster: &Cluster) -> Vec<Led<'_>> {
     if let Some(first) = all.first_mut().filter(|first| !first.won) {
         // A log without an election shows that the leader was the same from its first line, unless that
         // leader started later.
-        let witnesses = [Some(first.leader), cluster.reader.followers_name_leaders.then_some(first.line.me)];
+        let found = match first.line.what {
+            What::Follows => first.line.leader,
+            What::HigherTerm => first.line.peer,
+            _ => None,
+        };
+        let is_news = found == Some(first.leader) && cluster.reader.server.is_none();
+        let follower = (cluster.reader.followers_name_leaders && !is_news).then_some(first.line.me);
+        let witnesses = [Some(first.leader), follower];
         let calm = |&who: &Who| !cluster.before(who, first.from - SECOND).any(|event| event.what.sets_role());
         let begins = witnesses.into_iter().flatten().filter(calm).filter_map(|who| cluster.members[who].log);
         let started = cluster.before(first.leader, first.from).find(|event| event.what == What::Started);

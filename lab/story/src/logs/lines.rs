@@ -10,7 +10,7 @@ use super::excerpt::{self, Arranged, Entry};
 use super::frame::{End, Frame, Framed};
 use super::gather::{Gathered, MAX_MEMBERS};
 use super::paste::{self, Cleaner};
-use super::record;
+use super::record::{self, Layout};
 use super::servers::{self, Memory};
 use super::stamp::SECOND;
 use super::table::Table;
@@ -117,9 +117,17 @@ impl Lines {
     /// Reads a short file. Unless it is `due`, this refuses a file whose year a later file may tell.
     pub fn read_whole(&mut self, bytes: &[u8], due: bool) -> Option<Frame> {
         let (mut frame, mut all) = (Frame::default(), Vec::<Held>::new());
-        let mut hold = |line: Framed| all.extend(self.pieces(&line));
+        let (mut texts, mut places) = (Vec::new(), Vec::new());
+        let mut hold = |line: Framed| {
+            texts.push(line.text.to_owned());
+            places.push((line.number, line.end));
+        };
         frame.push(bytes, &mut hold);
         frame.finish(&mut hold);
+        paste::unwrap(&mut texts);
+        for (text, (number, end)) in texts.iter().zip(places) {
+            all.extend(self.pieces(&Framed { text, number, end }));
+        }
         let dated = all.iter().find_map(|held| held.piece.parse(&self.tables, None).filter(|it| it.reader.is_some()));
         self.near = dated.map(|parsed| parsed.record.stamp.at).or(self.near);
         let has_time = |held: &Held| held.piece.parse(&self.tables, Some(ASSUMED)).is_some();
@@ -227,6 +235,11 @@ impl Lines {
         let term = said.as_ref().and_then(|said| said.event.term.max(said.event.was));
         let whole = if record.text.starts_with('{') {
             end == End::Cut || record.text.trim_ascii_end().ends_with('}')
+        } else if end == End::LineFeed {
+            // The pager of journalctl ends a line that it cuts with this sign.
+            let paged = record.text.ends_with('>') && !record.tag.is_empty() && !record.text.contains('<');
+            let quotes = || record.text.matches('"').count() - record.text.matches("\\\"").count();
+            !(paged || (record.layout == Layout::Hclog && said.is_some() && quotes() % 2 == 1))
         } else {
             end != End::File || said.is_none() || {
                 let last = record.text.rsplit([' ', '=']).next().unwrap_or_default();

@@ -4,6 +4,7 @@
 
 use std::borrow::Cow;
 
+use super::frame::MAX_LINE;
 use super::stamp;
 
 /// The escape character, and the ways in which terminals, syslog and browsers show it.
@@ -31,6 +32,8 @@ pub(super) const WRITER_KEYS: [&str; 8] =
     ["pod", "pod_name", "host", "hostname", "instance", "node", "container", "container_name"];
 /// The places in a row that look like the start of a record and are none. It keeps the search in one line linear.
 const MAX_FALSE_STARTS: usize = 8;
+/// Terminals and mail programs break no line before this column.
+const MIN_WIDTH: usize = 60;
 
 /// The state of one file: the head of its CSV, if it has one.
 #[derive(Default)]
@@ -64,6 +67,9 @@ impl Cleaner {
         if let Some(columns) = head(text) {
             self.columns = Some(columns);
             return String::new();
+        }
+        if let Some(line) = as_journal(text) {
+            return line;
         }
         let guessed = || is_row(text).then_some(Columns { separator: ',', count: 0, line: None, writer: None });
         let row = self.columns.or_else(guessed).and_then(|columns| row(text, columns));
@@ -113,6 +119,66 @@ fn without_place(text: &str) -> String {
         Some(format!("{file}: {}", without_number(rest)?.trim_start()))
     };
     place().unwrap_or_else(|| text.replacen(" |20", " | 20", 1))
+}
+
+/// Rewrites syslog's own forms, journald's `short-full` and escaped JSON.
+fn as_journal(text: &str) -> Option<String> {
+    if text.starts_with("{\\\"") {
+        return Some(text.replace("\\\"", "\"").replace("\\\\", "\\"));
+    }
+    if let Some((_, rest)) = text.strip_prefix('<').and_then(|it| it.split_once('>')).filter(|it| is_number(it.0)) {
+        return Some(match rest.splitn(8, ' ').collect::<Vec<_>>()[..] {
+            ["1", time, host, program, pid, _, "-", message] => format!("{time} {host} {program}[{pid}]: {message}"),
+            _ => rest.to_owned(),
+        });
+    }
+    let days = ["Mon ", "Tue ", "Wed ", "Thu ", "Fri ", "Sat ", "Sun "];
+    let dated = days.iter().find_map(|day| text.strip_prefix(day))?;
+    let (_, after) = stamp::leading(dated)?;
+    let (zone, rest) = after.strip_prefix(' ')?.split_once(' ')?;
+    Some(format!("{}{} {rest}", &dated[..dated.len() - after.len()], if zone == "UTC" { "Z" } else { "" }))
+}
+
+fn is_number(text: &str) -> bool {
+    text.parse::<u32>().is_ok()
+}
+
+/// Joins the records that a terminal or a mail program has broken at one width. A part that is joined becomes empty.
+pub(super) fn unwrap(lines: &mut [String]) {
+    let has_time = |line: &str| {
+        let timed =
+            |at| line.get(at..).is_some_and(|it| stamp::leading(it).is_some() || stamp::syslog(it, None).is_some());
+        (0..line.len().min(64)).any(timed)
+    };
+    let unquoted = |line: &str| line.len() - line.trim_start_matches(['>', ' ']).len();
+    let rests: Vec<usize> = (1..lines.len()).filter(|&n| !lines[n].is_empty() && !has_time(&lines[n])).collect();
+    let length = |n: usize| lines[n].chars().count();
+    // One long word may stand out.
+    let widths = (0..lines.len()).filter(|&n| lines[n][unquoted(&lines[n])..].contains(' ')).map(length);
+    let width = widths.max().unwrap_or(0);
+    let word = |n: usize| lines[n][unquoted(&lines[n])..].split(' ').next().map_or(0, str::len);
+    let broken: Vec<(usize, bool)> = rests
+        .iter()
+        .filter(|&&n| length(n - 1) + word(n) >= width && !lines[n].starts_with('`'))
+        .map(|&n| (n, length(n - 1) == width))
+        .collect();
+    if width < MIN_WIDTH || broken.len() < 3 || 4 * broken.len() < 3 * rests.len() {
+        return;
+    }
+    let at_column = 4 * broken.iter().filter(|(_, full)| *full).count() > 3 * broken.len();
+    let (mut start, mut previous) = (0, 0);
+    for (n, full) in broken {
+        (start, previous) = (if previous + 1 == n { start } else { n - 1 }, n);
+        let rest = std::mem::take(&mut lines[n]);
+        if at_column && full {
+            lines[start] += &rest;
+        } else {
+            lines[start].push(' ');
+            lines[start] += &rest[unquoted(&rest)..];
+        }
+        let line = &mut lines[start];
+        line.truncate(line.floor_char_boundary(MAX_LINE));
+    }
 }
 
 fn head(text: &str) -> Option<Columns> {
@@ -215,7 +281,7 @@ fn start_of_record(line: &str, at: usize) -> Option<usize> {
     let is_name = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     let compose = before.trim_end().strip_suffix('|').map(|name| name.trim_end().trim_end_matches(is_name).len());
     // kubectl writes `[pod/NAME/CONTAINER] `, and NATS `[PID] `.
-    let is_prefix = |rest: &str| !rest.contains(' ') && (rest.starts_with("[pod/") || rest[1..].parse::<u32>().is_ok());
+    let is_prefix = |rest: &str| !rest.contains(' ') && (rest.starts_with("[pod/") || is_number(&rest[1..]));
     let bracket = before.strip_suffix("] ").and_then(|head| head.rfind('[').filter(|&open| is_prefix(&head[open..])));
     Some(compose.or(bracket).unwrap_or(before.len()))
 }

@@ -91,13 +91,14 @@ pub(super) fn begins_as_json(line: &str) -> bool {
 fn json(line: &str) -> Option<Record<'_>> {
     let (mut stamp, mut said) = (None, None);
     let mut rest = Fields::Json(line);
+    let is_ours = || line.contains("\"target\":\"quorumscope");
     while let Some((key, value)) = rest.next() {
         match key {
             "ts" | "@timestamp" => stamp = stamp::field(value),
             "msg" => said = Some((Layout::Zap, value)),
             "@message" => said = Some((Layout::Hclog, value)),
-            "time" if line.contains("\"target\":\"quorumscope") => stamp = stamp::field(value),
-            "message" if stamp.is_some() => said = Some((Layout::Tracing, value)),
+            "time" if is_ours() => stamp = stamp::field(value),
+            "message" if stamp.is_some() && is_ours() => said = Some((Layout::Tracing, value)),
             "t" if value.contains("\"$date\"") => return servers::mongodb_record(line, value),
             _ => continue,
         }

@@ -64,6 +64,12 @@ pub(super) fn syslog(text: &str, near: Option<At>) -> Option<(Option<Stamp>, &st
     let month = MONTHS.iter().position(|&month| month == name)? as i64 + 1;
     // A browser shows two spaces as one.
     let (day, clock) = text.get(3..)?.strip_prefix(' ')?.trim_ascii_start().split_once(' ')?;
+    // Kibana writes `May 6, 2030 @ 10:00:01.123`.
+    if let Some((day, (year, clock))) = day.strip_suffix(',').zip(clock.split_at_checked(4)) {
+        let day = day.parse::<u8>().ok()?.into();
+        let (stamp, rest) = on_day(digits(year.as_bytes())?, month, day, clock.strip_prefix(" @ ")?)?;
+        return Some((Some(stamp), rest));
+    }
     without_year(month, digits(day.as_bytes().get(..day.len().min(3))?)?, clock, near)
 }
 

@@ -161,7 +161,8 @@ impl Table {
 
     /// Consul, Nomad and etcd add one error to many messages when they know no leader.
     pub fn complaint<'a>(record: &Record<'a>) -> Option<Said<'a>> {
-        let complains = ["No cluster leader", "etcdserver: no leader"].iter().any(|error| record.text.contains(error));
+        let errors = ["No cluster leader", "etcdserver: no leader", "; no leader", "RAFT NO LEADER"];
+        let complains = errors.iter().any(|error| record.text.contains(error));
         complains.then(|| Said::new(Event::new(What::NoLeader, record.stamp.at)))
     }
 

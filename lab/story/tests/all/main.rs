@@ -6,6 +6,7 @@ mod excerpts;
 mod import;
 mod partial;
 mod pasted;
+mod pasted_damage;
 mod reports;
 mod samples;
 mod servers;
