@@ -79,6 +79,8 @@ pub enum ServeError {
     Input(String),
     #[error("this machine has no route to a network; join the phones' network, or name its address with --public-url")]
     NoNetwork,
+    #[error("the host of the nodes has failed; start again, and report the message above")]
+    HostEnded,
     #[error("{0} holds no page (no index.html): give the folder of a built page")]
     NoPage(PathBuf),
     #[error("there is no page inside this binary or in dist: {GET_A_PAGE}, or name a folder with --page DIR")]
@@ -104,9 +106,13 @@ impl ServeError {
             Self::Input(_) | Self::NoPage(_) | Self::Config(_) | Self::NoToken(_) | Self::Host(HostError::Data(..)) => {
                 2
             }
-            Self::NoNetwork | Self::NotBuilt | Self::Relay(_) | Self::Host(_) | Self::Entropy(_) | Self::Runtime(_) => {
-                3
-            }
+            Self::NoNetwork
+            | Self::HostEnded
+            | Self::NotBuilt
+            | Self::Relay(_)
+            | Self::Host(_)
+            | Self::Entropy(_)
+            | Self::Runtime(_) => 3,
         }
     }
 }
@@ -172,7 +178,8 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
         print!("{}", tabs::printable_code(&link));
     }
     announce(address, &tokens, Some(&link), &what_runs);
-    tokio::spawn(async move {
+    // It ends with the host.
+    let mut troubles = tokio::spawn(async move {
         while trouble.changed().await.is_ok() {
             match trouble.borrow_and_update().as_deref() {
                 Some(trouble) => eprintln!("quorumscope serve: tabs cannot join: {trouble}"),
@@ -181,9 +188,12 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
         }
     });
     let relay = relay.with_desk(Desk { overview, wishes }, tokens).with_switch(Arc::new(Switch::new(switch)));
-    let served = relay.run(told_to_stop()).await;
+    let served = tokio::select! {
+        served = relay.run(told_to_stop()) => served.map_err(ServeError::from),
+        _ = &mut troubles => Err(ServeError::HostEnded),
+    };
     host.stop().await;
-    Ok(served?)
+    served
 }
 
 /// The token of the tabs' relay, unless this process may choose it. Daemons know only their own.

@@ -58,11 +58,10 @@ function besideNatives({ tabs }) {
   return [make("h2", {}, "Browser tabs"), ...invitation(room), make("ul", {}, ...tabs.map((tab) => row(tab, ...actions(tab))))];
 }
 
-function status({ seats, tabs, isFounding, leader, isCut }) {
-  const voters = tabs.filter(({ part }) => part === "voter");
-  const awake = (isFounding ? tabs : voters).filter(({ isAwake }) => isAwake).length;
+function status({ seats, voters, tabs, isFounding, leader, isCut }) {
+  const awake = tabs.filter(({ part, isAwake }) => isAwake && (isFounding || part === "voter")).length;
   if (isFounding) return `${Math.min(awake, seats)} of ${count(seats, "phone")}. A native node leads until the seats are full.`;
-  if (2 * awake <= voters.length) return `Only ${awake} of ${count(voters.length, "seat")} answer, so nothing commits. Unlock a phone, or begin a new round.`;
+  if (2 * awake <= voters) return `Only ${awake} of ${count(voters, "seat")} answer, so nothing commits. Unlock a phone, or begin a new round.`;
   return leader === null ? "No leader answers the host yet." : isCut ? "The room is cut." : "";
 }
 

@@ -31,7 +31,7 @@ pub struct Options {
     #[arg(long, value_name = "N", value_parser = whole::<usize>(1..=CLASS_PLACES.1 as u64))]
     places: Option<usize>,
     /// Time for which an invitation admits tabs [default: 2h]
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", value_parser = lasting)]
     invitation_lasts: Option<Span>,
     /// Address under which browsers reach the relay [default: that of --relay, or else this machine's]
     #[arg(long, value_name = "URL", value_parser = origin)]
@@ -47,13 +47,19 @@ pub struct Options {
     pub tabs: Option<PathBuf>,
 }
 
+fn lasting(text: &str) -> Result<Span, String> {
+    let span = text.parse::<Span>().map_err(|error| error.to_string())?;
+    if span >= Span::from_secs(1) { Ok(span) } else { Err("write 1s or more".into()) }
+}
+
 /// Reads a URL without a path.
 fn origin(text: &str) -> Result<String, &'static str> {
-    let uri: Option<Uri> = text.parse().ok();
-    let is_origin = |uri: &Uri| {
-        matches!(uri.scheme_str(), Some("http" | "https")) && uri.path_and_query().is_none_or(|it| it == "/")
-    };
-    let origin = uri.filter(is_origin).map(|_| text.trim_end_matches('/').into());
+    let origin = text.parse::<Uri>().ok().and_then(|uri| {
+        let scheme = uri.scheme_str().filter(|scheme| ["http", "https"].contains(scheme))?;
+        Some(format!("{scheme}://{}{}", uri.host()?, uri.port_u16().map(|port| format!(":{port}")).unwrap_or_default()))
+    });
+    // The parser passes over a fragment, a user and a port that is too high.
+    let origin = origin.filter(|origin| origin.eq_ignore_ascii_case(text.trim_end_matches('/')));
     origin.ok_or("write a URL without a path, as https://relay.example.org or http://192.168.1.7:8081")
 }
 
@@ -77,8 +83,11 @@ impl Options {
                 "the live view draws at most {most} tabs; lower --places, or use --class"
             )));
         }
-        if self.class && places < self.seats {
-            return Err(ServeError::Input(format!("{} seats need as many places; raise --places", self.seats)));
+        if self.class && places <= self.seats {
+            return Err(ServeError::Input(format!(
+                "{} seats need one more place for a swap; raise --places",
+                self.seats
+            )));
         }
         let public_relay = match self.public_url.clone().or_else(|| self.relay.clone()) {
             Some(url) => url,
@@ -140,7 +149,9 @@ mod tests {
     #[test]
     fn a_relay_is_named_without_a_path() {
         assert_eq!(origin("https://relay.example.org/").as_deref(), Ok("https://relay.example.org"));
-        for text in ["relay.example.org", "ws://a:1", "http://a/tab.html", "http://a?b", ""] {
+        for text in
+            ["relay.example.org", "ws://a:1", "http://a/tab.html", "http://a?b", "http://a:80#x", "http://a:99999", ""]
+        {
             assert!(origin(text).is_err(), "{text}");
         }
     }

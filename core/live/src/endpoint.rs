@@ -28,15 +28,23 @@ const MAX_PEERS: usize = 4_096;
 /// A guest's message holds a secret and a name.
 const MAX_GUEST_BYTES: usize = 256;
 
+/// A packet costs its sender this much of its allowance, and a handshake more. The host and voters pay only for handshakes.
+const COSTS: (Span, Span) = (Span::from_millis(1), Span::from_millis(50));
+
+/// A peer may spend this much at a stretch. Without a limit, one learner could keep a leader busy, or make it answer
+/// faster than the relay allows.
+const ALLOWANCE: Span = Span::from_secs(1);
+
 /// What a frame meant.
 #[derive(Debug)]
+#[allow(clippy::large_enum_variant, reason = "nearly all events are messages, and none is stored")]
 pub(crate) enum Event {
     /// The relay has admitted this endpoint.
     Entered,
     /// A message of the party with this credential.
     Message(Credential, Message),
-    /// A trusted peer has heard of this frame of our store.
-    Seen(Mark),
+    /// A peer has heard of this frame of our store.
+    Seen(Credential, Mark),
     Broadcast(Bytes),
     Gone(Address),
     Refused(Refusal),
@@ -68,6 +76,8 @@ struct Peer {
     waiting: VecDeque<(Lane, Bytes)>,
     seen: Mark,
     heard: Mono,
+    /// When its allowance is whole again.
+    paid_until: Mono,
 }
 
 impl Endpoint {
@@ -110,7 +120,8 @@ impl Endpoint {
         }
     }
 
-    pub(crate) fn on_frame(&mut self, now: Mono, bytes: &[u8]) -> Option<Event> {
+    /// Handles a frame of the relay. It drops the packets of addresses that it does not `hear`.
+    pub(crate) fn on_frame(&mut self, now: Mono, bytes: &[u8], hears: impl Fn(Address) -> bool) -> Option<Event> {
         match frame::decode(bytes).unwrap_or(Down::Refused(Refusal::Malformed)) {
             Down::Challenge(challenge) => {
                 (self.challenge, self.is_entered) = (Some(challenge), false);
@@ -121,10 +132,10 @@ impl Endpoint {
                 self.is_entered = address == self.credential.address();
                 self.is_entered.then_some(Event::Entered)
             }
-            Down::Deliver { from, packet } => self.on_packet(now, from, frame::read(&packet)?),
+            Down::Deliver { from, packet } if hears(from) => self.on_packet(now, from, frame::read(&packet)?),
             Down::Broadcast(bytes) => Some(Event::Broadcast(bytes)),
             Down::Gone(address) => Some(Event::Gone(address)),
-            Down::Pong => None,
+            Down::Deliver { .. } | Down::Pong => None,
             Down::Refused(refusal) => Some(Event::Refused(refusal)),
         }
     }
@@ -148,6 +159,11 @@ impl Endpoint {
         if self.is_entered {
             self.frames.push(frame::encode(&Up::Broadcast(bytes)));
         }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn pretend_to_have_seen(&mut self, peer: Address, frame: u64) {
+        self.peer(peer).seen = Mark { frame, start: 0 };
     }
 
     fn enter(&mut self) {
@@ -186,6 +202,17 @@ impl Endpoint {
     }
 
     fn on_packet(&mut self, now: Mono, from: Address, packet: Packet) -> Option<Event> {
+        let peer = self.peer(from);
+        let sender = |sealed: &Sealed| peer.sessions.iter().find(|(session, _)| session.id == sealed.session);
+        let cost = match if let Packet::Sealed(sealed) = &packet { sender(sealed) } else { None } {
+            Some((_, credential)) if credential.is_trusted() => Span(0),
+            Some(_) => COSTS.0,
+            None => COSTS.1,
+        };
+        if cost > Span(0) && peer.paid_until > now + ALLOWANCE {
+            return None;
+        }
+        peer.paid_until = peer.paid_until.max(now) + cost;
         match packet {
             Packet::Open(first) => self.on_open(now, from, first).and(None),
             Packet::Accept(answer, hello) => {
@@ -214,9 +241,6 @@ impl Endpoint {
 
     /// A repeated first message gets the same answer, because the initiator may be reading that one.
     fn on_open(&mut self, now: Mono, from: Address, first: Bytes) -> Option<()> {
-        if matches!(from, Address::Guest(_)) && self.credential.address() != Address::Host {
-            return None;
-        }
         let peer = self.peer(from);
         peer.heard = now;
         let seen = peer.seen;
@@ -234,8 +258,7 @@ impl Endpoint {
         peer.sessions.truncate(1);
         peer.sessions.push_front((session, hello.credential));
         self.flush(now, from);
-        // A learner could otherwise make every voter give up its store.
-        hello.credential.is_trusted().then_some(Event::Seen(hello.seen))
+        Some(Event::Seen(hello.credential, hello.seen))
     }
 
     fn on_sealed(&mut self, now: Mono, from: Address, sealed: &Sealed) -> Option<Event> {

@@ -112,6 +112,11 @@ impl Journal {
         self.starts.last().copied().unwrap_or_default()
     }
 
+    /// A random number that stays the same for as long as the store exists.
+    pub(crate) fn name(&self) -> u64 {
+        u64::from_le_bytes(crate::trust::digest("store", &self.starts.first()))
+    }
+
     pub(crate) fn starts(&self) -> u32 {
         u32::try_from(self.starts.len()).unwrap_or(u32::MAX)
     }

@@ -47,6 +47,8 @@ pub(crate) enum Message {
     /// A prediction. A follower has no id, so it shows its invitation.
     Predict {
         secret: [u8; 16],
+        /// Names the phone's store. A follower has a new key after each lock of its phone.
+        ballot: u64,
         question: u64,
         choice: u8,
     },
@@ -124,6 +126,10 @@ pub(crate) enum Rejection {
     NoLeader,
     /// The node's id is not in use any more. It may apply again.
     Unknown,
+    /// The node's round is over. It may apply with this secret, whatever link it was opened with.
+    NewRound {
+        secret: [u8; 16],
+    },
     /// The presenter has removed the node. It must not apply again by itself.
     Removed,
 }
@@ -162,7 +168,7 @@ pub(crate) struct Report {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Order {
     /// Change the members, if they still are those for which the host decided.
-    Change(Membership, MembershipChange),
+    Change(Box<(Membership, MembershipChange)>),
     /// Transfer leadership.
     Transfer(NodeId),
     /// Fire the timer.

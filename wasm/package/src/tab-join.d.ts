@@ -26,7 +26,7 @@ export interface State {
 
 /** An operation rejects with this. After `unknown`, a write may still take effect; after the others it will not. */
 export interface Failure extends Error {
-  code: "no-node" | "read-only" | "too-large" | "refused" | "unknown";
+  code: "no-node" | "read-only" | "too-large" | "not-allowed" | "refused" | "unknown";
 }
 
 export interface Options {

@@ -68,8 +68,8 @@ impl Host {
                 Ok(node) => self.grant(address, node, !self.is_tab(node)),
                 Err(rejection) => _ = self.endpoint.send(self.now.mono, address, &Message::Refused(rejection)),
             },
-            Message::Predict { secret, question, choice } if self.is_invited(&secret) => {
-                self.on_prediction(address, key, question, choice);
+            Message::Predict { secret, ballot, question, choice } if self.is_invited(&secret) => {
+                self.on_prediction(address, ballot, question, choice);
             }
             // Guests send nothing else.
             _ => {}

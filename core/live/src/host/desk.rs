@@ -19,8 +19,8 @@ const MAX_PREDICTIONS: usize = 4_096;
 /// The choices of one question.
 const MAX_CHOICES: usize = 16;
 
-/// The removed tabs that are remembered, so that they do not apply again by themselves.
-const MAX_REMOVED: usize = 256;
+/// The former tabs that are remembered.
+const MAX_FORMER: usize = 1_024;
 
 /// What a presenter asks for.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -54,6 +54,8 @@ pub struct Overview {
     pub seats: Option<usize>,
     /// Whether a native node still leads the class.
     pub is_founding: bool,
+    /// The voters of the leader's configuration. A tab that has left is among them until its seat is swapped.
+    pub voters: usize,
     /// The most tabs.
     pub places: usize,
     /// The tabs, by id.
@@ -88,20 +90,31 @@ pub struct Place {
     pub is_changing: bool,
 }
 
+/// Why a tab has no place any more.
+pub(super) enum Former {
+    Removed,
+    OfLastRound,
+}
+
 pub(super) struct Desk {
     pub(super) secret: [u8; 16],
     pub(super) expires: Wall,
     pub(super) starts_early: bool,
-    pub(super) removed: VecDeque<NodeId>,
+    pub(super) former: VecDeque<(NodeId, Former)>,
     bulletin: Bulletin,
     signed: Option<Bytes>,
-    predictions: BTreeMap<PublicKey, u8>,
+    predictions: BTreeMap<u64, u8>,
 }
 
 impl Desk {
+    fn remember(&mut self, tab: NodeId, why: Former) {
+        self.former.truncate(MAX_FORMER - 1);
+        self.former.push_front((tab, why));
+    }
+
     pub(super) fn new(secret: [u8; 16], expires: Wall) -> Self {
-        let (removed, predictions, bulletin) = (VecDeque::new(), BTreeMap::new(), Bulletin { number: 0, slide: None });
-        Self { secret, expires, starts_early: false, removed, bulletin, signed: None, predictions }
+        let (former, predictions, bulletin) = (VecDeque::new(), BTreeMap::new(), Bulletin { number: 0, slide: None });
+        Self { secret, expires, starts_early: false, former, bulletin, signed: None, predictions }
     }
 }
 
@@ -126,8 +139,7 @@ impl Host {
                     return Err(format!("{tab} has a vote. Take its vote first."));
                 }
                 self.forget(tab);
-                self.desk.removed.truncate(MAX_REMOVED - 1);
-                self.desk.removed.push_front(tab);
+                self.desk.remember(tab, Former::Removed);
                 self.send(tab, &Message::Refused(crate::message::Rejection::Removed));
             }
             Wish::Start if self.learners().next().is_none() => {
@@ -159,6 +171,8 @@ impl Host {
 
     /// Begins a new cluster with a new native node. All tabs lose their ids and apply again, so the invitation is renewed.
     pub fn begin_round(&mut self, cluster: u64, natives: Vec<(NodeId, PublicKey)>) {
+        let tabs = self.nodes.keys().filter(|node| **node >= self.settings.terms.first_tab);
+        tabs.for_each(|tab| self.desk.remember(*tab, Former::OfLastRound));
         self.nodes = natives.iter().map(|(node, key)| (*node, Known::new(*key, self.now))).collect();
         (self.settings.terms.cluster, self.settings.natives) = (cluster, natives);
         (self.members, self.step, self.desk.starts_early, self.has_changed) = (None, None, false, true);
@@ -187,6 +201,7 @@ impl Host {
         Overview {
             seats,
             is_founding: seats.is_some() && (self.members.is_none() || self.native_voters() > 0),
+            voters: self.members.as_ref().map_or(0, |it| it.members().filter(|node| it.is_voter(*node)).count()),
             places: self.settings.places,
             tabs: self.nodes.iter().filter(|(node, _)| self.is_tab(**node)).map(place).collect(),
             leader: self.leader().map(|(leader, _)| leader),
@@ -198,16 +213,16 @@ impl Host {
         }
     }
 
-    /// Each key has one prediction. A later one replaces it while the question is open.
-    pub(super) fn on_prediction(&mut self, from: Address, key: PublicKey, question: u64, choice: u8) {
+    /// Each phone has one prediction. A later one replaces it while the question is open.
+    pub(super) fn on_prediction(&mut self, from: Address, ballot: u64, question: u64, choice: u8) {
         let is_open = |(asked, slide): &(u64, Slide)| {
             *asked == question && slide.asks && usize::from(choice) < slide.choices.len()
         };
         let predictions = &mut self.desk.predictions;
         if self.desk.bulletin.slide.as_ref().is_some_and(is_open)
-            && (predictions.len() < MAX_PREDICTIONS || predictions.contains_key(&key))
+            && (predictions.len() < MAX_PREDICTIONS || predictions.contains_key(&ballot))
         {
-            predictions.insert(key, choice);
+            predictions.insert(ballot, choice);
             self.endpoint.send(self.now.mono, from, &Message::Counted { question, choice });
         }
     }
@@ -240,10 +255,11 @@ impl Host {
     }
 
     fn seat(&mut self, tab: NodeId) -> Result<(), String> {
-        self.tab(tab)?;
+        let is_wanted = self.tab(tab)?.is_wanted;
         let voters: Vec<(&NodeId, &Known)> = self.nodes.iter().filter(|(node, _)| self.votes(**node)).collect();
         let leaving = match self.settings.mode {
             _ if self.votes(tab) => return Err(format!("{tab} has a vote already.")),
+            _ if !self.is_awake(tab) => return Err(format!("{tab} does not answer. Wake it first.")),
             Mode::Natives => {
                 let wanted = self.nodes.iter().filter(|(node, known)| known.is_wanted && **node != tab).count();
                 if wanted >= votes_beside(self.native_voters()) {
@@ -253,13 +269,13 @@ impl Host {
                 }
                 None
             }
-            Mode::Class { seats } if self.native_voters() > 0 || voters.len() < seats => None,
+            Mode::Class { seats } if self.native_voters() > 0 || voters.len() < seats || is_wanted => None,
             Mode::Class { .. } => {
                 let silence = |known: &Known| (!known.is_awake(self.now.mono)).then(|| self.now.mono - known.heard);
                 voters
                     .iter()
                     .rev()
-                    .max_by_key(|(_, known)| (known.is_dismissed, silence(known)))
+                    .max_by_key(|(_, known)| (!known.is_dismissed, silence(known)))
                     .map(|(node, _)| **node)
             }
         };

@@ -222,7 +222,7 @@ impl Host {
     /// Handles a frame of the relay, or the end of the connection.
     pub fn on_frame(&mut self, frame: Option<&[u8]>) {
         let Some(frame) = frame else { return self.endpoint.on_closed() };
-        match self.endpoint.on_frame(self.now.mono, frame) {
+        match self.endpoint.on_frame(self.now.mono, frame, |_| true) {
             Some(Event::Entered) => self.next_notices = self.now.mono,
             Some(Event::Message(from @ Credential::Guest(_), message)) => self.on_guest(&from, message),
             Some(Event::Message(Credential::Node(grant), message)) => self.on_node(&grant.rights, message),
@@ -230,7 +230,7 @@ impl Host {
                 self.nodes.entry(node).and_modify(|known| known.is_gone = true);
             }
             Some(Event::Refused(refusal)) => self.output.refusal = Some(refusal),
-            Some(Event::Message(Credential::Host(_), _) | Event::Gone(_) | Event::Seen(_) | Event::Broadcast(_))
+            Some(Event::Message(Credential::Host(_), _) | Event::Gone(_) | Event::Seen(..) | Event::Broadcast(_))
             | None => {}
         }
     }
@@ -256,7 +256,11 @@ impl Host {
         let (node, now) = (rights.node, self.now.mono);
         let is_ours = rights.cluster == self.settings.terms.cluster;
         let Some(known) = self.nodes.get_mut(&node).filter(|known| is_ours && known.key == rights.key) else {
-            let rejection = if self.desk.removed.contains(&node) { Rejection::Removed } else { Rejection::Unknown };
+            let rejection = match self.desk.former.iter().find(|(former, _)| *former == node) {
+                Some((_, desk::Former::Removed)) => Rejection::Removed,
+                Some((_, desk::Former::OfLastRound)) => Rejection::NewRound { secret: self.desk.secret },
+                None => Rejection::Unknown,
+            };
             self.send(node, &Message::Refused(rejection));
             return;
         };
@@ -275,10 +279,10 @@ impl Host {
             }
             Message::Leave if self.is_tab(node) => self.forget(node),
             Message::Records { number, is_whole, records } => self.on_records(node, number, is_whole, &records),
-            Message::Predict { question, choice, .. } => {
-                self.on_prediction(Address::Node(node), rights.key, question, choice)
+            Message::Predict { ballot, question, choice, .. } => {
+                self.on_prediction(Address::Node(node), ballot, question, choice)
             }
-            Message::Answer(answer) if answer.from == node => self.output.answers.push(answer),
+            Message::Answer(answer) if answer.from == node && rights.may_vote => self.output.answers.push(answer),
             // Nodes send the host nothing else.
             _ => {}
         }
@@ -330,7 +334,7 @@ impl Host {
         let Some(step) = step.filter(|step| !is_recent(step)) else { return };
         match &step {
             Step::Trust(tabs) => tabs.iter().for_each(|tab| self.grant(Address::Node(*tab), *tab, true)),
-            Step::Change(change) => _ = self.order(leader, Order::Change(members, change.clone())),
+            Step::Change(change) => _ = self.order(leader, Order::Change(Box::new((members, change.clone())))),
         }
         self.step = Some((step, self.now.mono + REPEAT_AFTER));
     }
@@ -361,7 +365,7 @@ impl Host {
             is_caught_up: known
                 .report
                 .as_ref()
-                .is_some_and(|it| it.commit.0 > 0 && it.commit.0 + NEAR_ENTRIES >= commit.0),
+                .is_some_and(|it| it.commit.0 > 0 && it.commit.0.saturating_add(NEAR_ENTRIES) >= commit.0),
             may_vote: known.may_vote,
             is_wanted: known.is_wanted,
             is_dismissed: known.is_dismissed,

@@ -5,7 +5,7 @@
 
 use quorumscope_core::record::{Body, NodeState, NodeStatus, Record};
 use quorumscope_core::storage::change_log;
-use quorumscope_core::types::NodeId;
+use quorumscope_core::types::{LogIndex, NodeId};
 
 use super::Host;
 use crate::frame;
@@ -97,6 +97,7 @@ fn keep(stored: &mut Option<Box<NodeState>>, body: &Body) {
     }
     if let (Body::WriteBegan(write), Some(state)) = (body, stored)
         && state.log.len() < MAX_STORED_ENTRIES
+        && state.base.index < LogIndex::MAX
         && change_log(&mut state.base, &mut state.log, write).is_ok()
     {
         state.hard = write.hard.clone().unwrap_or_else(|| state.hard.clone());

@@ -3,21 +3,24 @@
 //! Raft takes a request from any sender (thesis §4.2.2), so one append of a learner could overwrite a log. These rules
 //! stand in front of it.
 
+use quorumscope_core::entry::{Class, Proposal};
 use quorumscope_core::executor::Clock;
+use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::machine::session::Payload;
 use quorumscope_core::protocol::{Outcome, ReadHow, ReadRequest};
 use quorumscope_core::protocols::raft::{self, AppendOutcome};
 use quorumscope_core::record::DropReason;
-use quorumscope_core::types::RecordId;
+use quorumscope_core::types::{NodeId, RecordId};
 use quorumscope_core::wire::{Answer, MAX_OPERATION_BYTES};
 
 use super::{Member, Node, tab_of};
-use crate::message::{Message, Order};
+use crate::message::{Admission, Message, Notice, Order};
 use crate::trust::{Credential, Rights};
 
 /// A command with the envelope of its session.
 const MAX_PAYLOAD_BYTES: usize = MAX_OPERATION_BYTES + 64;
 
-/// Tabs may not write to a larger state. Every phone holds all of it in memory.
+/// Tabs may not add to a larger state. Every phone holds all of it in memory.
 const MAX_STATE_BYTES: usize = 16 << 20;
 
 impl Member {
@@ -38,19 +41,22 @@ impl Member {
         None
     }
 
+    /// Whether a party's word that our store was rolled back counts. A learner could otherwise end every voter.
+    pub(crate) fn believes(&self, party: &Credential) -> bool {
+        party.is_trusted() && !matches!(party, Credential::Node(grant) if !self.is_peer(&grant.rights))
+    }
+
     /// Whether a grant is of this cluster, and the host has not revoked it.
     fn is_peer(&self, peer: &Rights) -> bool {
-        let is_revoked = self.notice.as_ref().is_some_and(|notice| {
-            self.is_tab(peer.node) && peer.node < notice.next_id && !notice.tabs.contains(&peer.node)
-        });
-        !is_revoked && self.rights().is_some_and(|own| own.cluster == peer.cluster && own.node != peer.node)
+        has_place(peer.node, self.admission.as_ref(), self.notice.as_ref())
+            && self.rights().is_some_and(|own| own.cluster == peer.cluster && own.node != peer.node)
     }
 
     fn on_host<C: Clock>(&mut self, node: &mut Node<C>, message: Message) {
         match message {
             Message::Notice(notice) => (self.notice, self.reported) = (Some(*notice), None),
-            Message::Order(Order::Change(members, change)) if members == *node.protocol().membership() => {
-                node.on_change_asked(change);
+            Message::Order(Order::Change(order)) if order.0 == *node.protocol().membership() => {
+                node.on_change_asked(order.1);
             }
             Message::Order(Order::Transfer(to)) => drop(node.on_transfer_asked(to)),
             Message::Order(Order::Timeout) => node.on_timeout_asked(),
@@ -75,8 +81,7 @@ impl Member {
             }
             _ if is_cut => {}
             Message::Propose(_, proposal) if peer.may_write && tab_of(proposal.client) == Some(peer.node) => {
-                let is_full = node.snapshot().is_some_and(|snapshot| snapshot.data.len() > MAX_STATE_BYTES);
-                if is_full || proposal.payload.len() > MAX_PAYLOAD_BYTES {
+                if !may_propose(node, &proposal) {
                     let (from, client, number) = (node.protocol().id(), proposal.client, proposal.number);
                     let refusal =
                         Answer { from, client, number, id: RecordId::default(), outcome: Outcome::Overloaded };
@@ -96,6 +101,32 @@ impl Member {
         }
         None
     }
+}
+
+/// Whether the host has not revoked a node's grant. Before the first notice of a start, no tab counts.
+pub(super) fn has_place(node: NodeId, admission: Option<&Admission>, notice: Option<&Notice>) -> bool {
+    admission.is_some_and(|admission| node < admission.terms.first_tab)
+        || notice.is_some_and(|notice| node >= notice.next_id || notice.tabs.contains(&node))
+}
+
+/// Whether a tab's proposal is plain and small, and its command leaves the state within its limit.
+fn may_propose<C>(node: &Node<C>, proposal: &Proposal) -> bool {
+    let is_plain = proposal.tags.is_empty() && proposal.class == Class::Critical;
+    is_plain
+        && proposal.payload.len() <= MAX_PAYLOAD_BYTES
+        && match Payload::decode(&proposal.payload) {
+            Some(Payload::Command { command, .. }) => {
+                Operation::decode(&command).is_some_and(|it| may_execute(node, &it))
+            }
+            Some(Payload::Open) => true,
+            Some(Payload::Close | Payload::OpenFor { .. }) | None => false,
+        }
+}
+
+/// A key that begins with NUL belongs to the native nodes, which keep the format of their disks there.
+pub(crate) fn may_execute<C>(node: &Node<C>, operation: &Operation) -> bool {
+    let is_full = node.snapshot().is_some_and(|snapshot| snapshot.data.len() > MAX_STATE_BYTES);
+    !(operation.key().starts_with('\0') || is_full && operation.adds_data())
 }
 
 /// A learner asks for read indexes and answers its leader. A higher term in either would depose the leader.

@@ -3,7 +3,7 @@
 //! A tab sends all its messages through a [`Member`]. A native node sends only those for tabs. `deliver` decides what a
 //! peer may say, and `records` what the live view gets.
 
-mod deliver;
+pub(crate) mod deliver;
 mod records;
 
 use bytes::Bytes;
@@ -80,7 +80,7 @@ impl Member {
             self.endpoint.on_closed();
             return None;
         };
-        match self.endpoint.on_frame(now, frame)? {
+        match self.receive(now, frame)? {
             Event::Entered => self.on_entered(now),
             Event::Message(Credential::Host(_), Message::Granted(admission)) => {
                 let (Rights { cluster, node: id, .. }, image) = (admission.grant.rights, node.image());
@@ -90,7 +90,7 @@ impl Member {
             }
             Event::Message(from, message) => drop(self.deliver(node, &from, message)),
             Event::Refused(refusal) => return Some(refusal),
-            Event::Seen(_) | Event::Broadcast(_) | Event::Gone(_) => {}
+            Event::Seen(..) | Event::Broadcast(_) | Event::Gone(_) => {}
         }
         None
     }
@@ -100,6 +100,15 @@ impl Member {
         self.on_wake(now);
         self.send_all(now, node);
         core::mem::take(&mut self.endpoint.frames)
+    }
+
+    pub(crate) fn receive(&mut self, now: Mono, frame: &[u8]) -> Option<Event> {
+        let (admission, notice) = (self.admission.as_ref(), self.notice.as_ref());
+        self.endpoint.on_frame(now, frame, |from| match from {
+            Address::Host => true,
+            Address::Node(node) => deliver::has_place(node, admission, notice),
+            Address::Guest(_) => false,
+        })
     }
 
     pub(crate) fn rights(&self) -> Option<Rights> {

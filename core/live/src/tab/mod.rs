@@ -32,6 +32,7 @@ pub use screen::{Line, Problem, Screen, Traffic};
 use crate::client::{Act, Client, RequestKind};
 use crate::endpoint::Event;
 use crate::journal::{Frame, Journal, Saved};
+use crate::member::deliver::may_execute;
 use crate::member::{Member, Node, client_of, tab_of};
 use crate::message::Message;
 use crate::trust::{Address, Credential, Entropy, Invitation, Key};
@@ -81,6 +82,9 @@ pub enum Failure {
     /// It did not happen.
     #[error("Key and value may have {MAX_OPERATION_BYTES} bytes together. Shorten them.")]
     TooLarge,
+    /// It did not happen.
+    #[error("The state is above 16 MiB, or the key begins with NUL. Delete keys, or choose another.")]
+    NotAllowed,
     /// It did not happen.
     #[error("No leader took the request. Try again when the cluster has a leader and room.")]
     Refused,
@@ -261,7 +265,7 @@ impl Tab {
     fn on_input(&mut self, input: Input) {
         match input {
             Input::Frame(bytes) => {
-                let event = self.member.endpoint.on_frame(self.clock.mono, &bytes);
+                let event = self.member.receive(self.clock.mono, &bytes);
                 event.into_iter().for_each(|event| self.on_event(event));
             }
             Input::Closed => self.on_closed(),
@@ -325,6 +329,7 @@ impl Tab {
             _ if !client.has_room() => return Err(Failure::Refused),
             Operation::Get { key } => vec![client.read(now, Some(rights.node), &key, ReadHow::Index, number)],
             _ if !rights.may_write => return Err(Failure::ReadOnly),
+            _ if !may_execute(node, &operation) => return Err(Failure::NotAllowed),
             operation => client.wish(now, node.protocol().leader(), operation, number),
         };
         self.act(acts);

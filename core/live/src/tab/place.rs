@@ -53,7 +53,9 @@ impl Tab {
                 self.member.on_entered(now);
             }
             Event::Refused(refusal) => self.on_refusal(refusal),
-            Event::Seen(mark) if self.running.is_some() && !self.journal.has_held(mark) => {
+            Event::Seen(by, mark)
+                if self.running.is_some() && self.member.believes(&by) && !self.journal.has_held(mark) =>
+            {
                 self.place.was_rolled_back = true;
                 self.retire();
             }
@@ -66,7 +68,7 @@ impl Tab {
                 }
             }
             Event::Message(from, message) => return Some((from, message)),
-            Event::Seen(_) | Event::Gone(_) => {}
+            Event::Seen(..) | Event::Gone(_) => {}
         }
         None
     }
@@ -111,8 +113,8 @@ impl Tab {
         if let Some((question, choice, false)) = self.place.prediction
             && asked.is_some_and(|(asked, slide)| *asked == question && slide.asks)
         {
-            let secret = self.member.secret;
-            self.member.endpoint.send(now, Address::Host, &Message::Predict { secret, question, choice });
+            let (secret, ballot) = (self.member.secret, self.journal.name());
+            self.member.endpoint.send(now, Address::Host, &Message::Predict { secret, ballot, question, choice });
         }
     }
 
@@ -138,6 +140,10 @@ impl Tab {
         let is_node = self.running.is_some();
         match rejection {
             Rejection::Unknown if is_node => self.retire(),
+            Rejection::NewRound { secret } if is_node => {
+                self.member.secret = secret;
+                self.retire();
+            }
             Rejection::Removed if is_node => {
                 self.retire();
                 (self.place.refusal, self.member.applies) = (Some(Problem::Removed), None);
@@ -152,6 +158,7 @@ impl Tab {
             Rejection::NoLeader if !is_node => self.place.refusal = Some(Problem::NoLeader),
             // It answers a message of the tab's previous identity.
             Rejection::Unknown
+            | Rejection::NewRound { .. }
             | Rejection::Removed
             | Rejection::Expired
             | Rejection::Full { .. }

@@ -56,11 +56,23 @@ fn a_silent_seat_goes_to_a_learner_and_an_awake_one_waits_for_that() {
 }
 
 #[test]
+fn a_silent_learner_gets_no_seat_and_a_seat_that_has_left_still_counts() {
+    let mut world = class(4);
+    world.phones[3].runs = false;
+    world.pass(5);
+    assert!(world.host.wish(Wish::Seat(world.id(3))).unwrap_err().contains("Wake it first"));
+    world.phones[0].tab.push(Input::Leave);
+    world.pass(1);
+    assert_eq!((world.host.overview().voters, world.host.overview().tabs.len()), (3, 3));
+}
+
+#[test]
 fn a_new_round_gives_every_phone_a_new_id_and_an_empty_log_and_keeps_its_name() {
     let mut world = class(4);
     world.phones[0].tab.push(Input::Name("Ada".into()));
     world.set(0, "1").unwrap();
     let highest = world.voters().into_iter().max().unwrap();
+    world.host.wish(Wish::Invite).unwrap();
     world.host.begin_round(8, vec![(NodeId(1), key_of(8, NodeId(1)).public())]);
     world.start_native(8, NodeId(1), &[NodeId(1)]);
     world.until("new seats", |world| world.voters().len() == 3);
@@ -82,7 +94,7 @@ fn the_side_of_a_cut_with_the_leader_is_the_minority() {
 }
 
 #[test]
-fn a_phone_without_a_place_follows_and_each_key_has_one_prediction() {
+fn a_phone_without_a_place_follows_and_each_phone_has_one_prediction() {
     let mut world = class(4);
     let follower = world.open();
     let slide = Slide { link: "#learn=votes".into(), choices: vec!["yes".into(), "no".into()], asks: true };
@@ -96,6 +108,12 @@ fn a_phone_without_a_place_follows_and_each_key_has_one_prediction() {
         world.phones[phone].tab.push(Input::Predict(choice));
         world.pass(1);
     }
+    assert_eq!((world.host.overview().tally, world.screen(follower).prediction), (vec![1, 1], Some((1, true))));
+
+    let follower = world.reload(follower);
+    world.pass(2);
+    world.phones[follower].tab.push(Input::Predict(1));
+    world.pass(1);
     assert_eq!((world.host.overview().tally, world.screen(follower).prediction), (vec![1, 1], Some((1, true))));
 
     world.host.wish(Wish::Show(Some(Slide { asks: false, ..slide.clone() }))).unwrap();

@@ -1,6 +1,7 @@
 //! Whole rooms in virtual time: the real host, tabs and members, with a relay and disks that the tests control.
 
 mod class;
+mod rogue;
 mod storage;
 mod trust;
 
@@ -81,6 +82,8 @@ struct World {
     addresses: BTreeMap<Address, Party>,
     frames: VecDeque<(Party, Bytes)>,
     carry: Carry,
+    /// The answers that the host has taken for its client.
+    answers: usize,
 }
 
 impl World {
@@ -112,6 +115,7 @@ impl World {
             disks: Vec::new(),
             addresses: BTreeMap::new(),
             frames: VecDeque::from([(Party::Host, frame::encode(&Down::Challenge(CHALLENGE)))]),
+            answers: 0,
             carry: Box::new(|from, to, packet| vec![(from, to, packet)]),
         };
         voters.iter().for_each(|node| world.start_native(CLUSTER, *node, &voters));
@@ -219,7 +223,9 @@ impl World {
                 Party::Tab(at) => self.phones[at].tab.push(Input::Frame(bytes.to_vec())),
             }
         }
-        self.host.flush().frames.iter().for_each(|bytes| self.up(Party::Host, bytes));
+        let output = self.host.flush();
+        self.answers += output.answers.len();
+        output.frames.iter().for_each(|bytes| self.up(Party::Host, bytes));
         (0..self.natives.len()).for_each(|at| self.step_native(at));
         (0..self.phones.len()).for_each(|at| self.step_phone(at));
     }

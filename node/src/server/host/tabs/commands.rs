@@ -66,7 +66,7 @@ fn change_natives(
         return Some(refuse("native nodes must keep a majority; take a tab's vote first".into()));
     }
     host.has_tab(leader).then(|| match after {
-        Ok(_) => send(host, leader, Order::Change(members, change.clone())),
+        Ok(_) => send(host, leader, Order::Change(Box::new((members, change.clone())))),
         Err(invalid) => refuse(invalid.to_string()),
     })
 }
