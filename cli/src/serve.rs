@@ -156,7 +156,7 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
         relay.watch(ROOM, cluster.clone());
         if options.tabs.is_none() {
             announce(address, &tokens, None, &watching);
-            return Ok(relay.run(told_to_stop()).await?);
+            return Ok(relay.with_desk(Desk::default(), tokens).run(told_to_stop()).await?);
         }
     }
     let tabs = Tabs::open(options.settings(relay.address(), data)?, relay_token)?;

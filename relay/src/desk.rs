@@ -22,18 +22,29 @@ pub struct Desk {
     pub wishes: mpsc::Sender<(String, oneshot::Sender<String>)>,
 }
 
+/// The desk of a server without tabs. It closes each connection. A missing one would be an error in the browser.
+impl Default for Desk {
+    fn default() -> Self {
+        Self { overview: watch::channel("{}".into()).1, wishes: mpsc::channel(1).0 }
+    }
+}
+
 pub(crate) fn route(desk: Desk, tokens: Tokens) -> Router {
     let open = async move |upgrade: WebSocketUpgrade| {
         let upgrade = upgrade.max_message_size(MAX_REQUEST_BYTES).max_frame_size(MAX_REQUEST_BYTES);
-        upgrade.on_upgrade(async move |socket| _ = converse(socket, desk, &tokens).await)
+        upgrade.on_upgrade(async move |mut socket| {
+            converse(&mut socket, desk, &tokens).await;
+            // The presenter may be gone.
+            let _ = timeout(WRITE_WITHIN, socket.send(Message::Close(None))).await;
+        })
     };
     Router::new().route("/desk", any(open))
 }
 
-async fn converse(mut socket: WebSocket, mut desk: Desk, tokens: &Tokens) -> Option<()> {
+async fn converse(socket: &mut WebSocket, mut desk: Desk, tokens: &Tokens) -> Option<()> {
     let token = timeout(HELLO_WITHIN, socket.recv()).await.ok()??.ok()?;
     if !tokens.admit(Role::Controller, token.to_text().ok()?) {
-        return socket.send(Message::Close(None)).await.ok();
+        return None;
     }
     desk.overview.mark_changed();
     loop {

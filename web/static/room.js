@@ -3,7 +3,6 @@
 // It talks to the host through `/desk` with the token of the live view, and fills each `<tab-room>`. A class also gets
 // one beside the page, which stays during a lesson. Names are always set as text.
 
-const RECONNECT_MS = 2_000;
 const REFUSAL_MS = 8_000;
 /** The light margin of a QR code, in modules. */
 const MARGIN = 3;
@@ -89,7 +88,7 @@ function tally({ slide, tally }) {
 
 function draw() {
   const parts = () => {
-    const trouble = refusal ?? (socket.readyState !== WebSocket.OPEN ? "The host does not answer." : room.trouble && `Tabs cannot join: ${room.trouble}.`);
+    const trouble = refusal ?? (socket.readyState !== WebSocket.OPEN ? "The connection to the host has ended. Load the page again." : room.trouble && `Tabs cannot join: ${room.trouble}.`);
     const note = trouble && make("p", { className: "trouble", role: "alert" }, trouble);
     if (room.seats === null) return [...besideNatives(room), note];
     return room.slide ? [note, ...tally(room), ...invitation(room)] : [...invitation(room), note, ...seats(room)];
@@ -134,11 +133,9 @@ function take(message) {
 
 function connect(token) {
   socket = new WebSocket(`${location.origin.replace(/^http/, "ws")}/desk`);
-  socket.onopen = () => (socket.send(token), (shownSlide = undefined));
-  let isAdmitted = false;
-  socket.onmessage = ({ data }) => ((isAdmitted = true), take(JSON.parse(data)));
-  // A server without tabs, or with another token, is not asked again.
-  socket.onclose = () => (draw(), isAdmitted && setTimeout(connect, RECONNECT_MS, token));
+  socket.onopen = () => socket.send(token);
+  socket.onmessage = ({ data }) => take(JSON.parse(data));
+  socket.onclose = draw;
 }
 
 /** Shows the room, if this token is that of a server with tabs. */
