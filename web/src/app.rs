@@ -73,6 +73,8 @@ pub struct App {
     staged: Option<(bool, bool)>,
     /// Whether to scroll to a question's answer after the next render.
     answered: bool,
+    /// The scenario list's text and mark at the last render.
+    listed: Option<(String, usize)>,
     /// The place for the signs in the help sheet.
     help: Option<Element>,
     /// The tabs of a live cluster with their chosen names, which may be empty.
@@ -159,6 +161,7 @@ impl Component for App {
             wanted: None,
             staged: None,
             answered: false,
+            listed: None,
             help: None,
             names: Shared::default(),
             focus: js::focus::Focus::watch(),
@@ -287,7 +290,8 @@ impl Component for App {
         if core::mem::take(&mut self.answered) {
             js::bring_into_view(".verdict");
         }
-        if self.model.list.is_some() {
+        // Other renders must leave the list where the user has scrolled it.
+        if core::mem::replace(&mut self.listed, self.model.list.clone()) != self.listed && self.listed.is_some() {
             js::bring_into_view("[role=option][aria-selected=true]");
         }
         self.focus.restore();

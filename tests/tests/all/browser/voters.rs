@@ -321,6 +321,23 @@ fn undo_brings_the_name_in_the_list_back() {
 }
 
 #[test]
+fn the_list_of_scenarios_stays_where_it_was_scrolled_while_the_page_changes() {
+    browse(Look::WIDE, async |page, server| {
+        page.open(&server.laboratory()).await;
+        page.click("scenario").await;
+        page.wait_for(
+            "const list = document.getElementById('scenarios'); return list !== null && (list.scrollTop = 600) > 0",
+        )
+        .await;
+        let clock = "document.querySelector('.clock').textContent";
+        let step = "new CustomEvent('shell-command', { detail: { name: 'next-mark', value: '' } })";
+        page.read::<bool>(&format!("window.before = {clock}; return document.dispatchEvent({step})")).await;
+        page.wait_for(&format!("return {clock} !== window.before")).await;
+        assert!(page.read::<bool>("return document.getElementById('scenarios').scrollTop > 500").await);
+    });
+}
+
+#[test]
 fn whoever_comes_back_into_a_view_that_is_over_does_not_lead_it() {
     browse(Look::WIDE, async |page, server| {
         open_at(page, server, "pbft-silent-primary", 3.9).await;
