@@ -1,7 +1,7 @@
 //! What the parties of a room say to each other, under seal.
 //!
-//! A tab applies, and the host grants it an id. From then on the host sends each node a [`Notice`] every second, and the
-//! node answers with a [`Report`]. Both hold a whole state, so a lost one does no harm.
+//! A tab applies, and the host grants it an id. From then on the host sends each node a notice every second, and the
+//! node answers with a report. Both hold a whole state, so a lost one does no harm.
 
 use bytes::Bytes;
 use quorumscope_core::crypto::{PublicKey, Signature};
