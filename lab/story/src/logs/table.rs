@@ -102,11 +102,15 @@ impl Said<'_> {
     }
 }
 
+/// A table has two to the power of this many buckets, so that most routine lines meet an empty one.
+const BUCKET_BITS: u32 = 8;
+
 /// A reader with its patterns ready to match.
 pub(super) struct Table {
     pub reader: &'static Reader,
-    /// For each row, [`key`] of its first words; of those after the first space if it begins with a hole.
-    keys: Vec<u32>,
+    /// The rows' keys and places, by [`bucket`]. A row has the [`key`] of its first words, or of those after the first
+    /// space if it begins with a hole.
+    buckets: Vec<Vec<(u32, usize)>>,
     rows: Vec<Row>,
 }
 
@@ -133,14 +137,24 @@ impl Table {
             message: Pattern::new(message),
             fields: fields.iter().map(|&(key, value)| (key, Pattern::new(value))).collect(),
         };
-        let keys = reader.sentences.iter().map(|sentence| key(words(sentence.1))).collect();
-        Self { reader, keys, rows: reader.sentences.iter().map(row).collect() }
+        let mut buckets = vec![Vec::new(); 1 << BUCKET_BITS];
+        for (place, key) in reader.sentences.iter().map(|sentence| key(words(sentence.1))).enumerate() {
+            buckets[bucket(key)].push((key, place));
+        }
+        Self { reader, buckets, rows: reader.sentences.iter().map(row).collect() }
     }
 
     pub fn read<'a>(&self, record: &Record<'a>) -> Option<Said<'a>> {
-        let (first, second) = (key(record.message), key(second_word(record.message)));
-        let rows = self.keys.iter().zip(&self.rows).filter(|&(&key, _)| key == first || key == second);
-        let (row, texts) = rows.into_iter().find_map(|(_, row)| Some((row, row.message.split(record.message)?)))?;
+        let (mut found, mut before) = (None, self.rows.len());
+        // The first row that fits counts, whichever word has its key.
+        for key in [key(record.message), key(second_word(record.message))] {
+            let mut rows = self.buckets[bucket(key)].iter().filter(|&&(known, place)| known == key && place < before);
+            let fits = |&(_, place): &(u32, usize)| Some((place, self.rows[place].message.split(record.message)?));
+            if let Some((place, texts)) = rows.find_map(fits) {
+                (found, before) = (Some(texts), place);
+            }
+        }
+        let (texts, row) = found.zip(self.rows.get(before))?;
         let mut said = Said::new(Event::new(row.what, record.stamp.at));
         said.event.detail = Detail::of(row.what, record.message);
         self.fill(&mut said, &row.message, texts);
@@ -223,6 +237,11 @@ fn second_word(text: &str) -> &str {
 /// The first four bytes. They reject nearly every row with one comparison.
 fn key(text: &str) -> u32 {
     text.as_bytes().first_chunk().map_or(0, |&bytes| u32::from_le_bytes(bytes))
+}
+
+/// Fibonacci hashing (Knuth, volume 3, §6.4).
+fn bucket(key: u32) -> usize {
+    (key.wrapping_mul(0x9e37_79b9) >> (u32::BITS - BUCKET_BITS)) as usize
 }
 
 #[cfg(test)]
