@@ -54,6 +54,7 @@ pub use server::{api, telemetry};
 pub use setup::sort::Sort;
 pub use setup::{advice, backup, config, keys, tls, token};
 pub use storage::disk::{
-    Damage, Disk, DiskFaults, DiskSettings, DiskStore, Durable, Identity, NEWEST_FORMAT, Refusal, Usage, repair,
+    Damage, Disk, DiskFaults, DiskSettings, DiskStore, Durable, Identity, NEWEST_FORMAT, Opened, Refusal, SharedLog,
+    Usage, repair,
 };
 pub use storage::store::{MemoryStore, Store, StoreError};

@@ -10,6 +10,7 @@ use quorumscope_core::snapshot::Taken;
 use quorumscope_core::types::{LogIndex, Mono, NodeId, Now, Ticket};
 use tokio::sync::{Notify, oneshot, watch};
 
+use super::shared::{Shared, start_writer};
 use super::tally::Tally;
 use super::{Event, GroupId};
 use crate::node::StartError;
@@ -17,6 +18,7 @@ use crate::node::observed::Observed;
 use crate::node::protocols::Native;
 use crate::node::tracker::Tracker;
 use crate::storage::disk::Disk;
+use crate::storage::router::Lane;
 use crate::storage::store::Store;
 use crate::storage::writer::{SLOW_DISK, Writer, Written, make_snapshot};
 
@@ -33,6 +35,7 @@ pub struct Group<M> {
     inputs: Vec<Input<Message>>,
     pub(super) writer: Writer<HardState>,
     written: watch::Receiver<Written>,
+    pub(super) lane: Lane,
     /// The last write that the executor has heard of.
     durable: Option<Ticket>,
     disk: Disk,
@@ -79,13 +82,7 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
         work: Arc<Notify>,
     ) -> Result<Self, StartError> {
         let disk = store.disk();
-        let (writer, written) = Writer::start(store).map_err(|error| StartError::Thread(error.kind()))?;
-        let (mut reports, wake) = (written.clone(), work.clone());
-        tokio::spawn(async move {
-            while reports.changed().await.is_ok() {
-                wake.notify_one();
-            }
-        });
+        let (writer, written) = start_writer(store, work.clone())?;
         Ok(Self {
             id,
             executor,
@@ -96,6 +93,7 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
             inputs: Vec::new(),
             writer,
             written,
+            lane: Lane::default(),
             durable: None,
             disk,
             snapshot: None,
@@ -133,8 +131,8 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
     }
 
     /// Handles the disk, the snapshot, the clock and the queued inputs. Then it starts one batch of writes.
-    pub(super) fn turn(&mut self, now: Now, events: &mut Vec<Event>) {
-        self.on_written(now, events);
+    pub(super) fn turn(&mut self, now: Now, shared: &mut Shared, events: &mut Vec<Event>) {
+        self.on_written(now, &shared.written, events);
         if let Some(made) = self.snapshot.as_mut().and_then(|made| made.try_recv().ok()) {
             self.snapshot = None;
             self.executor.hook.counters.snapshots += u64::from(matches!(made, Ok(Some(_))));
@@ -163,7 +161,9 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
         if std::mem::replace(&mut self.announced, self.executor.applied()) != self.applied() {
             events.push(Event::Applied(self.id));
         }
-        if let Err(fact) = self.writer.write(now.mono, &mut self.executor.outbox.writes) {
+        let (writes, mark) = (&mut self.executor.outbox.writes, self.disk.mark().filter(|_| !shared.is_tight));
+        self.writer.expect(now.mono, writes);
+        if let Err(fact) = self.writer.queue(&mut shared.router.route(&mut self.lane, writes, mark)) {
             self.executor.halt(fact);
         }
         self.tracker.on_turn(&self.executor);
@@ -202,14 +202,15 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
         self.disk.is_stalled() && self.writer.wait(now.mono) >= SLOW_DISK
     }
 
-    fn on_written(&mut self, now: Now, events: &mut Vec<Event>) {
+    fn on_written(&mut self, now: Now, shared: &Written, events: &mut Vec<Event>) {
         let Written { through, failed } = self.written.borrow().clone();
+        let through = self.lane.on_written(through, shared.through);
         if let Some(ticket) = through.filter(|_| through > self.durable) {
             self.durable = through;
             self.writer.on_written(ticket);
             self.step(now, Input::Written(ticket), events);
         }
-        if let Some(error) = failed {
+        if let Some(error) = failed.as_ref().or(shared.failed.as_ref()) {
             self.executor.halt(&format!("the store failed: {error}"));
         }
     }

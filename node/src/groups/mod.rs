@@ -1,10 +1,11 @@
 //! How does one process run many Raft groups?
 //!
 //! [`Groups`] holds durable Raft groups over one set of [`Peers`]. Each group has its own store, writer thread and
-//! state machine. Use an enum for machines of several kinds.
+//! state machine. Use an enum for machines of several kinds. The groups append to one [`SharedLog`], so that one sync
+//! covers all of them.
 //!
 //! The owner runs the loop: it awaits [`Groups::wait`] beside its own channels, then calls [`Groups::turn`] and handles
-//! the [`Event`]s. One turn makes one write for each group, however many proposals it has. Read `group` next.
+//! the [`Event`]s. One turn makes one write to that log, and one flush to each peer. Read `group` next.
 //! [`federation`] and `shards` are two such owners.
 //!
 //! Left out: records for the page, edges, spans, and the repair of a damaged log from a peer.
@@ -15,6 +16,7 @@ mod format;
 mod group;
 mod room;
 pub(crate) mod shards;
+mod shared;
 mod tally;
 #[cfg(test)]
 mod tests;
@@ -40,9 +42,10 @@ use crate::node::room::Rooms;
 use crate::node::{StartError, settings};
 use crate::os::clock::Clock;
 use crate::setup::config::NodeConfig;
-use crate::storage::disk::DiskSettings;
+use crate::storage::disk::{DiskSettings, SharedLog};
 use crate::storage::store::Store;
 pub use group::Group;
+use shared::Shared;
 use tally::Tally;
 
 /// One turn takes at most this many packets, so that timers and disks get their turn.
@@ -88,6 +91,7 @@ pub struct Groups<M> {
     /// The packet that ended the last wait.
     first: Option<(NodeId, Bytes)>,
     groups: BTreeMap<GroupId, Group<M>>,
+    shared: Shared,
     /// The only nodes whose Raft messages count. `None` admits every peer.
     admitted: Option<Vec<NodeId>>,
     rooms: Rooms,
@@ -118,24 +122,31 @@ pub fn disk_settings(config: &NodeConfig, name: &str) -> DiskSettings {
 
 impl<M: Machine + Clone + Send + 'static> Groups<M> {
     /// A node without groups, on the links that [`Peers::start`] returned.
-    #[must_use]
-    pub fn new(node: NodeId, (peers, packets): (Peers, mpsc::Receiver<(NodeId, Bytes)>)) -> Self {
-        let (clock, groups) = (Clock::since_epoch(0), BTreeMap::new());
-        Self {
+    ///
+    /// # Errors
+    /// The system refuses a thread.
+    pub fn new(
+        node: NodeId,
+        (peers, packets): (Peers, mpsc::Receiver<(NodeId, Bytes)>),
+        log: SharedLog,
+    ) -> Result<Self, StartError> {
+        let (clock, groups, work) = (Clock::since_epoch(0), BTreeMap::new(), Arc::<Notify>::default());
+        Ok(Self {
             node,
             clock,
             peers,
             packets,
             first: None,
             groups,
+            shared: Shared::start(log, work.clone())?,
             admitted: None,
             rooms: Rooms::new(node),
             next_look: Mono(0),
-            work: Arc::default(),
-        }
+            work,
+        })
     }
 
-    /// Starts a group from the image that its store gave when it was opened. It replaces a group of that number.
+    /// Starts a group from the image that its store gave when it was opened. Add each number once.
     ///
     /// `blank` is the state before the first entry. `seed` must differ between nodes and between starts.
     ///
@@ -159,18 +170,12 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
         Ok(())
     }
 
-    /// Kills a group. Its store is free once this returns.
-    pub async fn remove(&mut self, id: GroupId) {
-        if let Some(group) = self.groups.remove(&id) {
-            group.close().await;
-        }
-    }
-
     /// Kills all groups, and waits until their stores are free.
     pub async fn close(self) {
         for group in self.groups.into_values() {
             group.close().await;
         }
+        self.shared.close().await;
     }
 
     /// Drops the Raft messages of all other nodes from now on.
@@ -274,8 +279,13 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
         }
         self.tend_disk(self.clock.now().mono);
         // After the packets: a node that was starved hears its leader before it misses it.
+        self.shared.begin_turn();
+        self.groups.values_mut().for_each(|group| group.turn(self.clock.now(), &mut self.shared, events));
+        let needed = self.groups.values().filter_map(|group| group.lane.needs()).min();
+        if let Err(fact) = self.shared.end_turn(self.clock.now().mono, needed) {
+            self.groups.values_mut().for_each(|group| group.executor.halt(fact));
+        }
         for (id, group) in &mut self.groups {
-            group.turn(self.clock.now(), events);
             let Durable { outbox, hook: tally, .. } = &mut group.executor;
             for Outgoing { to, message, .. } in outbox.messages.drain(..) {
                 tally.counters.messages_lost += u64::from(!send(&self.peers, to, &(FOR_GROUP, id, message)));

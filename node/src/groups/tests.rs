@@ -75,10 +75,10 @@ impl Site {
     fn start(&mut self, node: usize) {
         let config = &self.configs[node];
         let links = Peers::on(self.listeners[node].try_clone().unwrap(), config, Incarnation(0));
-        let mut groups = Groups::new(config.node.id, links);
-        for id in GROUPS {
-            let mut store = DiskStore::new(disk_settings(config, &id.0.to_string()));
-            let (image, seed) = (store.open().unwrap(), crate::random_seed().unwrap());
+        let (log, stores) = SharedLog::open(GROUPS.map(|id| disk_settings(config, &id.0.to_string()))).unwrap();
+        let mut groups = Groups::new(config.node.id, links, log).unwrap();
+        for (id, (store, image)) in GROUPS.into_iter().zip(stores) {
+            let seed = crate::random_seed().unwrap();
             groups.add(id, &settings::raft(config).unwrap(), (store, &image), Tape::default(), seed).unwrap();
         }
         self.nodes.insert(node, groups);

@@ -47,7 +47,7 @@ pub(crate) struct Written {
 pub(crate) struct Writer<H> {
     shared: Arc<Shared<H>>,
     disk: Disk,
-    /// The last ticket of each unfinished call of `write`, and when it began.
+    /// The last ticket of each unfinished call of `expect`, and when it began.
     unwritten: VecDeque<(Ticket, Mono)>,
 }
 
@@ -83,8 +83,20 @@ impl<H: Send + 'static> Writer<H> {
 impl<H> Writer<H> {
     /// Queues writes. The error is the invariant that does not hold.
     pub(crate) fn write(&mut self, now: Mono, writes: &mut Vec<Write<H>>) -> Result<(), &'static str> {
-        let Some(last) = writes.last() else { return Ok(()) };
-        self.unwritten.push_back((last.ticket, now));
+        self.expect(now, writes);
+        self.queue(writes)
+    }
+
+    /// Counts writes as unfinished from now on, whichever store takes them.
+    pub(crate) fn expect(&mut self, now: Mono, writes: &[Write<H>]) {
+        self.unwritten.extend(writes.last().map(|last| (last.ticket, now)));
+    }
+
+    /// Queues writes that are counted already. The error is the invariant that does not hold.
+    pub(crate) fn queue(&self, writes: &mut Vec<Write<H>>) -> Result<(), &'static str> {
+        if writes.is_empty() {
+            return Ok(());
+        }
         self.change(|queue| {
             queue.writes.append(writes);
             if queue.writes.len() > MAX_QUEUED_WRITES { Err("the disk finishes its writes") } else { Ok(()) }

@@ -24,7 +24,6 @@ mod voters;
 use std::sync::Arc;
 
 use quorumscope_core::crypto::Hash256;
-use quorumscope_core::protocols::raft::HardState;
 use quorumscope_federation::cluster::ClusterGroup;
 use quorumscope_federation::data::DataGroup;
 use quorumscope_federation::join::Genesis;
@@ -39,8 +38,7 @@ use crate::node::{DaemonError, settings};
 use crate::os::clock::Clock;
 use crate::os::entropy::random_seed;
 use crate::setup::config::{NodeConfig, Role};
-use crate::storage::disk::{DiskSettings, DiskStore};
-use crate::storage::store::{Store as _, StoreError};
+use crate::storage::disk::{DiskSettings, SharedLog};
 pub(crate) use event_loop::{EventLoop, Handle};
 pub(crate) use figures::{Decided, Figures};
 pub(crate) use invitation::read_application;
@@ -68,20 +66,16 @@ pub(crate) fn init(config: &NodeConfig) -> Result<(), DaemonError> {
 /// Starts a node from its formatted data folder.
 pub(crate) async fn start(config: &NodeConfig) -> Result<Launched<Handle>, DaemonError> {
     let (id, genesis, voters) = (config.node.id, genesis(config)?, config.cluster.with_role(Role::Voter));
-    let open = |name: &str| -> Result<_, StoreError> {
-        let mut store = DiskStore::<HardState>::new(disk(config, name, genesis.id()));
-        store.open().map(|image| (store, image))
-    };
-    let (store, image) = open(GROUPS[0].1)?;
+    let (log, mut stores) = SharedLog::open(GROUPS.map(|(_, name)| disk(config, name, genesis.id())))?;
+    let (store, image) = stores.remove(0);
     let (disk, (listener, api)) = (store.id(), settings::listen(config)?);
-    let mut groups = Groups::new(id, Peers::start(config, image.incarnation).await?);
+    let mut groups = Groups::new(id, Peers::start(config, image.incarnation).await?, log)?;
     let (rules, raft) = (Rules::default(), settings::raft(config)?);
     let cluster = ClusterGroup::new(&genesis, rules).with_groups(GROUPS.len() as u8);
     let cluster = Box::new(regions::on_its_level(cluster, config).explaining());
     groups.add(CLUSTER, &raft, (store, &image), Replica::Cluster(cluster, Reasons::default()), random_seed()?)?;
     let others = [Replica::Data(DataGroup::new(rules)), Replica::Programs(Programs::default())];
-    for ((group, name), blank) in GROUPS.into_iter().skip(1).zip(others) {
-        let (store, image) = open(name)?;
+    for ((group, blank), (store, image)) in [DATA, PROGRAMS].into_iter().zip(others).zip(stores) {
         groups.add(group, &raft, (store, &image), blank, random_seed()?)?;
     }
     let (clock, installed) = (Clock::since_epoch(0), Arc::new(Installed::new()));

@@ -14,9 +14,9 @@ use quorumscope_federation::process::{Input, Packet};
 use quorumscope_federation::types::{decode, encode};
 
 use super::*;
-use crate::DiskFaults;
 use crate::setup::config::Capacity;
 use crate::setup::keys::{self, Plan};
+use crate::{DiskFaults, StoreError};
 
 const VOTER: NodeId = NodeId(1);
 const MEMBER: NodeId = NodeId(2);

@@ -12,7 +12,7 @@ mod handle;
 mod keys;
 mod members;
 
-use quorumscope_core::protocols::raft::{self, HardState};
+use quorumscope_core::protocols::raft;
 use quorumscope_core::types::NodeId;
 use quorumscope_federation::shard::members::preferred_leaders;
 use quorumscope_federation::shard::{Group, GroupId, Settings};
@@ -23,8 +23,7 @@ use crate::net::peers::Peers;
 use crate::node::{DaemonError, settings};
 use crate::os::entropy::random_seed;
 use crate::setup::config::{NodeConfig, Role};
-use crate::storage::disk::{DiskSettings, DiskStore};
-use crate::storage::store::{Store as _, StoreError};
+use crate::storage::disk::{DiskSettings, SharedLog};
 pub(crate) use backup::restore;
 use event_loop::EventLoop;
 pub(crate) use handle::{Failed, Handle, Status};
@@ -42,15 +41,11 @@ pub(crate) fn init(config: &NodeConfig, shards: u16) -> Result<(), DaemonError> 
 /// Starts a node from its formatted data folder.
 pub(crate) async fn start(config: &NodeConfig, shards: u16) -> Result<Launched<Handle>, DaemonError> {
     let node = config.node.id;
-    let open = |id| {
-        let mut store = DiskStore::<HardState>::new(disk(config, id, shards));
-        store.open().map(|image| (id, store, image))
-    };
-    let stores = groups_of(node, shards).map(open).collect::<Result<Vec<_>, StoreError>>()?;
-    let incarnation = stores.first().map(|(.., image)| image.incarnation).unwrap_or_default();
+    let (log, stores) = SharedLog::open(groups_of(node, shards).map(|id| disk(config, id, shards)))?;
+    let incarnation = stores.first().map(|(_, image)| image.incarnation).unwrap_or_default();
     let (listener, api) = settings::listen(config)?;
-    let mut groups = Groups::new(node, Peers::start(config, incarnation).await?);
-    for (id, store, image) in stores {
+    let mut groups = Groups::new(node, Peers::start(config, incarnation).await?, log)?;
+    for (id, (store, image)) in groups_of(node, shards).zip(stores) {
         let blank = Group::new(id, Settings::new(shards));
         groups.add(number(id), &raft(config, id, shards)?, (store, &image), blank, random_seed()?)?;
     }

@@ -99,6 +99,8 @@ pub(super) struct Files {
     pub(super) slots: Mutex<Slots>,
     /// The number of the last synced frame.
     pub(super) synced: AtomicU64,
+    /// The secret, by which a shared log names this store. `None` if it has no such log.
+    pub(super) shares_as: Option<u64>,
     pub(super) closed: AtomicBool,
     /// Whether the start is over.
     pub(super) runs: AtomicBool,
@@ -125,6 +127,7 @@ impl Files {
             segment_bytes: segment_bytes.max(1).next_multiple_of(BLOCK as u64),
             shelf: Mutex::default(),
             synced: AtomicU64::new(slots.label.synced),
+            shares_as: slots.label.shares.then_some(slots.label.secret),
             slots: Mutex::new(slots),
             closed: AtomicBool::new(false),
             runs: AtomicBool::new(false),

@@ -1,13 +1,14 @@
 //! What other threads see of a store: its numbers, its injected faults and its snapshot files.
 
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Condvar, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use quorumscope_core::types::{Digest, LogIndex};
 
 use super::files::Files;
+use super::shared::Mark;
 use crate::os::lock;
 use crate::storage::store::StoreError;
 
@@ -15,7 +16,7 @@ use crate::storage::store::StoreError;
 #[derive(Clone, Debug, Default)]
 pub struct Disk(pub(super) Arc<Gauges>);
 
-/// The numbers of a store.
+/// The numbers of a store. The first store of a [`SharedLog`](crate::SharedLog) counts that log too.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
     /// Free space on the file system, at most a second old.
@@ -56,6 +57,8 @@ pub(super) struct Gauges {
     pub(super) abandoned: AtomicBool,
     /// `None` until a store opens a folder.
     pub(super) files: Mutex<Option<Weak<Files>>>,
+    /// The shared log, if this store counts its bytes and syncs as its own.
+    counted: OnceLock<Disk>,
     syncs: AtomicU64,
     sync_micros: AtomicU64,
     full: AtomicBool,
@@ -108,6 +111,17 @@ impl Disk {
         self.0.abandoned.load(Relaxed)
     }
 
+    /// The store's last frame, if its appends may go to a shared log. They must not pass an injected fault.
+    pub(crate) fn mark(&self) -> Option<Mark> {
+        let files = self.files().filter(|_| !self.is_stalled() && *lock(&self.0.faults) == DiskFaults::default())?;
+        Some(Mark { store: files.shares_as?, frame: files.synced.load(Relaxed) })
+    }
+
+    /// Adds the numbers of a shared log to this store's, so that the sums over a node's groups are right.
+    pub(super) fn count_too(&self, log: &Self) {
+        self.0.counted.get_or_init(|| log.clone());
+    }
+
     fn is_blocked(&self) -> bool {
         self.is_stalled() || self.0.full.load(Relaxed)
     }
@@ -121,13 +135,14 @@ impl Disk {
     pub fn usage(&self) -> Usage {
         let space = self.files().map(|files| files.account(|account| (account.free(), account.slack())));
         let (free_bytes, slack) = space.unwrap_or_default();
+        let shared = self.0.counted.get().map(Self::usage).unwrap_or_default();
         Usage {
             free_bytes,
             room_bytes: if self.has_room() { slack } else { 0 },
-            log_bytes: self.0.log_bytes.load(Relaxed),
+            log_bytes: self.0.log_bytes.load(Relaxed) + shared.log_bytes,
             snapshot_bytes: self.0.snapshot_bytes.load(Relaxed),
-            syncs: self.0.syncs.load(Relaxed),
-            sync_micros: self.0.sync_micros.load(Relaxed),
+            syncs: self.0.syncs.load(Relaxed) + shared.syncs,
+            sync_micros: self.0.sync_micros.load(Relaxed) + shared.sync_micros,
             format: self.0.format.load(Relaxed),
         }
     }

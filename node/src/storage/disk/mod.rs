@@ -8,6 +8,7 @@
 //! - `account` decides whether the disk has room, and `volume` holds the reserve and waits for room.
 //! - `gauges` is the handle for other threads.
 //! - `repair` decides whether a peer's image may replace a damaged log.
+//! - `shared` opens the stores of many groups with the log that they share.
 //! - `folder` is the only module that calls the file system.
 
 mod account;
@@ -18,6 +19,7 @@ mod gauges;
 mod log;
 mod recover;
 mod repair;
+mod shared;
 mod slots;
 #[cfg(test)]
 mod tests;
@@ -39,6 +41,8 @@ use serde::{Deserialize, Serialize};
 
 pub use gauges::{Disk, DiskFaults, Usage};
 pub use repair::{Damage, Refusal, repair};
+pub(crate) use shared::{Mark, Record, append};
+pub use shared::{Opened, SharedLog};
 
 use crate::os::lock;
 use crate::storage::store::{Store, StoreError};
@@ -116,6 +120,8 @@ pub struct DiskStore<H> {
     folder: Arc<dyn Folder>,
     disk: Disk,
     open: Option<Open<H>>,
+    /// Whether a [`SharedLog`] opens it.
+    shares: bool,
 }
 
 struct Open<H> {
@@ -128,7 +134,8 @@ impl<H: Durable> DiskStore<H> {
     /// A store that touches its folder only in [`Store::open`].
     #[must_use]
     pub fn new(settings: DiskSettings) -> Self {
-        Self { folder: Arc::new(RealFolder(settings.folder.clone())), settings, disk: Disk::default(), open: None }
+        let folder = Arc::new(RealFolder(settings.folder.clone()));
+        Self { folder, settings, disk: Disk::default(), open: None, shares: false }
     }
 
     /// Formats a folder with `image`, in the format `max_format`. After a crash the folder holds the whole store or none.
@@ -136,8 +143,7 @@ impl<H: Durable> DiskStore<H> {
     /// # Errors
     /// The folder holds a store, the image is another node's, or the folder cannot be written.
     pub fn init(settings: &DiskSettings, image: &DiskImage<H>) -> Result<(), StoreError> {
-        let secret = getrandom::u64().map_err(|error| StoreError::Io(format!("drawing a secret: {error}")))?;
-        Self::new(settings.clone()).format(image, secret)
+        Self::new(settings.clone()).format(image, draw_secret()?)
     }
 
     /// Marks a store so that it never starts again, and returns its content. A second call returns the same content.
@@ -183,8 +189,8 @@ impl<H: Durable> DiskStore<H> {
         for (name, _) in listing.iter().filter(|(name, _)| is_data(name)) {
             self.folder.remove(name).doing("removing", name)?;
         }
-        let label =
-            Label { format: self.settings.newest(), count: 0, synced: 1, retired: false, secret, identity, members };
+        let format = self.settings.newest();
+        let label = Label { format, count: 0, synced: 1, retired: false, secret, identity, members, shares: false };
         let files = self.files(Slots::create(&*self.folder, label)?)?;
         self.folder.sync().doing(SYNCING, "the data folder")?;
         files.keep_a_spare().doing("writing", "the first segment")?;
@@ -196,7 +202,10 @@ impl<H: Durable> DiskStore<H> {
 
     fn slots(&self, listing: &[(String, u64)]) -> Result<Slots, StoreError> {
         if listing.iter().any(|(name, _)| name == SLOTS) {
-            Slots::read(&*self.folder, &self.settings)
+            let slots = Slots::read(&*self.folder, &self.settings)?;
+            // A frame without the entries of the shared log would void them.
+            let is_whole = self.shares || !slots.label.shares;
+            if is_whole { Ok(slots) } else { Err(StoreError::Foreign("a node of many groups".into())) }
         } else if holds_store(listing) {
             Err(StoreError::Unusable(format!("the file `{SLOTS}` is missing")))
         } else {
@@ -219,10 +228,11 @@ impl<H: Durable> DiskStore<H> {
     ) -> Result<DiskImage<H>, StoreError> {
         self.open = None;
         let (folder_lock, listing) = self.lock()?;
-        let slots = self.slots(&listing)?;
+        let mut slots = self.slots(&listing)?;
         if slots.label.retired {
             return Err(StoreError::Retired);
         }
+        slots.label.shares = self.shares;
         let mut recovered = recover::recover(&*self.folder, &listing, &slots.label)?;
         let last_named = recovered.end.position.snapshot.as_ref().map_or(0, |named| named.1.number);
         decide(&mut recovered)?;
@@ -256,6 +266,19 @@ impl<H: Durable> DiskStore<H> {
         Ok(image)
     }
 
+    fn start_keeper(&mut self) -> Result<(), StoreError> {
+        let open = self.opened()?;
+        let files = open.log.files.clone();
+        // The next write reports a failure of the keeper.
+        let keep = move || {
+            while !files.closed.load(Relaxed) && files.tend().is_ok() {
+                thread::park_timeout(KEEPER_PERIOD);
+            }
+        };
+        open.keeper = Some(thread::Builder::new().name("keeper".into()).spawn(keep).doing("starting", "a thread")?);
+        Ok(())
+    }
+
     fn opened(&mut self) -> Result<&mut Open<H>, StoreError> {
         self.open.as_mut().ok_or_else(closed)
     }
@@ -286,16 +309,7 @@ impl DiskStore<raft::HardState> {
 impl<H: Durable> Store<H> for DiskStore<H> {
     fn open(&mut self) -> Result<DiskImage<H>, StoreError> {
         let image = self.start(|_| Ok(()))?;
-        let open = self.opened()?;
-        let files = open.log.files.clone();
-        // The next write reports a failure of the keeper.
-        let keep = move || {
-            while !files.closed.load(Relaxed) && files.tend().is_ok() {
-                thread::park_timeout(KEEPER_PERIOD);
-            }
-        };
-        open.keeper = Some(thread::Builder::new().name("keeper".into()).spawn(keep).doing("starting", "a thread")?);
-        Ok(image)
+        self.start_keeper().map(|()| image)
     }
 
     fn write(&mut self, batch: &[Write<H>]) -> Result<(), StoreError> {
@@ -356,6 +370,10 @@ fn is_data(name: &str) -> bool {
 fn holds_store(listing: &[(String, u64)]) -> bool {
     let has = |wanted: fn(&str) -> bool| listing.iter().any(|(name, _)| wanted(name));
     has(|name| name == SLOTS) || has(is_data) && !has(|name| name == UNFINISHED)
+}
+
+fn draw_secret() -> Result<u64, StoreError> {
+    getrandom::u64().map_err(|error| StoreError::Io(format!("drawing a secret: {error}")))
 }
 
 fn closed() -> StoreError {

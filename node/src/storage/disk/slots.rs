@@ -15,6 +15,9 @@ pub(super) const SLOTS: &str = "slots";
 /// The name of the file until `init` has finished.
 pub(super) const UNFINISHED: &str = "slots.tmp";
 
+/// The first byte has this bit if the store has a shared log. A release that would not read that log refuses the byte.
+const SHARES: u8 = 0x80;
+
 /// The content of one slot.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Label {
@@ -29,6 +32,9 @@ pub(super) struct Label {
     pub(super) identity: Identity,
     /// The members that the cluster began with.
     pub(super) members: Membership,
+    /// Whether a shared log may hold the end of this store's log. On disk it is a bit of `format`.
+    #[serde(skip)]
+    pub(super) shares: bool,
 }
 
 /// The open file.
@@ -55,11 +61,13 @@ impl Slots {
             let mut block = [0; BLOCK];
             if let Err(error) = file.read((slot * BLOCK) as u64, &mut block) {
                 unreadable = Err(error);
-            } else if let Some((body @ [format, ..], _)) = Seed::SLOTS.unseal(&block) {
-                if *format > settings.newest() {
-                    return Err(StoreError::NewerFormat { found: *format, known: settings.newest() });
+            } else if let Some((body @ [first, ..], _)) = Seed::SLOTS.unseal(&block) {
+                let (format, shares) = (first & !SHARES, first & SHARES != 0);
+                if format > settings.newest() {
+                    return Err(StoreError::NewerFormat { found: format, known: settings.newest() });
                 }
-                labels.extend(postcard::from_bytes::<Label>(body).map(|label| (slot, label)));
+                labels
+                    .extend(postcard::from_bytes::<Label>(body).map(|label| (slot, Label { format, shares, ..label })));
             }
         }
         let both = labels.len() == 2;
@@ -77,7 +85,8 @@ impl Slots {
     /// Makes the label durable in one slot.
     pub(super) fn write(&mut self) -> Result<(), StoreError> {
         self.label.count += 1;
-        let block = Seed::SLOTS.seal(&self.label, Vec::new())?;
+        let format = self.label.format | if self.label.shares { SHARES } else { 0 };
+        let block = Seed::SLOTS.seal(&Label { format, ..self.label.clone() }, Vec::new())?;
         if block.len() > BLOCK {
             return Err(StoreError::Io("the first members do not fit into a slot; begin with fewer members".into()));
         }

@@ -5,6 +5,7 @@ mod full;
 mod power_cut;
 mod real;
 mod repair;
+mod shared;
 mod simulated;
 mod world;
 

@@ -232,7 +232,7 @@ impl World<HardState> {
 
 pub(super) fn store<H: Drawn>(folder: &Simulated, max_format: u8) -> DiskStore<H> {
     let settings = DiskSettings { max_format, ..settings("") };
-    DiskStore { settings, folder: Arc::new(folder.clone()), disk: Disk::default(), open: None }
+    DiskStore { settings, folder: Arc::new(folder.clone()), disk: Disk::default(), open: None, shares: false }
 }
 
 /// A kill, then power cuts: each subset of up to four unsynced changes, garbage in each block, and a drawn mix.

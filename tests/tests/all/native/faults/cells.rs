@@ -140,18 +140,18 @@ pub(super) fn old_copy(sort: &'static str) -> Seen {
     }
 }
 
-/// Flips one bit of the first copy of `value` in a segment below `folder`. Returns whether it found one.
+/// Flips one bit of the first copy of `value` in each store below `folder`. Returns whether it found one.
 fn flip(folder: &Path, value: &[u8]) -> bool {
     let mut paths: Vec<_> = folder.read_dir().unwrap().map(|file| file.unwrap().path()).collect();
     paths.sort();
-    paths.iter().any(|path| {
-        if !path.file_name().unwrap().to_string_lossy().starts_with("log-") {
-            return path.is_dir() && flip(path, value);
-        }
-        let mut bytes = fs::read(path).unwrap();
-        let found = bytes.windows(value.len()).position(|part| part == value);
-        found.inspect(|at| bytes[*at] ^= 1).inspect(|_| fs::write(path, &bytes).unwrap()).is_some()
-    })
+    let stores = paths.iter().filter(|path| path.is_dir() && flip(path, value)).count();
+    paths.retain(|path| path.file_name().unwrap().to_string_lossy().starts_with("log-"));
+    stores > 0
+        || paths.iter().any(|path| {
+            let mut bytes = fs::read(path).unwrap();
+            let found = bytes.windows(value.len()).position(|part| part == value);
+            found.inspect(|at| bytes[*at] ^= 1).inspect(|_| fs::write(path, &bytes).unwrap()).is_some()
+        })
 }
 
 pub(super) fn flipped_bit(sort: &'static str) -> Seen {
@@ -169,7 +169,9 @@ pub(super) fn flipped_bit(sort: &'static str) -> Seen {
         let (code, log) = (trial.cluster.await_exit(victim).code().unwrap(), trial.cluster.log(victim));
         let error = log.lines().last().unwrap();
         let advised: Vec<_> = error.split('`').skip(1).step_by(2).map(|command| format!("`{command}`")).collect();
-        assert!(code != 0 && error.contains("damaged") && error.contains("`keys add`"), "{error}");
+        // Under shards and agents, the later values may all be in the shared log.
+        let names_it = error.contains("damaged") || error.contains("the log ends at frame");
+        assert!(code != 0 && names_it && error.contains("`keys add`"), "{error}");
         assert!(!error.contains("from a peer"), "only an ordinary node of Raft can repair: {error}");
         format!("the node names the damage, exits with {code}, and advises {}", advised.join(", "))
     };

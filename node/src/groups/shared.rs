@@ -1,0 +1,65 @@
+//! The shared log in the event loop: its router, and the thread that writes it.
+
+use std::sync::Arc;
+
+use quorumscope_core::protocols::raft::HardState;
+use quorumscope_core::types::{LogIndex, Mono};
+use tokio::sync::{Notify, watch};
+
+use crate::node::StartError;
+use crate::storage::disk::{Disk, SharedLog};
+use crate::storage::router::Router;
+use crate::storage::store::Store;
+use crate::storage::writer::{Writer, Written};
+
+#[derive(Debug)]
+pub(super) struct Shared {
+    pub(super) router: Router,
+    /// What the thread had reported when this turn began.
+    pub(super) written: Written,
+    /// Whether the disk was short of room then. Each group then keeps to its own store, whose snapshots free space.
+    pub(super) is_tight: bool,
+    writer: Writer<HardState>,
+    reports: watch::Receiver<Written>,
+    disk: Disk,
+}
+
+impl Shared {
+    pub(super) fn start(log: SharedLog, work: Arc<Notify>) -> Result<Self, StartError> {
+        let (router, disk) = (Router::new(log.last, log.round_bytes()), log.store.disk());
+        let (writer, reports) = start_writer(log.store, work)?;
+        Ok(Self { router, written: Written::default(), is_tight: false, writer, reports, disk })
+    }
+
+    pub(super) fn begin_turn(&mut self) {
+        self.written = self.reports.borrow().clone();
+        self.written.through.into_iter().for_each(|ticket| self.writer.on_written(ticket));
+        self.is_tight = self.disk.is_tight() || self.disk.is_stalled();
+    }
+
+    /// Starts one write for all groups. `needed` is the first entry that any of them needs.
+    pub(super) fn end_turn(&mut self, now: Mono, needed: Option<LogIndex>) -> Result<(), &'static str> {
+        self.writer.write(now, &mut Vec::from_iter(self.router.end_turn(needed, self.is_tight)))
+    }
+
+    pub(super) async fn close(self) {
+        let mut reports = self.reports.clone();
+        drop(self);
+        while reports.changed().await.is_ok() {}
+    }
+}
+
+/// Starts a store's writer thread. Each of its reports signals `work`.
+pub(super) fn start_writer(
+    store: impl Store<HardState>,
+    work: Arc<Notify>,
+) -> Result<(Writer<HardState>, watch::Receiver<Written>), StartError> {
+    let (writer, written) = Writer::start(store).map_err(|error| StartError::Thread(error.kind()))?;
+    let mut reports = written.clone();
+    tokio::spawn(async move {
+        while reports.changed().await.is_ok() {
+            work.notify_one();
+        }
+    });
+    Ok((writer, written))
+}

@@ -1,0 +1,251 @@
+//! The power-cut test of the shared log: three groups, the real router, and a simulated folder for each store.
+//!
+//! The test plays the writer threads, and finishes their writes in a drawn order.
+
+use std::collections::VecDeque;
+
+use quorumscope_core::protocols::raft::HardState;
+use quorumscope_core::rng::Rng;
+use quorumscope_core::storage::{DiskImage, Write};
+use quorumscope_core::types::{Incarnation, Ticket};
+
+use super::simulated::{Fate, Machine, Simulated};
+use super::world::store;
+use super::{append, content, count, draw_bytes, draw_write, formatted};
+use crate::storage::disk::folder::BLOCK;
+use crate::storage::router::{Lane, Router};
+use crate::{DiskFaults, DiskStore, SharedLog, Store, StoreError};
+
+const GROUPS: usize = 3;
+
+/// The place of the shared log, behind the groups.
+const SHARED: usize = GROUPS;
+
+/// A store with its writer's queue.
+struct Path {
+    store: DiskStore<HardState>,
+    queue: VecDeque<Write<HardState>>,
+    through: Option<Ticket>,
+    syncs: u64,
+}
+
+/// What survives a process.
+struct Node {
+    folders: Vec<Simulated>,
+    /// What a start may find in each group: the acknowledged content, then the content after each later write.
+    allowed: Vec<VecDeque<(u64, DiskImage<HardState>)>>,
+    rng: Rng,
+}
+
+/// A running process.
+struct Process {
+    paths: Vec<Path>,
+    lanes: Vec<Lane>,
+    router: Router,
+}
+
+impl Node {
+    /// The groups' folders are those of a release without a shared log.
+    fn new(seed: u64) -> Self {
+        let folders: Vec<_> = (0..=GROUPS).map(|_| Simulated::new(Machine::new(), seed)).collect();
+        for (folder, secret) in folders[..GROUPS].iter().zip(1..) {
+            store::<HardState>(folder, 2).format(&formatted(1), secret).unwrap();
+        }
+        Self { folders, allowed: vec![[(0, formatted(1))].into(); GROUPS], rng: Rng::new(seed, 0) }
+    }
+
+    /// Starts all stores and checks what they find.
+    fn start(&mut self) -> Result<Process, StoreError> {
+        let stores = self.folders[..GROUPS].iter().map(|folder| store(folder, 2)).collect();
+        let (log, opened) = SharedLog::start(store(&self.folders[SHARED], 2), stores, self.rng.bits())?;
+        for (allowed, (_, image)) in self.allowed.iter_mut().zip(&opened) {
+            let found = content(image);
+            assert!(allowed.iter().any(|(_, image)| *image == found), "a start finds all acknowledged writes");
+            *allowed = [(0, found)].into();
+        }
+        let router = Router::new(log.last, log.round_bytes());
+        let stores = opened.into_iter().map(|(store, _)| store).chain([log.store]);
+        let paths = stores.map(|store| Path { store, queue: VecDeque::new(), through: None, syncs: 0 }).collect();
+        Ok(Process { paths, lanes: (0..GROUPS).map(|_| Lane::default()).collect(), router })
+    }
+
+    /// One turn of the event loop. `draw` may give each group a write that continues its image.
+    fn turn(
+        &mut self,
+        process: &mut Process,
+        is_tight: bool,
+        draw: impl Fn(usize, &DiskImage<HardState>, &mut Rng) -> Option<Write<HardState>>,
+    ) {
+        let Process { paths, lanes, router } = process;
+        for (group, (lane, allowed)) in lanes.iter_mut().zip(&mut self.allowed).enumerate() {
+            let durable = lane.on_written(paths[group].through, paths[SHARED].through);
+            while allowed.pop_front_if(|(sequence, _)| durable.is_some_and(|it| *sequence < it.sequence)).is_some() {}
+            let (sequence, mut image) = allowed.back().unwrap().clone();
+            let ticket = Ticket { incarnation: Incarnation(1), sequence: sequence + 1 };
+            let mut writes = Vec::from_iter(draw(group, &image, &mut self.rng).map(|write| Write { ticket, ..write }));
+            if let Some(write) = writes.first() {
+                image.apply(write).unwrap();
+                allowed.push_back((ticket.sequence, image));
+            }
+            let mark = paths[group].store.disk().mark().filter(|_| !is_tight);
+            paths[group].queue.extend(router.route(lane, &mut writes, mark));
+        }
+        paths[SHARED].queue.extend(router.end_turn(lanes.iter().filter_map(Lane::needs).min(), is_tight));
+    }
+
+    /// A turn in which these groups append, and then all writes finish.
+    fn append(&mut self, process: &mut Process, groups: &[usize]) {
+        self.turn(process, false, |group, image, _| groups.contains(&group).then(|| append(image, vec![1; 100])));
+        process.paths.iter_mut().for_each(|path| path.finish(usize::MAX).unwrap());
+    }
+
+    /// One drawn operation of a running node.
+    fn step(&mut self, process: &mut Process) -> Result<(), StoreError> {
+        let path = &mut process.paths[self.rng.below(GROUPS as u64 + 2).min(SHARED as u64) as usize];
+        match self.rng.below(20) {
+            0..2 => return path.store.opened()?.log.files.tend(),
+            2 => return path.store.idle(),
+            3..13 => return path.finish(1 + self.rng.below(6) as usize),
+            _ => {}
+        }
+        let is_tight = self.rng.below(40) == 0;
+        self.turn(process, is_tight, |_, image, rng| match rng.below(12) {
+            0 => Some(draw_write(image, rng)),
+            1..6 => Some(append(image, draw_bytes(rng))),
+            _ => None,
+        });
+        Ok(())
+    }
+
+    fn crash(&mut self, crash: impl Fn(Machine, &mut Rng) -> Machine) {
+        for folder in &mut self.folders {
+            let machine = folder.get().machine.clone();
+            *folder = Simulated::new(crash(machine, &mut self.rng), self.rng.bits());
+        }
+    }
+
+    fn is_all_acknowledged(&self) -> bool {
+        self.allowed.iter().all(|allowed| allowed.len() == 1)
+    }
+}
+
+impl Path {
+    /// Makes up to `count` writes durable as one frame.
+    fn finish(&mut self, count: usize) -> Result<(), StoreError> {
+        let batch: Vec<_> = self.queue.drain(..count.min(self.queue.len())).collect();
+        let Some(last) = batch.last() else { return Ok(()) };
+        self.store.write(&batch)?;
+        (self.through, self.syncs) = (Some(last.ticket), self.syncs + 1);
+        Ok(())
+    }
+}
+
+impl Process {
+    fn syncs(&self) -> Vec<u64> {
+        self.paths.iter().map(|path| path.syncs).collect()
+    }
+}
+
+/// Five lives of a node. Each ends in a kill or a failed sync of one store, perhaps during the start.
+fn drawn_run(seed: u64) {
+    let mut node = Node::new(seed);
+    for _ in 0..5 {
+        let (victim, bound) = (node.rng.below(GROUPS as u64 + 1) as usize, [12, 60][node.rng.below(2) as usize]);
+        match node.rng.below(2) {
+            0 => node.folders[victim].get().killed_after = node.rng.below(bound),
+            _ => node.folders[victim].get().sync_fails_after = node.rng.below(bound / 3),
+        }
+        let life = node.start().and_then(|mut process| (0..120).try_for_each(|_| node.step(&mut process)));
+        if let Err(error) = life {
+            assert!(matches!(error, StoreError::Io(_)) && node.folders[victim].get().failed, "{error}");
+        }
+        match node.rng.below(4) {
+            0 => node.crash(|machine, _| machine),
+            1 => node.crash(|machine, _| machine.evict()),
+            _ => node.crash(|machine, rng| machine.cut(|| Fate::draw(rng))),
+        }
+    }
+    for _ in 0..2 {
+        node.start().unwrap();
+        node.crash(|machine, _| machine.cut(|| Fate::Lost));
+    }
+}
+
+#[test]
+fn drawn_cuts_lose_nothing_that_any_group_has_acknowledged() {
+    for seed in 0..count(150) {
+        assert!(std::panic::catch_unwind(|| drawn_run(seed)).is_ok(), "run {seed} fails");
+    }
+}
+
+#[test]
+fn one_sync_acknowledges_the_appends_of_all_groups() {
+    let mut node = Node::new(0);
+    let mut process = node.start().unwrap();
+    node.append(&mut process, &[0, 1, 2]);
+    node.append(&mut process, &[]);
+    assert_eq!((process.syncs(), node.is_all_acknowledged()), (vec![0, 0, 0, 1], true));
+}
+
+#[test]
+fn a_group_that_writes_alone_writes_each_entry_once() {
+    let mut node = Node::new(0);
+    let mut process = node.start().unwrap();
+    (0..50).for_each(|_| node.append(&mut process, &[1]));
+    let before = process.syncs();
+    (0..10).for_each(|_| node.append(&mut process, &[1]));
+    assert_eq!(process.syncs(), [0, before[1] + 10, 0, before[SHARED]]);
+}
+
+#[test]
+fn an_idle_group_holds_no_old_segment() {
+    let mut node = Node::new(0);
+    let mut process = node.start().unwrap();
+    node.append(&mut process, &[0]);
+    for _ in 0..300 {
+        node.append(&mut process, &[1, 2]);
+        process.paths[SHARED].store.opened().unwrap().log.files.tend().unwrap();
+    }
+    assert!(process.syncs()[SHARED] >= 200, "the other groups go on sharing");
+    assert!(process.paths[SHARED].store.disk().usage().log_bytes <= 16 * BLOCK as u64);
+    node.crash(|machine, _| machine.cut(|| Fate::Lost));
+    node.start().unwrap();
+}
+
+#[test]
+fn a_store_that_hangs_stops_no_other_group_and_the_shared_log_stays_bounded() {
+    let mut node = Node::new(0);
+    let mut process = node.start().unwrap();
+    for _ in 0..100 {
+        node.turn(&mut process, false, |_, image, _| Some(append(image, vec![1])));
+        process.paths[1..].iter_mut().for_each(|path| path.finish(usize::MAX).unwrap());
+    }
+    assert!(process.syncs()[SHARED] <= 10 && node.allowed[1].len() <= 2, "{:?}", process.syncs());
+    node.crash(|machine, _| machine.cut(|| Fate::Lost));
+    node.start().unwrap();
+}
+
+#[test]
+fn no_append_passes_an_injected_fault() {
+    let mut node = Node::new(0);
+    let mut process = node.start().unwrap();
+    process.paths[0].store.disk().set_faults(DiskFaults { full: true, ..DiskFaults::default() });
+    node.append(&mut process, &[0, 1]);
+    assert_eq!(process.syncs(), [1, 0, 0, 1]);
+}
+
+#[test]
+fn a_store_starts_neither_without_its_shared_log_nor_from_an_older_copy() {
+    let mut node = Node::new(0);
+    node.start().unwrap();
+    let old = node.folders[0].get().machine.clone();
+    let mut process = node.start().unwrap();
+    node.append(&mut process, &[0, 1]);
+    drop(process);
+    assert!(matches!(store::<HardState>(&node.folders[0], 2).open(), Err(StoreError::Foreign(_))));
+
+    node.folders[0] = Simulated::new(old, 0);
+    assert!(matches!(node.start().err(), Some(StoreError::LostTail { .. })));
+    node.folders[SHARED] = Simulated::new(Machine::new(), 0);
+    assert!(matches!(node.start().err(), Some(StoreError::Unusable(what)) if what.contains("`shared` is missing")));
+}
