@@ -39,7 +39,7 @@ impl Shared {
 
     /// Starts one write for all groups. `needed` is the first entry that any of them needs.
     pub(super) fn end_turn(&mut self, now: Mono, needed: Option<LogIndex>) -> Result<(), &'static str> {
-        self.writer.write(now, &mut Vec::from_iter(self.router.end_turn(needed, self.is_tight)))
+        self.writer.write(now, &mut Vec::from_iter(self.router.end_turn(needed, self.written.through, self.is_tight)))
     }
 
     pub(super) async fn close(self) {

@@ -44,6 +44,8 @@ const TERM: Term = Term(1);
 pub(crate) struct Router {
     /// The last entry that was handed to the shared log.
     last: LogIndex,
+    /// The last durable one.
+    written: LogIndex,
     /// What the next entry will hold.
     records: Vec<Record>,
     /// The size of the current round, and the size at which it ends.
@@ -64,6 +66,8 @@ pub(crate) struct Lane {
     copies: Option<Write<HardState>>,
     /// The first entry of the shared log that a start would need.
     needs: Option<LogIndex>,
+    /// The write that takes those copies to the own store, until it is durable.
+    copying: Option<Ticket>,
     /// The unfinished entries of the shared log, each with the last ticket that it holds.
     shared: VecDeque<(LogIndex, Ticket)>,
     /// The last write to the own store, until it is durable.
@@ -74,10 +78,11 @@ pub(crate) struct Lane {
 impl Lane {
     /// Takes the last durable tickets of the own store and of the shared log. Returns the group's last durable ticket.
     pub(crate) fn on_written(&mut self, own: Option<Ticket>, shared: Option<Ticket>) -> Option<Ticket> {
-        if self.own.is_some() && own >= self.own {
-            (self.own, self.needs) = (None, None);
+        self.own.take_if(|last| own >= Some(*last));
+        if self.copying.take_if(|copying| own >= Some(*copying)).is_some() {
+            self.needs = None;
         }
-        let through = LogIndex(shared.map_or(0, |ticket| ticket.sequence));
+        let through = index_of(shared);
         while let Some((_, ticket)) = self.shared.pop_front_if(|(index, _)| *index <= through) {
             self.durable = self.durable.max(Some(ticket));
         }
@@ -104,7 +109,7 @@ impl Router {
     /// A shared log that ends at `last`. No group needs its entries.
     pub(crate) fn new(last: LogIndex, round_bytes: u64) -> Self {
         let ended = (last > LogIndex::ZERO).then_some(last);
-        Self { last, records: Vec::new(), bytes: 0, round_bytes, ended, streak: (0, 0) }
+        Self { last, written: last, records: Vec::new(), bytes: 0, round_bytes, ended, streak: (0, 0) }
     }
 
     /// Takes a group's new writes, and returns the writes for its own store. Call it for each group in each turn.
@@ -121,6 +126,7 @@ impl Router {
         let must_leave = lane.copies.is_some() && lane.needs <= self.ended;
         let is_full = self.ended.is_some() && self.bytes >= self.round_bytes;
         let Some(after) = mark.filter(|_| !is_alone && !must_leave && !is_full && lane.holds_small_appends()) else {
+            lane.copying = lane.copies.as_ref().map(|copies| copies.ticket).or(lane.copying);
             let own: Vec<_> = lane.copies.take().into_iter().chain(lane.held.drain(..)).collect();
             lane.own = own.last().map(|last| last.ticket).or(lane.own);
             return own;
@@ -137,11 +143,18 @@ impl Router {
         Vec::new()
     }
 
-    /// Ends a turn, and returns its write to the shared log. `needed` is the first entry that any group needs.
+    /// Ends a turn, and returns its write to the shared log. `needed` is the first entry that any group needs, and
+    /// `written` the last durable ticket of the shared log.
     ///
     /// A disk that `is_tight` ends the round at once, so that the shared log gives its space back.
-    pub(crate) fn end_turn(&mut self, needed: Option<LogIndex>, is_tight: bool) -> Option<Write<HardState>> {
-        let dropped = self.ended.take_if(|ended| needed.is_none_or(|needed| needed > *ended));
+    pub(crate) fn end_turn(
+        &mut self,
+        needed: Option<LogIndex>,
+        written: Option<Ticket>,
+        is_tight: bool,
+    ) -> Option<Write<HardState>> {
+        self.written = self.written.max(index_of(written));
+        let dropped = self.ended.take_if(|ended| *ended <= self.written && needed.is_none_or(|needed| needed > *ended));
         let write = (dropped.is_some() || !self.records.is_empty()).then(|| self.next_write(dropped));
         if self.ended.is_none() && self.bytes >= if is_tight { 1 } else { self.round_bytes } {
             (self.ended, self.bytes) = (Some(self.last), 0);
@@ -178,6 +191,11 @@ impl Router {
         let compact = snapshot.as_ref().map(|snapshot| snapshot.meta.base());
         Write { snapshot, compact, ..append(ticket, [Arc::new(entry)]) }
     }
+}
+
+/// A write to the shared log has one entry, whose index is the ticket's number.
+fn index_of(ticket: Option<Ticket>) -> LogIndex {
+    LogIndex(ticket.map_or(0, |ticket| ticket.sequence))
 }
 
 /// A store frees its log behind a snapshot. The state of the shared log is in the groups' stores.

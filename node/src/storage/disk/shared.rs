@@ -64,7 +64,8 @@ impl SharedLog {
             folder: first.folder.with_file_name(FOLDER),
             identity: Identity { protocol: "shared log".into(), ..first.identity.clone() },
             segment_bytes: first.segment_bytes.min(SEGMENT_BYTES),
-            max_format: first.max_format,
+            // It needs no later format, so `max_format` never refuses it.
+            max_format: 1,
         });
         let (mut log, mut groups) = Self::start(log, stores, super::draw_secret()?)?;
         log.store.start_keeper()?;

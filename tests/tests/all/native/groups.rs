@@ -187,9 +187,10 @@ fn a_restored_federation_has_each_agent_with_its_program_its_sessions_and_its_ef
 fn a_voter_with_a_flipped_bit_is_replaced_as_its_error_advises() {
     let mut cluster = Cluster::launch(federation::plan(&binary(), 3, "").with("NODE_SEGMENT_BYTES", 1 << 20));
     insist(&cluster, "agent run cache");
-    let (mut cache, data) = (Caller::new(&cluster, "cache", "s", 0), cluster.site.folder.join("cluster/n3/data/data"));
-    let find = |text: &str| {
-        fs::read_dir(&data).unwrap().find_map(|file| {
+    let (mut cache, data) = (Caller::new(&cluster, "cache", "s", 0), cluster.site.folder.join("cluster/n3/data"));
+    // A record is in the shared log, in its group's own store, or in both.
+    let find = |store: &str, text: &str| {
+        fs::read_dir(data.join(store)).unwrap().find_map(|file| {
             let path = file.ok()?.path();
             let bytes = fs::read(&path).ok()?;
             Some((bytes.windows(text.len()).position(|it| it == text.as_bytes())?, path, bytes))
@@ -198,12 +199,13 @@ fn a_voter_with_a_flipped_bit_is_replaced_as_its_error_advises() {
     // Only a later frame tells damage from a torn write.
     for text in ["a=damaged", "b=behind it"] {
         cache.call(json!({ "text": text }));
-        eventually("n3 has the record", || find(text));
+        eventually("n3 has the record", || find("shared", text).or_else(|| find("data", text)));
     }
     cluster.kill(&[3]);
-    let (at, path, mut bytes) = find("a=damaged").unwrap();
-    bytes[at] ^= 1;
-    fs::write(path, bytes).unwrap();
+    for (at, path, mut bytes) in ["shared", "data"].into_iter().filter_map(|store| find(store, "a=damaged")) {
+        bytes[at] ^= 1;
+        fs::write(path, bytes).unwrap();
+    }
     cluster.start(3);
     assert!(
         !cluster.await_exit(3).success() && cluster.log(3).contains("`federation demote n3`, `federation leave n3`")

@@ -57,7 +57,7 @@ impl Node {
     /// Starts all stores and checks what they find.
     fn start(&mut self) -> Result<Process, StoreError> {
         let stores = self.folders[..GROUPS].iter().map(|folder| store(folder, 2)).collect();
-        let (log, opened) = SharedLog::start(store(&self.folders[SHARED], 2), stores, self.rng.bits())?;
+        let (log, opened) = SharedLog::start(store(&self.folders[SHARED], 1), stores, self.rng.bits())?;
         for (allowed, (_, image)) in self.allowed.iter_mut().zip(&opened) {
             let found = content(image);
             assert!(allowed.iter().any(|(_, image)| *image == found), "a start finds all acknowledged writes");
@@ -90,7 +90,8 @@ impl Node {
             let mark = paths[group].store.disk().mark().filter(|_| !is_tight);
             paths[group].queue.extend(router.route(lane, &mut writes, mark));
         }
-        paths[SHARED].queue.extend(router.end_turn(lanes.iter().filter_map(Lane::needs).min(), is_tight));
+        let (needed, shared) = (lanes.iter().filter_map(Lane::needs).min(), &mut paths[SHARED]);
+        shared.queue.extend(router.end_turn(needed, shared.through, is_tight));
     }
 
     /// A turn in which these groups append, and then all writes finish.
@@ -223,6 +224,31 @@ fn a_store_that_hangs_stops_no_other_group_and_the_shared_log_stays_bounded() {
     assert!(process.syncs()[SHARED] <= 10 && node.allowed[1].len() <= 2, "{:?}", process.syncs());
     node.crash(|machine, _| machine.cut(|| Fate::Lost));
     node.start().unwrap();
+}
+
+#[test]
+fn a_shared_log_that_hangs_gets_a_bounded_queue_and_the_groups_go_on() {
+    let mut node = Node::new(0);
+    let mut process = node.start().unwrap();
+    for _ in 0..100 {
+        node.turn(&mut process, false, |_, image, _| Some(append(image, vec![1])));
+        process.paths[..GROUPS].iter_mut().for_each(|path| path.finish(usize::MAX).unwrap());
+    }
+    node.append(&mut process, &[]);
+    assert!(process.paths[SHARED].through.unwrap().sequence <= 10);
+    assert!(node.is_all_acknowledged());
+}
+
+#[test]
+fn a_group_whose_own_store_is_never_idle_holds_no_round() {
+    let mut node = Node::new(0);
+    let mut process = node.start().unwrap();
+    node.append(&mut process, &[0]);
+    for _ in 0..3 {
+        node.turn(&mut process, true, |group, image, _| (group == 0).then(|| append(image, vec![1])));
+        process.paths[0].finish(1).unwrap();
+    }
+    assert_eq!((process.lanes[0].needs(), process.paths[0].queue.len()), (None, 1));
 }
 
 #[test]
