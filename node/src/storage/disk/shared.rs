@@ -43,7 +43,7 @@ pub(crate) struct Record {
 /// An open store, and what it holds.
 pub type Opened = (DiskStore<HardState>, DiskImage<HardState>);
 
-/// The log that all groups of a node append to. [`Groups::new`](crate::groups::Groups::new) takes it.
+/// The log that all groups of a node append to. `Groups::new` takes it.
 pub struct SharedLog {
     pub(crate) store: DiskStore<HardState>,
     /// Its last entry at this start. No group needs that one, or an earlier one.
