@@ -275,6 +275,11 @@ async function advance() {
   else if (over || time >= barrier()) state.playing = false;
 }
 
+/** Finishes the start of the cluster. A step forward begins there, also if its key came earlier. */
+async function started() {
+  while (state.goal !== null && state.goal <= state.setup.start) await advance();
+}
+
 function drawPicture() {
   const { frame, layout, setup } = state;
   if (setup.shards) return [write($("ranges"), shards.head(state)), write($("lanes"), shards.lanes(state))];
@@ -380,12 +385,14 @@ const COMMANDS = {
   "lead-back": () => COMMANDS[isLesson() ? "back" : "previous-mark"](),
   start: () => goBack(),
   end: () => COMMANDS.finish(),
-  "next-mark"() {
+  async "next-mark"() {
+    await started();
     if (state.goal !== null) return;
     pass();
     Object.assign(state, { playing: false, leg: true, goal: state.frame.time + LEG_MS });
   },
-  "lead-on"() {
+  async "lead-on"() {
+    await started();
     if (isLesson()) return COMMANDS.forward();
     if (state.goal !== null || (state.leg && state.playing)) return COMMANDS["next-mark"]();
     pass();
@@ -400,6 +407,7 @@ const COMMANDS = {
     tell(null);
   },
   async "step-forward"() {
+    await started();
     pass();
     state.playing = false;
     await call("step", [Math.min(barrier(), state.frame.time + 1000)]);

@@ -91,15 +91,16 @@ test("laboratory, story and map have the same transport bar, and the same keys m
   assert.ok(width * height > (1440 * 900) / 2, `the stage has ${width} × ${height} pixels`);
 
   const clock = tab.locator(".clock b");
+  const rests = () => tab.locator('body:not(:has([data-pace=computing])) shell-transport[playing="false"]').waitFor();
   const moves = async (key) => {
     const before = await clock.textContent();
     await tab.keyboard.press(key);
     await clock.filter({ hasNotText: before }).waitFor();
-    await tab.locator('shell-transport[playing="false"]').waitFor();
+    await rests();
   };
   const bars = [];
   const check = async () => {
-    await tab.locator('shell-transport[playing="false"]').waitFor();
+    await rests();
     bars.push(await tab.locator(".time shell-transport button").evaluateAll((all) => all.map((it) => [it.title, it.getBoundingClientRect().toJSON()])));
     const speed = Number(await tab.getByTestId("speed").inputValue());
     await tab.keyboard.press("+");
@@ -120,6 +121,25 @@ test("laboratory, story and map have the same transport bar, and the same keys m
   assert.equal(bars[0].length, 5);
   assert.deepEqual(bars, [bars[0], bars[0], bars[0]]);
   assert.deepEqual(tab.messages, []);
+  await tab.close();
+});
+
+test("the map obeys a key that comes while its cluster starts", async () => {
+  const tab = await newTab(browser, WIDE);
+  await tab.goto(`${HOME}map.html`);
+  const clock = tab.locator("[data-pace=paused] .clock b");
+  const start = await clock.textContent();
+  await tab.keyboard.press("Shift+ArrowRight");
+  const first = await clock.filter({ hasNotText: start }).textContent();
+  await tab.keyboard.press("Shift+ArrowRight");
+  await clock.filter({ hasNotText: first }).waitFor();
+  // Home starts the cluster again, and the second key comes before any frame.
+  await tab.evaluate(() => {
+    for (const keys of [{ key: "Home" }, { key: "ArrowRight", shiftKey: true }]) {
+      document.body.dispatchEvent(new KeyboardEvent("keydown", { ...keys, bubbles: true }));
+    }
+  });
+  await clock.filter({ hasText: first }).waitFor();
   await tab.close();
 });
 
