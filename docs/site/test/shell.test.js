@@ -19,6 +19,9 @@ const PAGES = [
   ["Docs", "docs/", "article"],
 ];
 
+/** Matches only this time. As a string, 1.900 s would also match 11.900 s. */
+const whole = (time) => new RegExp(`^${time.replaceAll(".", "\\.")}$`);
+
 const link = (tab, name) => tab.getByRole("navigation", { name: "Quorumscope" }).getByRole("link", { name, exact: true });
 
 /** Runs in the page. It lists the header's links that a finger can reach without scrolling. */
@@ -95,7 +98,7 @@ test("laboratory, story and map have the same transport bar, and the same keys m
   const moves = async (key) => {
     const before = await clock.textContent();
     await tab.keyboard.press(key);
-    await clock.filter({ hasNotText: before }).waitFor();
+    await clock.filter({ hasNotText: whole(before) }).waitFor();
     await rests();
   };
   const bars = [];
@@ -130,16 +133,16 @@ test("the map obeys a key that comes while its cluster starts", async () => {
   const clock = tab.locator("[data-pace=paused] .clock b");
   const start = await clock.textContent();
   await tab.keyboard.press("Shift+ArrowRight");
-  const first = await clock.filter({ hasNotText: start }).textContent();
+  const first = await clock.filter({ hasNotText: whole(start) }).textContent();
   await tab.keyboard.press("Shift+ArrowRight");
-  await clock.filter({ hasNotText: first }).waitFor();
+  await clock.filter({ hasNotText: whole(first) }).waitFor();
   // Home starts the cluster again, and the second key comes before any frame.
   await tab.evaluate(() => {
     for (const keys of [{ key: "Home" }, { key: "ArrowRight", shiftKey: true }]) {
       document.body.dispatchEvent(new KeyboardEvent("keydown", { ...keys, bubbles: true }));
     }
   });
-  await clock.filter({ hasText: first }).waitFor();
+  await clock.filter({ hasText: whole(first) }).waitFor();
   await tab.close();
 });
 

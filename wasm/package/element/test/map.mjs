@@ -58,7 +58,7 @@ inTab("the keyboard alone pulls a plug, the map explains the recovery, and a lin
   while (!(await page.locator("#procedure").innerText()).includes("took over at")) {
     const before = await page.locator("#clock").innerText();
     await press("ArrowRight");
-    await page.locator("#clock").filter({ hasNotText: before }).waitFor();
+    await page.waitForFunction((before) => document.querySelector("#clock").innerText !== before, before);
   }
   assert.match(await page.locator('[data-pick="n4"]').innerText(), /off · down/);
 
