@@ -1,15 +1,20 @@
 //! Log entries.
 //!
 //! The envelope is the same for all protocols; the payload is bytes to them.
-//! Entries are shared by reference: a log, the messages that carry an entry and
-//! the write that stores it hold one allocation. Read `storage` next.
+//! Entries are shared in [runs](Run): a log, the messages that carry a batch and
+//! the write that stores it hold the same bytes. Read `storage` next.
 
-use std::sync::Arc;
+mod entries;
+mod run;
+#[cfg(test)]
+mod tests;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
+pub use self::entries::Entries;
+pub use self::run::Run;
 use crate::types::{ClientId, Digest, LogIndex, RequestNumber, Span, Term, Wall};
 
 /// What an entry is for.
@@ -65,11 +70,41 @@ pub struct Entry {
     pub payload: Bytes,
 }
 
+/// An [`Entry`] that a log or a message lends out. It has the same hash and the same encoding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
+#[expect(missing_docs, reason = "the fields are those of `Entry`")]
+pub struct EntryRef<'a> {
+    pub index: LogIndex,
+    pub term: Term,
+    pub kind: EntryKind,
+    pub log_time: Wall,
+    pub client: ClientId,
+    pub number: RequestNumber,
+    pub class: Class,
+    pub tags: &'a [u64],
+    #[serde(with = "crate::readable")]
+    pub payload: &'a [u8],
+}
+
+impl Entry {
+    /// Lends the entry out.
+    #[inline]
+    #[must_use]
+    pub fn borrowed(&self) -> EntryRef<'_> {
+        let Self { index, term, kind, log_time, client, number, class, ref tags, ref payload } = *self;
+        EntryRef { index, term, kind, log_time, client, number, class, tags, payload }
+    }
+}
+
+impl From<EntryRef<'_>> for Entry {
+    fn from(EntryRef { index, term, kind, log_time, client, number, class, tags, payload }: EntryRef<'_>) -> Self {
+        let (tags, payload) = (Tags::from_slice(tags), Bytes::copy_from_slice(payload));
+        Self { index, term, kind, log_time, client, number, class, tags, payload }
+    }
+}
+
 /// An idle leader appends a tick once log time is this far behind: ten minutes.
 pub const TICK_INTERVAL: Span = Span::from_secs(600);
-
-/// A run of consecutive entries, cheap to clone. One entry needs no allocation of its own.
-pub type Entries = SmallVec<[Arc<Entry>; 1]>;
 
 /// A command on its way into the log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

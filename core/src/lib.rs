@@ -72,6 +72,7 @@ pub mod few;
 pub mod log;
 pub mod machine;
 pub mod membership;
+pub mod paged;
 pub mod protocol;
 pub mod protocols;
 pub mod quorum;

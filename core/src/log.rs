@@ -1,24 +1,37 @@
 //! The in-memory log.
 //!
-//! Entries are shared by reference; append is O(1), truncation and compaction O(removed). The log starts after its
-//! *base*, the last entry that a snapshot replaced (Raft paper §7). It keeps only the index and term of the base.
-//! Without a snapshot the base is index 0, with term 0.
+//! The log is a sequence of [runs](Run). An append is O(runs), a search by index O(log runs), a truncation
+//! O(removed runs), and a compaction O(runs). The log starts after its *base*, the last entry that a snapshot replaced (Raft paper
+//! §7). It keeps only the index and term of the base. Without a snapshot the base is index 0, with term 0.
+//!
+//! Only the first and the last run may keep more than twice their own entries alive.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 
-use crate::entry::{Entries, Entry};
+use crate::entry::{Entries, Entry, EntryRef, Run};
 use crate::snapshot::Base;
 use crate::types::{LogIndex, Term};
 
 /// A log after its base.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct Log {
     base: Base,
-    entries: VecDeque<Arc<Entry>>,
+    /// The last entry, or the base.
+    last: Base,
+    runs: VecDeque<Run>,
     /// Bytes of payload in all entries.
     bytes: u64,
 }
+
+impl PartialEq for Log {
+    fn eq(&self, other: &Self) -> bool {
+        self.base == other.base && self.iter().eq(other.iter())
+    }
+}
+
+impl Eq for Log {}
 
 impl Log {
     /// A log that holds these entries, which start at index 1.
@@ -27,15 +40,14 @@ impl Log {
         Self::after(Base::NONE, entries)
     }
 
-    /// A log that holds these entries, which follow `base`.
+    /// A log that holds these entries, as far as they follow `base` without a gap.
     #[must_use]
     pub fn after(base: Base, entries: &[Arc<Entry>]) -> Self {
-        let bytes = entries.iter().map(|entry| entry.payload.len() as u64).sum();
-        Self { base, entries: entries.iter().cloned().collect(), bytes }
-    }
-
-    fn position(&self, index: LogIndex) -> Option<usize> {
-        usize::try_from(index.0.checked_sub(self.base.index.0)?).ok()?.checked_sub(1)
+        let mut log = Self { base, last: base, runs: VecDeque::with_capacity(entries.len()), bytes: 0 };
+        for entry in entries {
+            log.append(Arc::clone(entry));
+        }
+        log
     }
 
     /// The last entry that was compacted away.
@@ -51,120 +63,252 @@ impl Log {
     }
 
     /// The entry at `index`; `None` at the base and before it, and beyond the end.
+    #[inline]
     #[must_use]
-    pub fn get(&self, index: LogIndex) -> Option<&Arc<Entry>> {
-        self.entries.get(self.position(index)?)
+    pub fn get(&self, index: LogIndex) -> Option<EntryRef<'_>> {
+        let (run, position) = self.find(index)?;
+        Some(self.runs[run].entry(position))
     }
 
     /// The term at `index`: known at the base, `None` before it and beyond the end.
+    #[inline(always)]
     #[must_use]
     pub fn term_at(&self, index: LogIndex) -> Option<Term> {
-        if index == self.base.index { Some(self.base.term) } else { self.get(index).map(|entry| entry.term) }
+        if index == self.last.index { Some(self.last.term) } else { self.term_before_last(index) }
+    }
+
+    #[inline(never)]
+    fn term_before_last(&self, index: LogIndex) -> Option<Term> {
+        if index == self.base.index { Some(self.base.term) } else { Some(self.runs[self.find(index)?.0].term()) }
     }
 
     /// Index of the last entry, or of the base.
     #[must_use]
     pub fn last_index(&self) -> LogIndex {
-        LogIndex(self.base.index.0 + self.entries.len() as u64)
+        self.last.index
     }
 
     /// Term of the last entry, or of the base.
     #[must_use]
     pub fn last_term(&self) -> Term {
-        self.entries.back().map_or(self.base.term, |entry| entry.term)
+        self.last.term
     }
 
     /// The last entry.
+    #[inline]
     #[must_use]
-    pub fn last(&self) -> Option<&Arc<Entry>> {
-        self.entries.back()
+    pub fn last(&self) -> Option<EntryRef<'_>> {
+        self.runs.back().map(|run| run.entry(run.count() - 1))
     }
 
-    /// Adds an entry at the end. Returns false, and does nothing, where its index does not continue the log.
-    pub fn append(&mut self, entry: Arc<Entry>) -> bool {
-        let continues = entry.index == self.last_index().next();
-        if continues {
-            self.bytes += entry.payload.len() as u64;
-            self.entries.push_back(entry);
+    /// Adds an entry or a run at the end. Returns false, and does nothing, where its index does not continue the log.
+    #[inline(always)]
+    pub fn append(&mut self, run: impl Into<Run>) -> bool {
+        let run: Run = run.into();
+        if run.index() != self.last.index.next() {
+            return false;
         }
-        continues
+        self.last = Base { index: LogIndex(self.last.index.0 + run.count() as u64), term: run.term() };
+        self.bytes += run.all_bytes();
+        if let Some(last) = self.runs.back_mut() {
+            if last.join(&run) {
+                return true;
+            }
+            last.trim();
+        }
+        self.runs.push_back(run);
+        true
+    }
+
+    /// Adds entries at the end. Returns false at the first one that does not continue the log.
+    #[inline(always)]
+    pub fn extend(&mut self, entries: &Entries) -> bool {
+        for run in entries.runs() {
+            if !self.append(run.clone()) {
+                return false;
+            }
+        }
+        true
     }
 
     /// Removes all entries from `from` on.
     pub fn truncate(&mut self, from: LogIndex) {
-        let removed = self.entries.drain(self.position(from).unwrap_or(0).min(self.entries.len())..);
-        self.bytes -= removed.map(|entry| entry.payload.len() as u64).sum::<u64>();
+        let Some((run, position)) = self.find(from.max(self.base.index.next())) else { return };
+        self.bytes -= self.bytes_after(from.previous());
+        self.runs.truncate(run + usize::from(position > 0));
+        if let Some(cut) = self.runs.get_mut(run) {
+            cut.keep(0..position);
+        }
+        self.last = self.last().map_or(self.base, |last| Base { index: last.index, term: last.term });
     }
 
     /// Removes all entries up to `through`, which is then the base. What follows stays where the log holds that
     /// entry; otherwise all of the log is superseded (§7). Returns how many entries were removed.
     pub fn compact(&mut self, through: Base) -> u64 {
         let holds = self.term_at(through.index) == Some(through.term);
-        let count = if holds { self.position(through.index.next()).unwrap_or(0) } else { self.entries.len() };
-        let removed = self.entries.drain(..count.min(self.entries.len()));
-        self.bytes -= removed.map(|entry| entry.payload.len() as u64).sum::<u64>();
+        let removed = if holds { through.index } else { self.last.index }.0 - self.base.index.0;
+        if let Some((run, position)) = self.find(through.index.next()).filter(|_| holds) {
+            self.bytes = self.bytes_after(through.index);
+            self.runs.drain(..run);
+            let cut = &mut self.runs[0];
+            cut.keep(position..cut.count());
+        } else {
+            self.runs.clear();
+            (self.last, self.bytes) = (through, 0);
+        }
         self.base = through;
-        count as u64
+        removed
     }
 
     /// At most `limit` entries from `from` on, and the bytes of payload in them; none where `from` was compacted
     /// away. The first one goes with up to `first_bytes`, all of them together with up to `bytes`.
+    #[inline(always)]
     #[must_use]
     pub fn slice(&self, from: LogIndex, limit: u32, first_bytes: u64, bytes: u64) -> (Entries, u64) {
-        let none = (Entries::new(), 0);
-        let Some(start) = self.position(from).filter(|start| *start < self.entries.len()) else { return none };
-        if start + 1 == self.entries.len() && limit > 0 {
-            // What one proposal at a time sends.
-            let Some(entry) = self.entries.back() else { return none };
-            let bytes = entry.payload.len() as u64;
-            return if bytes > first_bytes { none } else { (Entries::from_buf([Arc::clone(entry)]), bytes) };
+        // A follower that keeps up lacks just the last run.
+        if let Some(run) = self.runs.back().filter(|run| run.index() == from && run.count() <= limit as usize) {
+            let all = run.all_bytes();
+            if all <= first_bytes.min(bytes) {
+                return (run.clone().into(), all);
+            }
         }
-        let end = start.saturating_add(limit as usize).min(self.entries.len());
-        let (mut count, mut sum) = (0, 0);
-        for entry in self.entries.range(start..end) {
-            let with = sum + entry.payload.len() as u64;
-            if with > if count == 0 { first_bytes } else { bytes } {
+        self.slice_of_any(from, limit, first_bytes, bytes)
+    }
+
+    #[inline(never)]
+    fn slice_of_any(&self, from: LogIndex, limit: u32, first_bytes: u64, bytes: u64) -> (Entries, u64) {
+        if self.get(from).is_none_or(|first| first.payload.len() as u64 > first_bytes) {
+            return (Entries::new(), 0);
+        }
+        let (mut entries, mut sum) = (Entries::new(), 0);
+        for (run, offered) in self.parts(from, LogIndex(from.previous().0.saturating_add(limit.into()))) {
+            let mut taken = offered.clone();
+            let least = usize::from(entries.is_empty());
+            while taken.len() > least && sum + run.bytes(taken.clone()) > bytes {
+                taken.end -= 1;
+            }
+            if !taken.is_empty() {
+                sum += run.bytes(taken.clone());
+                entries.push(part(run, taken.clone()));
+            }
+            if taken != offered {
                 break;
             }
-            (count, sum) = (count + 1, with);
         }
-        (self.entries.range(start..start + count).cloned().collect(), sum)
+        (entries, sum)
     }
 
     /// Bytes of payload after `index`.
     #[must_use]
     pub fn bytes_after(&self, index: LogIndex) -> u64 {
-        let start = self.position(index.next()).unwrap_or(0).min(self.entries.len());
-        self.entries.range(start..).map(|entry| entry.payload.len() as u64).sum()
+        self.parts(index.next(), self.last.index).map(|(run, positions)| run.bytes(positions)).sum()
     }
 
-    /// First index of the run of entries of one term that `index` belongs to, as far as the log reaches back.
+    /// First index of the entries of one term that `index` belongs to, as far as the log reaches back.
     /// Terms never fall along a log (§5.3).
     #[must_use]
     pub fn first_of_term_at(&self, index: LogIndex) -> LogIndex {
         let Some(term) = self.get(index).map(|entry| entry.term) else { return index };
-        LogIndex(self.base.index.0 + self.entries.partition_point(|entry| entry.term < term) as u64 + 1)
+        self.start_of(self.runs.partition_point(|run| run.term() < term))
     }
 
     /// Last index whose entry has this term, where there is one at or before `limit`.
     #[must_use]
     pub fn last_of_term(&self, term: Term, limit: LogIndex) -> Option<LogIndex> {
-        let after = self.base.index.0 + self.entries.partition_point(|entry| entry.term <= term) as u64;
-        let last = LogIndex(after).min(limit);
+        let last = self.start_of(self.runs.partition_point(|run| run.term() <= term)).previous().min(limit);
         (last > LogIndex::ZERO && self.term_at(last)? == term).then_some(last)
     }
 
+    /// Whether the log holds all entries from `from` to `through`, and those are at least one.
+    #[inline]
+    #[must_use]
+    pub fn holds(&self, from: LogIndex, through: LogIndex) -> bool {
+        self.base.index < from && from <= through && through <= self.last.index
+    }
+
     /// The entries from `from` to `through`, both included, as far as the log holds them.
-    pub fn between(&self, from: LogIndex, through: LogIndex) -> impl Iterator<Item = &Arc<Entry>> {
-        let start = self.position(from).unwrap_or(0).min(self.entries.len());
-        let end = self.position(through).map_or(0, |last| last + 1).min(self.entries.len());
-        self.entries.range(start..end.max(start))
+    #[inline]
+    pub fn between(&self, from: LogIndex, through: LogIndex) -> impl Iterator<Item = EntryRef<'_>> {
+        self.parts(from, through).flat_map(|(run, positions)| positions.map(|position| run.entry(position)))
+    }
+
+    /// Passes on the same entries as [`Self::between`], and is faster.
+    #[inline]
+    pub fn visit(&self, from: LogIndex, through: LogIndex, mut visit: impl FnMut(EntryRef<'_>)) {
+        self.parts(from, through).for_each(|(run, positions)| run.visit(positions, &mut visit));
+    }
+
+    /// The same entries as [`Self::between`], to keep. They share the log's runs.
+    #[must_use]
+    pub fn entries(&self, from: LogIndex, through: LogIndex) -> Entries {
+        let mut entries = Entries::new();
+        self.parts(from, through).for_each(|(run, positions)| entries.push(part(run, positions)));
+        entries
     }
 
     /// All entries, in order.
-    pub fn iter(&self) -> impl Iterator<Item = &Arc<Entry>> {
-        self.entries.iter()
+    pub fn iter(&self) -> impl Iterator<Item = EntryRef<'_>> {
+        self.between(self.base.index, self.last.index)
     }
+
+    /// All entries, each to keep for itself, as a [`DiskImage`](crate::storage::DiskImage) holds them.
+    #[must_use]
+    pub fn shared(&self) -> Vec<Arc<Entry>> {
+        self.entries(self.base.index, self.last.index).shared().collect()
+    }
+
+    /// The number of the run that holds `index`, and the entry's position in it.
+    #[inline(always)]
+    fn find(&self, index: LogIndex) -> Option<(usize, usize)> {
+        if !self.holds(index, index) {
+            return None;
+        }
+        // Most searches ask for one of the last two runs.
+        let position = |run: usize| Some((run, usize::try_from(index.0.checked_sub(self.runs[run].index().0)?).ok()?));
+        let last = self.runs.len() - 1;
+        position(last).or_else(|| position(last - 1)).or_else(|| position(self.search(index)))
+    }
+
+    /// The number of the run that holds `index`, which the log holds.
+    fn search(&self, index: LogIndex) -> usize {
+        // This is the run if all earlier entries stand alone. Otherwise it is an earlier one.
+        let guess = usize::try_from(index.0 - self.base.index.0 - 1).unwrap_or(usize::MAX);
+        match self.runs.get(guess) {
+            Some(run) if run.index() == index => guess,
+            Some(_) | None => self.runs.partition_point(|run| run.index() <= index) - 1,
+        }
+    }
+
+    /// The first index of the run with this number, or the index after the log.
+    fn start_of(&self, run: usize) -> LogIndex {
+        self.runs.get(run).map_or(self.last.index.next(), Run::index)
+    }
+
+    /// The runs that hold the entries from `from` to `through`, each with the positions of those entries.
+    #[inline]
+    fn parts(&self, from: LogIndex, through: LogIndex) -> impl Iterator<Item = (&Run, Range<usize>)> {
+        let from = from.max(self.base.index.next());
+        let (mut next, mut start) = self.find(from).unwrap_or((self.runs.len(), 0));
+        let mut left = usize::try_from(through.0.saturating_sub(from.0 - 1)).unwrap_or(usize::MAX);
+        std::iter::from_fn(move || {
+            let run = self.runs.get(next).filter(|_| left > 0)?;
+            let positions = start..start + left.min(run.count() - start);
+            (next, start, left) = (next + 1, 0, left - positions.len());
+            Some((run, positions))
+        })
+    }
+
+    /// Bytes of payload that the log keeps alive.
+    #[cfg(test)]
+    pub(crate) fn held_bytes(&self) -> usize {
+        self.runs.iter().map(Run::held_bytes).sum()
+    }
+}
+
+fn part(run: &Run, positions: Range<usize>) -> Run {
+    let mut part = run.clone();
+    part.keep(positions);
+    part
 }
 
 #[cfg(test)]

@@ -112,6 +112,12 @@ pub trait Protocol: Clone {
         let _ = time;
     }
 
+    /// The node's own log, if after each step it is what all writes so far make of the stored log. An executor in memory
+    /// then needs no second log.
+    fn written_log(&self) -> Option<&crate::log::Log> {
+        None
+    }
+
     /// The node's current status, for observers.
     fn status(&self) -> Status<Self::Detail>;
 
@@ -191,7 +197,7 @@ pub enum Input<M> {
 impl<M> Input<M> {
     /// Reports a snapshot whose bytes are not hashed yet.
     pub fn snapshot_taken(index: LogIndex, digest: Digest, data: Bytes) -> Self {
-        Self::SnapshotTaken(Box::new(Taken { index, digest, data, hash: None }))
+        Self::SnapshotTaken(Box::new(Taken { index, digest, data: data.into(), hash: None }))
     }
 
     /// Converts the message type. Returns `None` if `own` does.

@@ -4,15 +4,15 @@
 //! bytes.
 
 use bytes::Bytes;
-use serde::{Deserialize as _, Deserializer, Serialize as _, Serializer, de};
+use serde::{Deserialize as _, Deserializer, Serializer, de};
 
 /// Writes bytes: hexadecimal where people read, raw elsewhere.
 ///
 /// # Errors
 /// Those of the serializer.
-pub fn serialize<S: Serializer>(bytes: &Bytes, serializer: S) -> Result<S::Ok, S::Error> {
+pub fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
     if !serializer.is_human_readable() {
-        return bytes.serialize(serializer);
+        return serializer.serialize_bytes(bytes);
     }
     const DIGITS: [char; 16] = ['0', '1', '2', '3', '4', '5', '6', '7', '8', '9', 'a', 'b', 'c', 'd', 'e', 'f'];
     let text: String =

@@ -4,9 +4,11 @@
 //! needs no entry up to that index. [`Assembly`] reassembles the chunks within a memory limit. It tolerates loss,
 //! duplication and reordering. `raft/snapshot` decides when to make, send and install a snapshot.
 
-use bytes::Bytes;
+mod blob;
+
 use serde::{Deserialize, Serialize};
 
+pub use self::blob::{Blob, Sink, Source};
 use crate::crypto::Hash256;
 use crate::membership::Membership;
 use crate::types::{Digest, LogIndex, Term, Wall};
@@ -33,8 +35,7 @@ pub struct Taken {
     /// Digest of that state.
     pub digest: Digest,
     /// State and sessions, as the machine writes them.
-    #[serde(with = "crate::readable")]
-    pub data: Bytes,
+    pub data: Blob,
     /// The SHA-256 of `data`, which a checkpoint names. With `None`, a Byzantine protocol computes it within its step.
     pub hash: Option<Hash256>,
 }
@@ -71,9 +72,16 @@ pub struct Snapshot {
     /// The snapshot's metadata.
     pub meta: SnapshotMeta,
     /// The machine with its sessions, as the machine writes them.
-    #[serde(with = "crate::readable")]
-    pub data: Bytes,
+    pub data: Blob,
 }
+
+/// The bytes are not a state of this machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("this state machine cannot read the snapshot: another version made it")]
+pub struct NotAState;
+
+/// An [`Assembly`] reserves at most so many times the bytes that have arrived.
+const GROWTH: usize = 8;
 
 /// A snapshot that arrives in chunks.
 #[derive(Clone, Debug)]
@@ -116,7 +124,14 @@ impl Assembly {
             return;
         }
         let known = usize::try_from(self.offset() - offset).unwrap_or(usize::MAX);
-        self.data.extend_from_slice(chunk.get(known..).unwrap_or_default());
+        let new = chunk.get(known..).unwrap_or_default();
+        // Growing copies the bytes. The last step goes from an eighth to the whole, so it needs little memory.
+        let mut capacity = self.total as usize;
+        while capacity / GROWTH >= (self.data.len() + new.len()).max(1) {
+            capacity /= GROWTH;
+        }
+        self.data.reserve_exact(capacity - self.data.len());
+        self.data.extend_from_slice(new);
     }
 
     /// Whether all bytes are here.
@@ -170,7 +185,7 @@ mod tests {
             let complete = assembly.is_complete();
             match assembly.finish() {
                 Some(snapshot) => {
-                    assert_eq!((snapshot.data.as_ref(), complete), (data.as_slice(), true), "seed {seed}")
+                    assert_eq!((snapshot.data, complete), (data.into(), true), "seed {seed}")
                 }
                 None => partial += 1,
             }
@@ -193,13 +208,22 @@ mod tests {
         let mut assembly = assembly(6);
         assembly.add(0, &[1, 2, 3, 4]);
         assembly.add(2, &[3, 4, 5, 6]);
-        assert_eq!(assembly.finish().map(|snapshot| snapshot.data), Some(Bytes::from_static(&[1, 2, 3, 4, 5, 6])));
+        assert_eq!(assembly.finish().map(|snapshot| snapshot.data), Some(vec![1, 2, 3, 4, 5, 6].into()));
     }
 
     #[test]
     fn more_bytes_than_the_receiver_takes_are_refused_before_any_arrive() {
         assert!(Assembly::new(meta(1), 101, 100).is_none());
         assert!(Assembly::new(meta(1), 100, 100).is_some());
+    }
+
+    #[test]
+    fn memory_follows_the_bytes_that_have_arrived_and_ends_at_the_total() {
+        let mut assembly = assembly(100_000);
+        while !assembly.is_complete() {
+            assembly.add(assembly.offset(), &[1; 100]);
+            assert!(assembly.data.capacity() < (GROWTH * assembly.data.len()).min(100_001));
+        }
     }
 
     #[test]

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::entry::{Entries, Entry};
 use crate::membership::Membership;
-use crate::snapshot::{Base, Snapshot};
+use crate::snapshot::{Base, Blob, Snapshot};
 use crate::types::{Incarnation, LogIndex, NodeId, Ticket};
 
 /// A protocol's durable state apart from its log.
@@ -52,8 +52,7 @@ impl<H: Clone> Write<H> {
     where
         H: Into<A>,
     {
-        let told =
-            |snapshot: &Arc<Snapshot>| Arc::new(Snapshot { meta: snapshot.meta.clone(), data: bytes::Bytes::new() });
+        let told = |snapshot: &Arc<Snapshot>| Arc::new(Snapshot { meta: snapshot.meta.clone(), data: Blob::default() });
         Write {
             ticket: self.ticket,
             hard: self.hard.clone().map(Into::into),
@@ -161,21 +160,12 @@ impl<H: Hard> DiskImage<H> {
     /// # Errors
     /// A write that would leave a gap in the log is refused and changes nothing.
     pub fn apply(&mut self, write: &Write<H>) -> Result<(), Gap> {
-        self.take(&mut write.clone())
-    }
-
-    /// Applies one completed write and moves its entries out of it.
-    ///
-    /// # Errors
-    /// A write that would leave a gap in the log is refused and changes nothing.
-    pub fn take(&mut self, write: &mut Write<H>) -> Result<(), Gap> {
-        cut_log(&mut self.base, &mut self.log, write)?;
-        self.log.extend(write.append.drain(..));
-        if let Some(hard) = write.hard.take() {
-            self.hard.absorb(hard);
+        change_log(&mut self.base, &mut self.log, write)?;
+        if let Some(hard) = &write.hard {
+            self.hard.absorb(hard.clone());
         }
         if write.snapshot.is_some() {
-            self.snapshot = write.snapshot.take();
+            self.snapshot.clone_from(&write.snapshot);
         }
         Ok(())
     }
@@ -201,7 +191,7 @@ impl<H: Hard> DiskImage<H> {
 /// A write that would leave a gap is refused and changes nothing.
 pub fn change_log<H>(base: &mut Base, log: &mut Vec<Arc<Entry>>, write: &Write<H>) -> Result<(), Gap> {
     cut_log(base, log, write)?;
-    log.extend(write.append.iter().cloned());
+    log.extend(write.append.shared());
     Ok(())
 }
 

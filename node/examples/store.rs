@@ -94,7 +94,7 @@ impl Log {
         let snapshot = (self.store.disk().usage().log_bytes > compact_bytes).then(|| {
             let (membership, digest) = (Membership::of(vec![NodeId(1)]), Digest(0));
             let meta = SnapshotMeta { index: self.last, term, log_time, membership, digest, subscription: None };
-            Arc::new(Snapshot { meta, data: Bytes::from_static(&RECORD) })
+            Arc::new(Snapshot { meta, data: RECORD.to_vec().into() })
         });
         let entry = |_| {
             self.last = self.last.next();

@@ -234,7 +234,7 @@ fn node_shape(id: String, node: &NodeView, view: &View) -> NodeShape {
             .map(|entry| EntryShape {
                 index: entry.index.0,
                 term: entry.term.0,
-                text: face::entry(entry).label,
+                text: face::entry(entry.borrowed()).label,
                 committed: view.decided.get(&entry.index) == Some(&entry.term),
             })
             .collect(),

@@ -20,7 +20,7 @@ use core::ops::Bound::{Excluded, Unbounded};
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::executor::Machine;
 use quorumscope_core::machine::NotAState;
 use quorumscope_core::protocol::Applied;
@@ -410,12 +410,12 @@ impl DataGroup {
 }
 
 impl Machine for DataGroup {
-    fn apply(&mut self, entry: &Entry) -> Option<Applied> {
+    fn apply(&mut self, entry: EntryRef<'_>) -> Option<Applied> {
         (entry.kind == EntryKind::Command).then(|| {
             let from = sender(entry.client);
             let outcome = match self.refused.nodes.contains(&from) && self.rules.on(Rule::BanInData) {
                 true => Outcome::Fenced,
-                false => decode(&entry.payload).map_or(Outcome::Malformed, |command| self.execute(from, command)),
+                false => decode(entry.payload).map_or(Outcome::Malformed, |command| self.execute(from, command)),
             };
             Applied { index: entry.index, client: entry.client, number: entry.number, result: encode(&outcome) }
         })
@@ -431,7 +431,8 @@ impl Machine for DataGroup {
     }
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
-        let (state, rest) = postcard::take_from_bytes(&snapshot.data).map_err(|_| NotAState)?;
+        let bytes = snapshot.data.load()?;
+        let (state, rest) = postcard::take_from_bytes(&bytes).map_err(|_| NotAState)?;
         let requests: Vec<_> = if rest.is_empty() { Vec::new() } else { decode(rest).ok_or(NotAState)? };
         (self.histories, self.refused, self.mail) = state;
         self.histories.values_mut().zip(requests).for_each(|(history, requests)| history.requests = requests);

@@ -84,7 +84,7 @@ impl Journal {
                 Frame::Start(_) => saved,
                 Frame::Checkpoint(whole) => Some(whole),
                 Frame::Turn(writes) => saved.and_then(|mut saved| {
-                    writes.into_iter().try_for_each(|mut write| saved.image.take(&mut write)).ok().map(|()| saved)
+                    writes.iter().try_for_each(|write| saved.image.apply(write)).ok().map(|()| saved)
                 }),
                 Frame::Retired => None,
             };

@@ -3,8 +3,9 @@
 use bytes::Bytes;
 
 use crate::conviction::Conviction;
-use crate::entry::Entry;
+use crate::entry::EntryRef;
 use crate::machine::session::Sessions;
+use crate::machine::stream::Stream;
 use crate::machine::{NotAState, StateMachine};
 use crate::protocol::Applied;
 use crate::snapshot::Snapshot;
@@ -13,13 +14,28 @@ use crate::types::{Digest, Wall};
 /// Receives the committed log. [`Sessions`] implements this for every [`StateMachine`], and filters out repeated commands.
 pub trait Machine {
     /// Applies the next entry, of any kind. Returns the result if a client waits for one.
-    fn apply(&mut self, entry: &Entry) -> Option<Applied>;
+    fn apply(&mut self, entry: EntryRef<'_>) -> Option<Applied>;
 
     /// Answers a read from the current state.
     fn read(&self, query: &[u8]) -> Bytes;
 
     /// The digest and the bytes of the state. An edge node needs only its `ranges`.
     fn snapshot(&self, ranges: Option<&[u64]>) -> (Digest, Bytes);
+
+    /// The digest and the bytes of the whole state. A large machine writes them piece by piece.
+    fn stream(&self) -> (Digest, Stream<'_>) {
+        let (digest, bytes) = self.snapshot(None);
+        (digest, Box::new(move |out| out(&bytes)))
+    }
+
+    /// A copy that serves only to make a snapshot. With `None`, another thread rebuilds the state from the last snapshot
+    /// and the log. Return `None` unless the copy is quick: the node waits for it.
+    fn freeze(&self) -> Option<Self>
+    where
+        Self: Sized,
+    {
+        None
+    }
 
     /// Replaces the state.
     ///
@@ -39,7 +55,7 @@ pub trait Machine {
 }
 
 impl<S: StateMachine> Machine for Sessions<S> {
-    fn apply(&mut self, entry: &Entry) -> Option<Applied> {
+    fn apply(&mut self, entry: EntryRef<'_>) -> Option<Applied> {
         self.apply_entry(entry)
     }
 
@@ -53,8 +69,16 @@ impl<S: StateMachine> Machine for Sessions<S> {
         (state.snapshot_digest(), state.snapshot())
     }
 
+    fn stream(&self) -> (Digest, Stream<'_>) {
+        (self.snapshot_digest(), Box::new(|out| self.write_snapshot(out)))
+    }
+
+    fn freeze(&self) -> Option<Self> {
+        self.freeze()
+    }
+
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
-        self.restore(&snapshot.data)
+        self.restore(&snapshot.data.load()?)
     }
 
     fn next_expiry(&self) -> Option<Wall> {

@@ -9,6 +9,7 @@ mod cluster;
 mod durable;
 mod machine;
 mod recorded;
+mod store;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]
@@ -21,6 +22,7 @@ pub use durable::{Durable, Frozen, Hook, Outbox, Outgoing};
 pub use machine::Machine;
 pub use recorded::{Clock, Recorded, Recorder, Report};
 
+use self::store::Store;
 use crate::protocol::{Effect, EffectOf, Effects, EffectsOf, Input, OperatorAnswer, Outcome, Protocol};
 use crate::storage::DiskImage;
 use crate::types::{ClientId, LogIndex, Mono, NodeId, Now, RequestNumber, Wall};
@@ -50,7 +52,7 @@ pub struct Broken(pub &'static str);
 #[derive(Clone, Debug)]
 pub struct Executor<P: Protocol, M> {
     pub(crate) protocol: P,
-    pub(crate) image: DiskImage<P::Hard>,
+    pub(crate) store: Store<P::Hard>,
     pub(crate) machine: M,
     pub(crate) applied: LogIndex,
     pub(crate) broken: Option<&'static str>,
@@ -68,9 +70,10 @@ impl<P: Protocol, M: Machine> Executor<P, M> {
     /// Starts a node as [`Protocol::recover`] does, and restores `machine` from the store's snapshot. If the machine
     /// rejects that snapshot, every step fails.
     pub fn recover(config: &P::Config, id: NodeId, image: DiskImage<P::Hard>, machine: M, seed: u64, now: Now) -> Self {
+        let protocol = P::recover(config, id, &image, seed, now);
         let mut executor = Self {
-            protocol: P::recover(config, id, &image, seed, now),
-            image,
+            store: Store::of(&image, protocol.written_log().is_none()),
+            protocol,
             machine,
             applied: LogIndex::ZERO,
             broken: None,
@@ -79,7 +82,7 @@ impl<P: Protocol, M: Machine> Executor<P, M> {
             expiry: None,
             convictions: 0,
         };
-        if executor.image.snapshot.is_some() {
+        if executor.store.snapshot.is_some() {
             executor.broken = executor.restore().err();
         }
         executor
@@ -88,7 +91,10 @@ impl<P: Protocol, M: Machine> Executor<P, M> {
     /// Replaces the default buffer, [`Effects::immediate`]. With any other, the executor reports each write and each
     /// application in a step of its own.
     #[must_use]
-    pub fn with_effects(self, effects: EffectsOf<P>) -> Self {
+    pub fn with_effects(mut self, effects: EffectsOf<P>) -> Self {
+        if !effects.is_immediate() {
+            self.store.log = self.store.log(&self.protocol).cloned();
+        }
         Self { effects: Some(Box::new(effects)), ..self }
     }
 
@@ -97,9 +103,9 @@ impl<P: Protocol, M: Machine> Executor<P, M> {
         &self.protocol
     }
 
-    /// Its store. To restart the node, raise the incarnation of a copy and pass that to [`Self::recover`].
-    pub fn image(&self) -> &DiskImage<P::Hard> {
-        &self.image
+    /// A copy of its store. To restart the node, raise the incarnation and pass the copy to [`Self::recover`].
+    pub fn image(&self) -> DiskImage<P::Hard> {
+        self.store.image(&self.protocol)
     }
 
     /// Its state machine.
@@ -148,7 +154,7 @@ impl<P: Protocol, M: Machine> Executor<P, M> {
         match effect {
             Effect::Send { to, message, .. } => emit(Output::Send(to, message)),
             Effect::Write(mut write) => {
-                self.image.take(&mut write).map_err(|_| "a write continues the log without a gap")?;
+                self.store.take(&mut write)?;
                 if report_all {
                     self.reports.push_back(Input::Written(write.ticket));
                 }
@@ -185,11 +191,12 @@ impl<P: Protocol, M: Machine> Executor<P, M> {
 
     #[inline]
     fn apply(&mut self, from: LogIndex, through: LogIndex, report_all: bool) -> Result<(), &'static str> {
-        let entries = self.image.entries(from, through);
-        if from != self.applied.next() || entries.is_empty() {
+        let log = self.store.log(&self.protocol).filter(|log| from == self.applied.next() && log.holds(from, through));
+        let Some(log) = log else {
             return Err("entries are applied in order, and only from the store");
-        }
-        let results: Vec<_> = entries.iter().filter_map(|entry| self.machine.apply(entry)).collect();
+        };
+        let mut results = Vec::new();
+        log.visit(from, through, |entry| results.extend(self.machine.apply(entry)));
         self.applied = through;
         if report_all || !results.is_empty() {
             self.reports.push_back(Input::Applied { through, results });
@@ -198,7 +205,7 @@ impl<P: Protocol, M: Machine> Executor<P, M> {
     }
 
     fn restore(&mut self) -> Result<(), &'static str> {
-        let snapshot = self.image.snapshot.as_ref().ok_or("the store holds the snapshot to restore")?;
+        let snapshot = self.store.snapshot.as_ref().ok_or("the store holds the snapshot to restore")?;
         self.machine.restore(snapshot).map_err(|_| "the state machine can read the stored snapshot")?;
         self.applied = snapshot.meta.index;
         Ok(())

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{Durable, Hook, Machine};
-use crate::entry::Entry;
+use crate::entry::{Entry, EntryRef};
 use crate::machine::NotAState;
 use crate::protocol::{Applied, Effect, EffectOf, Protocol, ReadHow};
 use crate::snapshot::Snapshot;
@@ -83,8 +83,8 @@ impl<P: Protocol, M: Machine + Clone> TestNode<P, M> {
 
     /// Makes the oldest write durable. The test passes the ticket to the node, unless the node crashes.
     pub(crate) fn sync(&mut self) -> Option<Ticket> {
-        let mut write = (!self.outbox.writes.is_empty()).then(|| self.outbox.writes.remove(0))?;
-        self.hook.disk.take(&mut write).expect("a write continues the log");
+        let write = (!self.outbox.writes.is_empty()).then(|| self.outbox.writes.remove(0))?;
+        self.hook.disk.apply(&write).expect("a write continues the log");
         Some(write.ticket)
     }
 }
@@ -105,7 +105,7 @@ impl Journal {
 }
 
 impl Machine for Journal {
-    fn apply(&mut self, &Entry { index, term, client, number, .. }: &Entry) -> Option<Applied> {
+    fn apply(&mut self, EntryRef { index, term, client, number, .. }: EntryRef<'_>) -> Option<Applied> {
         self.last = index;
         self.applied.push((index, term));
         (client != ClientId(0)).then(|| Applied { index, client, number, result: Bytes::new() })

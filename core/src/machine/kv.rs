@@ -7,7 +7,6 @@
 //!
 //! `update` adds conditions, `revisions` numbers the changes, `page` lists keys, and `watch` reads the `history`.
 
-use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 
 use bytes::Bytes;
@@ -15,7 +14,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::entry::Tags;
 use crate::machine::expiry::{Due, Expiry};
+use crate::machine::stream::{Sink, collect, length_of, put};
 use crate::machine::{NotAState, Refusal, StateMachine, encode, range_of};
+use crate::paged::PagedMap;
 use crate::types::{Digest, LogIndex, Span, Wall};
 
 mod history;
@@ -102,7 +103,7 @@ struct Stored {
 /// The store.
 #[derive(Clone, Debug, Default)]
 pub struct KeyValue {
-    entries: BTreeMap<String, Stored>,
+    entries: PagedMap<String, Stored>,
     expiry: Expiry,
     /// The revision of index 0.
     origin: u64,
@@ -247,7 +248,7 @@ impl KeyValue {
         Some(stored.value)
     }
 
-    fn of(entries: BTreeMap<String, Stored>) -> Self {
+    fn of(entries: PagedMap<String, Stored>) -> Self {
         let expiry = Expiry::of(entries.iter().map(|(key, stored)| (key, stored.expires)));
         Self { entries, expiry, ..Self::default() }
     }
@@ -314,16 +315,22 @@ impl StateMachine for KeyValue {
     }
 
     fn snapshot(&self) -> Bytes {
-        self.write_trailer(postcard::to_allocvec(&self.entries).expect("strings always encode")).into()
+        collect(&|out| self.write(out)).into()
     }
 
-    /// Read as a list: keys that are known to rise become a tree without a search for each one's place.
+    fn write_snapshot(&self, out: Sink<'_>) {
+        put(out, &length_of(&|out| self.write(out)));
+        self.write(out);
+    }
+
+    fn freeze(&self) -> Option<Self> {
+        let history = self.history.as_ref().map(|history| history.save(SAVED_HISTORY_BYTES).into());
+        Some(Self { entries: self.entries.clone(), expiry: Expiry::default(), history, ..*self })
+    }
+
     fn restore(&mut self, bytes: &[u8]) -> Result<(), NotAState> {
-        let (entries, trailer): (Vec<(String, Stored)>, _) = postcard::take_from_bytes(bytes).map_err(|_| NotAState)?;
-        if !entries.is_sorted_by(|(a, _), (b, _)| a < b) {
-            return Err(NotAState);
-        }
-        let mut store = Self::of(BTreeMap::from_iter(entries));
+        let (entries, trailer) = postcard::take_from_bytes(bytes).map_err(|_| NotAState)?;
+        let mut store = Self::of(entries);
         store.read_trailer(trailer)?;
         *self = store;
         Ok(())
@@ -362,8 +369,8 @@ impl StateMachine for KeyValue {
     /// A part's history begins empty.
     fn project(&self, ranges: &[u64]) -> Self {
         let wanted = self.entries.iter().filter(|(key, _)| ranges.contains(&range_of(key)) || *key == FORMAT_KEY);
-        let mut entries = BTreeMap::new();
-        wanted.for_each(|(key, stored)| drop(entries.insert(key.clone(), stored.clone())));
+        let mut entries = PagedMap::default();
+        wanted.for_each(|(key, stored)| _ = entries.push(key.clone(), stored.clone()));
         let history = self.history.as_ref().map(|history| History::after(history.last()));
         Self { origin: self.origin, history, ..Self::of(entries) }
     }

@@ -23,12 +23,15 @@ pub(crate) mod rules;
 pub mod session;
 #[cfg(test)]
 mod session_tests;
+pub mod stream;
 mod table;
 #[cfg(test)]
 mod tests;
 pub mod workflow;
 
 pub use refusal::Refusal;
+
+pub use crate::snapshot::NotAState;
 
 /// A deterministic state machine.
 pub trait StateMachine: Clone + Default {
@@ -46,6 +49,16 @@ pub trait StateMachine: Clone + Default {
     /// # Errors
     /// The bytes are not a state of this machine. The state stays unchanged.
     fn restore(&mut self, bytes: &[u8]) -> Result<(), NotAState>;
+
+    /// Writes the length of [`StateMachine::snapshot`], and then its bytes. A large machine does so piece by piece.
+    fn write_snapshot(&self, out: stream::Sink<'_>) {
+        stream::put(out, &self.snapshot());
+    }
+
+    /// A copy that has this state's digest and snapshot, and serves nothing else. `None` if it would take long.
+    fn freeze(&self) -> Option<Self> {
+        None
+    }
 
     /// The cluster has convicted one of its nodes of a lie. A machine that knows nodes records it; to the others it is
     /// nothing.
@@ -77,11 +90,6 @@ pub trait StateMachine: Clone + Default {
     #[must_use]
     fn project(&self, ranges: &[u64]) -> Self;
 }
-
-/// The bytes are not a state of this machine.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this state machine cannot read the snapshot: another version made it")]
-pub struct NotAState;
 
 /// The range that a name belongs to: all names with the same text before their first `/` share one.
 #[must_use]

@@ -23,7 +23,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::conviction::Conviction;
-use crate::entry::{Entry, EntryKind, LeftOut};
+use crate::entry::{EntryKind, EntryRef, LeftOut};
+use crate::machine::stream::{Sink, collect, put};
 use crate::machine::{NotAState, StateMachine};
 use crate::protocol::Applied;
 use crate::replica::epoch::change;
@@ -193,13 +194,31 @@ impl<S: StateMachine> Sessions<S> {
     /// replica that starts from a snapshot would apply again what was applied before it (thesis §6.3).
     #[must_use]
     pub fn snapshot(&self) -> Bytes {
-        let machine = self.machine.snapshot();
+        collect(&|out| self.write_snapshot(out)).into()
+    }
+
+    /// Writes the bytes of [`Sessions::snapshot`] piece by piece.
+    pub fn write_snapshot(&self, out: Sink<'_>) {
         let none = BTreeMap::new();
         let sessions = if self.snapshots_without_sessions { &none } else { &self.sessions };
-        let whole = postcard::to_extend(&(sessions, &machine), Vec::with_capacity(machine.len() + 64))
-            .expect("bytes always encode");
         let owners = if self.snapshots_without_sessions { BTreeMap::new() } else { self.owners.clone() };
-        Rest { ranges: self.subscription.clone(), convicted: self.convicted.clone(), owners }.write(whole).into()
+        let rest = Rest { ranges: self.subscription.clone(), convicted: self.convicted.clone(), owners };
+        put(out, sessions);
+        self.machine.write_snapshot(out);
+        out(&rest.write(Vec::new()));
+    }
+
+    /// A copy for a snapshot, as [`StateMachine::freeze`] makes it.
+    #[must_use]
+    pub fn freeze(&self) -> Option<Self> {
+        Some(Self {
+            machine: self.machine.freeze()?,
+            sessions: self.sessions.clone(),
+            owners: self.owners.clone(),
+            convicted: self.convicted.clone(),
+            subscription: self.subscription.clone(),
+            ..*self
+        })
     }
 
     /// The digest that a machine has after it is restored from [`Sessions::snapshot`].
@@ -312,16 +331,16 @@ impl<S: StateMachine> Sessions<S> {
 
     /// Applies one committed entry of any kind. Returns the result of a command, for
     /// [`Input::Applied`](crate::protocol::Input::Applied); other entries have none.
-    pub fn apply_entry(&mut self, entry: &Entry) -> Option<Applied> {
-        let Entry { index, log_time, client, number, .. } = *entry;
+    pub fn apply_entry(&mut self, entry: EntryRef<'_>) -> Option<Applied> {
+        let EntryRef { index, log_time, client, number, .. } = entry;
         self.machine.reach(index);
         match entry.kind {
             EntryKind::Command => {
-                let result = self.apply(index, log_time, client, number, &entry.payload).encode();
+                let result = self.apply(index, log_time, client, number, entry.payload).encode();
                 Some(Applied { index, client, number, result })
             }
             EntryKind::Elided => {
-                self.skip(index, log_time, client, number, &entry.payload);
+                self.skip(index, log_time, client, number, entry.payload);
                 None
             }
             EntryKind::Configuration | EntryKind::NoOp | EntryKind::Tick => {

@@ -50,7 +50,7 @@ impl Checkpoint {
     /// The checkpoint of this snapshot.
     #[must_use]
     pub fn of(sequence: Sequence, snapshot: &Snapshot) -> Self {
-        Self::with_hash(sequence, snapshot, Hash256::of(&snapshot.data))
+        Self::with_hash(sequence, snapshot, snapshot.data.sha256())
     }
 
     /// Like `of`, with a precomputed hash of the snapshot's bytes.

@@ -60,12 +60,7 @@ impl<H: Default> Persist<H> {
 
     /// Adds entries to this step's write.
     pub(crate) fn append(&mut self, entries: Entries) {
-        let append = &mut self.open().append;
-        if append.is_empty() {
-            *append = entries;
-        } else {
-            append.extend(entries);
-        }
+        self.open().append.append(entries);
     }
 
     /// Adds a snapshot to this step's write. The log continues after `base`.

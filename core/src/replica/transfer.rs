@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::StableCheckpoint;
 use crate::crypto::Hash256;
 use crate::membership::Membership;
-use crate::snapshot::{Assembly, Snapshot};
+use crate::snapshot::{Assembly, Blob, Snapshot};
 use crate::types::NodeId;
 
 use super::Checkpoint;
@@ -42,10 +42,11 @@ pub struct Chunk {
 impl FetchChunk {
     /// Answers from the snapshot with this hash and these bytes. `None` if the request is for another snapshot.
     #[must_use]
-    pub fn answer(&self, snapshot: Hash256, data: &Bytes, chunk_bytes: u32) -> Option<Chunk> {
-        let start = usize::try_from(self.offset).ok().filter(|start| *start <= data.len())?;
-        let end = start.saturating_add(chunk_bytes as usize).min(data.len());
-        (self.snapshot == snapshot).then(|| Chunk { snapshot, offset: self.offset, data: data.slice(start..end) })
+    pub fn answer(&self, snapshot: Hash256, data: &Blob, chunk_bytes: u32) -> Option<Chunk> {
+        if self.snapshot != snapshot || self.offset > data.len() as u64 {
+            return None;
+        }
+        Some(Chunk { snapshot, offset: self.offset, data: data.part(self.offset, chunk_bytes)? })
     }
 }
 
@@ -152,7 +153,7 @@ impl Transfer {
         let by = self.is_pure.then_some(self.source);
         let whole = self.start_anew();
         match whole.and_then(Assembly::finish) {
-            Some(snapshot) if self.is_credulous || Hash256::of(&snapshot.data) == self.proof.checkpoint.snapshot => {
+            Some(snapshot) if self.is_credulous || snapshot.data.sha256() == self.proof.checkpoint.snapshot => {
                 Arrival::Complete(snapshot)
             }
             Some(_) | None => {
@@ -184,14 +185,14 @@ mod tests {
         let members = Membership::of(vec![NodeId(1)]);
         let (index, term, log_time, digest) = (LogIndex(4), Term(1), Wall(5), Digest(7));
         let meta = SnapshotMeta { index, term, log_time, membership: members.clone(), digest, subscription: None };
-        let checkpoint = Checkpoint::of(Sequence(2), &Snapshot { meta, data: Bytes::from_static(STATE) });
+        let checkpoint = Checkpoint::of(Sequence(2), &Snapshot { meta, data: STATE.to_vec().into() });
         let proof = StableCheckpoint { checkpoint, certificate: Certificate::default() };
         Transfer::new(proof, members, NodeId(2), 100).expect("short enough")
     }
 
     fn chunk(transfer: &Transfer, bytes: &'static [u8]) -> Chunk {
         let FetchChunk { snapshot, .. } = transfer.request();
-        transfer.request().answer(snapshot, &Bytes::from_static(bytes), 6).expect("the one asked for")
+        transfer.request().answer(snapshot, &bytes.to_vec().into(), 6).expect("the one asked for")
     }
 
     #[test]
@@ -206,7 +207,7 @@ mod tests {
         assert!(matches!(transfer.take(NodeId(3), &second), Arrival::More(FetchChunk { offset: 12, .. })));
         let third = chunk(&transfer, STATE);
         let Arrival::Complete(snapshot) = transfer.take(NodeId(3), &third) else { panic!("complete") };
-        assert_eq!((snapshot.data, snapshot.meta.index), (Bytes::from_static(STATE), LogIndex(4)));
+        assert_eq!((snapshot.data, snapshot.meta.index), (STATE.to_vec().into(), LogIndex(4)));
     }
 
     #[test]

@@ -119,12 +119,12 @@ impl<H: Hard> Disk<H> {
     fn make_durable(&mut self, count: usize) -> Option<Result<Completed, Gap>> {
         let mut last: Option<Completed> = None;
         let image = Arc::make_mut(&mut self.image);
-        for Pending { mut write, began } in self.pending.drain(..count) {
+        for Pending { write, began } in self.pending.drain(..count) {
             let has_hard = write.hard.is_some();
             self.synced.extend(write.hard.clone());
             let compacted = write.compact.map(|compact| compact.index.next());
             let from = lowest_changed(&write).into_iter().chain(compacted).min();
-            if let Err(gap) = image.take(&mut write) {
+            if let Err(gap) = image.apply(&write) {
                 return Some(Err(gap));
             }
             self.has_hard |= has_hard;

@@ -47,7 +47,7 @@ fn records() -> Vec<Record> {
         hard: Some(AnyHard::Raft(raft::HardState { current_term: Term(3), voted_for: Some(NodeId(1)) })),
         truncate: Some(LogIndex(9)),
         append: (9..12).map(entry).collect(),
-        snapshot: Some(Arc::new(Snapshot { meta: meta(), data: Bytes::from_static(b"state") })),
+        snapshot: Some(Arc::new(Snapshot { meta: meta(), data: b"state".to_vec().into() })),
         compact: Some(meta().base()),
     };
     let state = NodeState {

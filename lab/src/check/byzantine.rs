@@ -133,7 +133,7 @@ impl Checks for ByzantineChecks {
     fn commit_changed(&mut self, at: Time, node: NodeId, commit: LogIndex, log: &Log) {
         // The node is about to write the entries that it considers committed, and never retracts them.
         let ahead = LogIndex(self.decided.len() as u64).next();
-        for entry in log.between(ahead.max(log.base().index.next()), commit).cloned().collect::<Vec<_>>() {
+        for entry in log.entries(ahead.max(log.base().index.next()), commit).shared() {
             if let Some(finding) = self.take(node, &entry) {
                 self.report(at, node, finding);
             }

@@ -15,11 +15,12 @@ use std::ops::Range;
 use litemap::LiteMap;
 use std::sync::Arc;
 
-use quorumscope_core::entry::{Entries, Entry};
+use quorumscope_core::entry::Entry;
 use quorumscope_core::log::Log;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::quorum::{Majority, QuorumSystem as _};
 use quorumscope_core::snapshot::Base;
+use smallvec::SmallVec;
 
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
@@ -145,8 +146,8 @@ impl Oracle {
         };
         let last = self.attested.iter().rev().find(|(key, by)| enough(key, by)).map(|((index, _), _)| *index);
         self.quorums.insert(term, quorum);
-        let entry = last.and_then(|index| log.get(index)).cloned();
-        entry.and_then(|entry| self.decide(&entry, log.base(), |index| log.get(index))).into_iter().collect()
+        let held = |index| log.entries(index, index).shared().next();
+        last.and_then(held).and_then(|entry| self.decide(&entry, log.base(), held)).into_iter().collect()
     }
 
     /// A node's disk holds `image` now; from index `from` on it may differ from before.
@@ -164,7 +165,7 @@ impl Oracle {
         held.extend(covered(&self.decided, held.len()..base));
         let start = position(from).min(held.len()).max(base);
         held.truncate(start);
-        let mut counted = Entries::new();
+        let mut counted = SmallVec::<[_; 1]>::new();
         for entry in image.log.iter().skip(start - base) {
             held.push(entry.term);
             let waiting = member.taken.len();
@@ -218,15 +219,15 @@ impl Oracle {
         if !self.quorums.get(&entry.term).unwrap_or(&self.first).is_quorum(|voter| by.contains(&voter)) {
             return None;
         }
-        self.decide(entry, image.base, |index| image.get(index))
+        self.decide(entry, image.base, |index| image.get(index).cloned())
     }
 
     /// Decides the entry and all before it in the log of the node that completed the quorum.
-    fn decide<'a>(
+    fn decide(
         &mut self,
         entry: &Arc<Entry>,
         base: Base,
-        held: impl Fn(LogIndex) -> Option<&'a Arc<Entry>>,
+        held: impl Fn(LogIndex) -> Option<Arc<Entry>>,
     ) -> Option<Finding> {
         let (count, start) = (self.decided.len(), position(base.index.next()));
         if count < start {
@@ -250,7 +251,7 @@ impl Oracle {
         for held in (next.0..=entry.index.0).map_while(|index| held(LogIndex(index))) {
             self.attested.remove(&(held.index, held.term));
             self.fresh.push((held.index, held.term));
-            decided.push(Decided { entry: Arc::clone(held), in_term: entry.term });
+            decided.push(Decided { entry: held, in_term: entry.term });
         }
         None
     }

@@ -87,7 +87,7 @@ fn compacted(terms: &[u64], base: (u64, u64)) -> DiskImage<HardState> {
     let mut image = image(2, terms);
     image.log.drain(..usize::try_from(base.0).expect("small").min(image.log.len()));
     image.base = meta.base();
-    image.snapshot = Some(Arc::new(Snapshot { meta, data: bytes::Bytes::new() }));
+    image.snapshot = Some(Arc::new(Snapshot { meta, data: Default::default() }));
     image
 }
 

@@ -11,7 +11,7 @@
 
 use std::collections::VecDeque;
 
-use quorumscope_core::entry::{Class, Entry, EntryKind, Proposal, Tags};
+use quorumscope_core::entry::{Class, EntryKind, EntryRef, Proposal, Tags};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{Effect, Effects, Input, Protocol};
 use quorumscope_core::protocols::raft::{Config, HardState, Message, Raft, Switches};
@@ -30,7 +30,7 @@ pub(super) struct Brief {
 }
 
 impl Brief {
-    pub(super) fn of(entry: &Entry) -> Self {
+    pub(super) fn of(entry: EntryRef<'_>) -> Self {
         let command = match entry.kind {
             EntryKind::Command | EntryKind::Elided => small(entry.number.0),
             EntryKind::NoOp | EntryKind::Configuration | EntryKind::Tick => 0,
@@ -140,7 +140,7 @@ impl Local {
 
     /// The entries of its log, in memory.
     pub(super) fn log(&self) -> Vec<Brief> {
-        self.raft.log().iter().map(|entry| Brief::of(entry)).collect()
+        self.raft.log().iter().map(Brief::of).collect()
     }
 
     /// The node's state after the input `what`, and the outcome. A disk in lockstep finishes every write first; with a
@@ -239,7 +239,7 @@ impl Local {
                 }
                 Effect::Apply { from, through } => {
                     let entries = self.image.entries(from, through);
-                    outcome.applied.extend(entries.iter().map(|entry| (entry.index, Brief::of(entry))));
+                    outcome.applied.extend(entries.iter().map(|entry| (entry.index, Brief::of(entry.borrowed()))));
                     self.apply_asked = through;
                     applied = Some(through);
                 }
@@ -300,13 +300,13 @@ impl Local {
             entries.for_each(|entry| hash.word(1 << 32 | u64::from(entry.term) << 8 | u64::from(entry.command)));
             hash.word(0);
         };
-        entries(&mut hash, &mut self.raft.log().iter().map(|entry| Brief::of(entry)));
-        entries(&mut hash, &mut self.image.log.iter().map(|entry| Brief::of(entry)));
+        entries(&mut hash, &mut self.raft.log().iter().map(Brief::of));
+        entries(&mut hash, &mut self.image.log.iter().map(|entry| Brief::of(entry.borrowed())));
         for Pending { write, node_term, last_index, last_term } in &self.writes {
             let hard = write.hard.as_ref().map_or(0, |hard| 1 + (hard.current_term.0 << 8 | name_of(hard.voted_for)));
             let truncate = write.truncate.map_or(0, |from| from.0);
             [1, hard, truncate, node_term.0, last_index.0, last_term.0].into_iter().for_each(|word| hash.word(word));
-            entries(&mut hash, &mut write.append.iter().map(|entry| Brief::of(entry)));
+            entries(&mut hash, &mut write.append.iter().map(Brief::of));
         }
         hash.word(0);
         // Links are independent of each other, so only the order of messages to one node counts.

@@ -5,7 +5,7 @@
 
 use std::fmt::Write as _;
 
-use quorumscope_core::entry::Entry;
+use quorumscope_core::entry::EntryRef;
 use quorumscope_core::protocol::Protocol as _;
 use quorumscope_core::protocols::raft::{AppendOutcome, Message};
 use quorumscope_core::record::Role;
@@ -97,7 +97,7 @@ fn change(was: &Local, is: &Local, text: &mut String) {
         let _ = write!(text, "; log [{}]", entries(is.raft.log().iter()));
     }
     if was.image.log != is.image.log {
-        let _ = write!(text, "; on disk [{}]", entries(is.image.log.iter()));
+        let _ = write!(text, "; on disk [{}]", entries(is.image.log.iter().map(|entry| entry.borrowed())));
     }
     if before.commit < now.commit {
         let _ = write!(text, "; commit index {}", now.commit);
@@ -116,7 +116,7 @@ fn role(role: Role) -> &'static str {
     }
 }
 
-fn entries<'a>(list: impl Iterator<Item = &'a std::sync::Arc<Entry>>) -> String {
+fn entries<'a>(list: impl Iterator<Item = EntryRef<'a>>) -> String {
     let words: Vec<String> = list.map(|entry| brief(Brief::of(entry))).collect();
     words.join(" ")
 }

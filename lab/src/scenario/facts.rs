@@ -3,7 +3,7 @@
 //! Facts come from the simulation: nodes, disks, the oracle's commits and the clients' history. `judge` decides when
 //! they must hold.
 
-use quorumscope_core::entry::Entry;
+use quorumscope_core::entry::EntryRef;
 use quorumscope_core::machine::StateMachine as _;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::session::Payload;
@@ -239,14 +239,14 @@ impl Scene<'_> {
 
     /// Whether the entry of this index and term, wherever it is stored, is this operation.
     fn holds_operation(&self, index: LogIndex, term: Term, operation: &AnyCommand) -> bool {
-        let is_it = |entry: &Entry| entry.term == term && operation_of(entry).as_ref() == Some(operation);
+        let is_it = |entry: EntryRef<'_>| entry.term == term && operation_of(entry).as_ref() == Some(operation);
         // Snapshots may have replaced the entry on all nodes, but the oracle keeps it.
-        if self.simulation.decided_entry(index).is_some_and(is_it) {
+        if self.simulation.decided_entry(index).is_some_and(|entry| is_it(entry.borrowed())) {
             return true;
         }
         select::faces(self.simulation).any(|(_, face)| {
-            face.log.and_then(|log| log.get(index)).is_some_and(|entry| is_it(entry))
-                || face.stored.iter().any(|entry| entry.index == index && is_it(entry))
+            face.log.and_then(|log| log.get(index)).is_some_and(is_it)
+                || face.stored.iter().any(|entry| entry.index == index && is_it(entry.borrowed()))
         })
     }
 
@@ -356,8 +356,8 @@ fn nobody(found: Option<NodeId>) -> String {
 }
 
 /// The operation in an entry, if the entry is a client's command.
-fn operation_of(entry: &Entry) -> Option<AnyCommand> {
-    match Payload::decode(&entry.payload)? {
+fn operation_of(entry: EntryRef<'_>) -> Option<AnyCommand> {
+    match Payload::decode(entry.payload)? {
         Payload::Command { command, .. } => AnyCommand::decode(&command),
         Payload::Open | Payload::OpenFor { .. } | Payload::Close => None,
     }

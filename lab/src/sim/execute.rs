@@ -408,7 +408,7 @@ impl<P: Subject> World<P> {
             return false;
         };
         let (through, state) = (snapshot.meta.index, snapshot.meta.digest);
-        if machine.restore(&snapshot.data).is_err() || machine.digest() != state {
+        if snapshot.data.load().and_then(|data| machine.restore(&data)).is_err() || machine.digest() != state {
             self.halt(index, first, "a restored state has the digest of its snapshot");
             return false;
         }

@@ -64,7 +64,7 @@ fn view_of_node<P: Subject>(node: &Node<P>) -> NodeView {
     let disk = &node.disk;
     let writing = disk.pending.iter().map(|pending| pending.write.recorded());
     let (base, log) = match &node.protocol {
-        Some(protocol) => (protocol.log().base(), protocol.log().iter().cloned().collect()),
+        Some(protocol) => (protocol.log().base(), protocol.log().shared()),
         None => (disk.image.base, disk.image.log.clone()),
     };
     let last = LogIndex(base.index.0 + log.len() as u64);

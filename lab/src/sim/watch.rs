@@ -12,6 +12,7 @@ use quorumscope_core::protocol::Input;
 use quorumscope_core::record::{Body, Fate, Role, Verdict};
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RecordId, RequestNumber, Term, Wall};
+use smallvec::SmallVec;
 
 use super::recorder::Stamp;
 use super::subject::Subject;
@@ -35,7 +36,8 @@ impl<P: Subject> World<P> {
         let ((role, term), log) = (protocol.role_and_term(), protocol.log());
         let leads = role == Role::Leader;
         let seen = AfterStep { at: self.now, node: node.id, leads, term, log, members: protocol.members() };
-        self.checks.log_changed(&seen, write.truncate, &write.append);
+        let append: SmallVec<[_; 4]> = write.append.shared().collect();
+        self.checks.log_changed(&seen, write.truncate, &append);
     }
 
     /// Writes became durable; from index `from` on the disk's log may be different.

@@ -5,7 +5,7 @@
 //! a message belongs. Heartbeats and catch-up traffic belong to none. A message that repeats one with the same fate is
 //! left out. Read `lanes` for all messages in real time.
 
-use quorumscope_core::entry::Entry;
+use quorumscope_core::entry::EntryRef;
 use quorumscope_core::record::{AnyMessage, Body, Endpoint};
 use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Term, Time};
 
@@ -137,7 +137,7 @@ impl Leg {
 }
 
 /// The request that an entry holds, if a client sent it.
-pub(crate) fn request_of(entry: &Entry) -> Option<Request> {
+pub(crate) fn request_of(entry: EntryRef<'_>) -> Option<Request> {
     (entry.client != ClientId(0)).then_some((entry.client, entry.number))
 }
 

@@ -135,7 +135,7 @@ fn bodies() -> Vec<Body> {
         hard: Some(hard.clone()),
         truncate: Some(LogIndex(3)),
         append: [entry()].into_iter().collect(),
-        snapshot: Some(Arc::new(Snapshot { meta: meta(), data: Bytes::from_static(b"state") })),
+        snapshot: Some(Arc::new(Snapshot { meta: meta(), data: b"state".to_vec().into() })),
         compact: Some(meta().base()),
     };
     let began = Began {

@@ -70,7 +70,7 @@ mod tests {
         for record in run.take_records() {
             view.fold(&record);
             if let Body::WriteBegan(write) = &record.body {
-                written.extend(write.append.iter().filter(|entry| entry.kind != EntryKind::Elided).cloned());
+                written.extend(write.append.shared().filter(|entry| entry.kind != EntryKind::Elided));
             }
         }
         let decided = |index: LogIndex| {

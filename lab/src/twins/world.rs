@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_core::crypto::Identity;
-use quorumscope_core::entry::{Class, Entry, Proposal, Tags};
+use quorumscope_core::entry::{Class, EntryRef, Proposal, Tags};
 use quorumscope_core::executor::Output;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::Input;
@@ -131,7 +131,7 @@ impl<P: Subject> World<P> {
     }
 
     /// The logs of the nodes that have no twin.
-    fn honest(&self) -> impl Iterator<Item = Vec<&Arc<Entry>>> {
+    fn honest(&self) -> impl Iterator<Item = Vec<EntryRef<'_>>> {
         let honest = self.copies.iter().filter(|(node, _)| *node != self.parting.twin);
         honest.map(|(_, copy)| copy.protocol().log().iter().collect())
     }

@@ -45,5 +45,5 @@ pub(super) fn damaged() -> DaemonError {
 pub(super) fn first_snapshot(saved: &Snapshot, machine: &impl Machine, voters: Vec<NodeId>) -> Snapshot {
     let (index, (digest, data)) = (LogIndex(saved.meta.index.0.saturating_add(RESTORED_ABOVE)), machine.snapshot(None));
     let meta = SnapshotMeta { index, term: Term(0), membership: Membership::of(voters), digest, ..saved.meta.clone() };
-    Snapshot { meta, data }
+    Snapshot { meta, data: data.into() }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorumscope_core::entry::{Entry, Proposal};
+use quorumscope_core::entry::{EntryRef, Proposal};
 use quorumscope_core::executor::{Hook, Machine};
 use quorumscope_core::protocol::{Effect, EffectOf, Outcome, Role};
 use quorumscope_core::protocols::raft::Raft;
@@ -48,7 +48,7 @@ impl<M: Machine> Hook<Raft, M> for Tally {
     }
 
     /// Only a leader's own entries have clients.
-    fn needs_result(&self, raft: &Raft, entry: &Entry) -> bool {
+    fn needs_result(&self, raft: &Raft, entry: EntryRef<'_>) -> bool {
         raft.role() == Role::Leader && entry.term == raft.current_term()
     }
 }

@@ -2,7 +2,7 @@
 
 use std::hash::{DefaultHasher, Hasher as _};
 
-use quorumscope_core::entry::{Entry, EntryKind, Proposal};
+use quorumscope_core::entry::{EntryKind, EntryRef, Proposal};
 use quorumscope_core::machine::NotAState;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{Applied, Role};
@@ -20,9 +20,9 @@ const GROUPS: [GroupId; 2] = [GroupId(1), GroupId(7)];
 struct Tape(Vec<u8>, Option<Bytes>, usize);
 
 impl Machine for Tape {
-    fn apply(&mut self, entry: &Entry) -> Option<Applied> {
+    fn apply(&mut self, entry: EntryRef<'_>) -> Option<Applied> {
         (entry.kind == EntryKind::Command).then(|| {
-            self.0.extend(&entry.payload);
+            self.0.extend(entry.payload);
             self.2 += usize::from(self.1.as_ref().is_some_and(|last| !last.is_unique()));
             let result = self.1.insert(vec![0].into()).clone();
             Applied { index: entry.index, client: entry.client, number: entry.number, result }
@@ -40,7 +40,7 @@ impl Machine for Tape {
     }
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
-        self.0 = snapshot.data.to_vec();
+        self.0 = snapshot.data.load()?.to_vec();
         Ok(())
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The log has requests, and the store's history has their effects. A run joins the two, and ends with a whole entry.
 
-use quorumscope_core::entry::Entry;
+use quorumscope_core::entry::EntryRef;
 use quorumscope_core::machine::kv::{Action, Cursor, Effect, Operation};
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::types::{LogIndex, Span};
@@ -44,8 +44,8 @@ impl<P: Native> EventLoop<P> {
     }
 }
 
-fn ttl_of(entry: &Entry) -> Option<Span> {
-    let Payload::Command { command, .. } = Payload::decode(&entry.payload)? else { return None };
+fn ttl_of(entry: EntryRef<'_>) -> Option<Span> {
+    let Payload::Command { command, .. } = Payload::decode(entry.payload)? else { return None };
     match Operation::decode(&command)? {
         Operation::SetFor { ttl, .. } => Some(ttl),
         Operation::Update(update) => match update.action {

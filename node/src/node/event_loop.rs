@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorumscope_core::crypto::{Hash256, Signer};
+use quorumscope_core::crypto::Signer;
 use quorumscope_core::executor::Recorded;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::protocol::OperatorAnswer;
@@ -255,7 +255,7 @@ impl<P: Native> EventLoop<P> {
             let (made, disk, is_signed) = (self.made.clone(), self.disk.clone(), self.signer.is_some());
             tokio::task::spawn_blocking(move || {
                 // A Byzantine protocol signs the hash. Computing it within a step would stop the loop.
-                let hashed = |taken: Taken| Taken { hash: is_signed.then(|| Hash256::of(&taken.data)), ..taken };
+                let hashed = |taken: Taken| Taken { hash: is_signed.then(|| taken.data.sha256()), ..taken };
                 let taken = make_snapshot(state, Sessions::default(), &disk, is_signed);
                 // The node may be gone by then.
                 drop(made.send(taken.map(|taken| taken.map(|taken| (now, hashed(taken))))));

@@ -6,7 +6,7 @@
 //! orders *fillers*, which are reads, one after the other until a checkpoint has passed. It has no way to hand over
 //! either. If its disk runs out, a view change replaces it.
 
-use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::quorum;
@@ -129,7 +129,7 @@ impl<P: Native> EventLoop<P> {
         let Relief { seen, changed, .. } = &mut self.work.relief;
         let entries =
             (seen.0.0.max(saved.0) + 1..=applied.0).rev().filter_map(|at| self.executor.log().get(LogIndex(at)));
-        let last_change = entries.into_iter().find(|entry| !is_filler(entry, &filler)).map(|entry| entry.index);
+        let last_change = entries.into_iter().find(|entry| !is_filler(*entry, &filler)).map(|entry| entry.index);
         // The entries that went into a snapshot before this look are unknown.
         if let Some(index) = last_change.or((seen.0 < saved).then_some(saved)) {
             *changed = (index, 0);
@@ -149,9 +149,9 @@ fn filler() -> Operation {
     Operation::Get { key: FORMAT_KEY.into() }
 }
 
-fn is_filler(entry: &Entry, filler: &[u8]) -> bool {
+fn is_filler(entry: EntryRef<'_>, filler: &[u8]) -> bool {
     entry.kind == EntryKind::Command
-        && matches!(Payload::decode(&entry.payload), Some(Payload::Command { command, .. }) if *command == *filler)
+        && matches!(Payload::decode(entry.payload), Some(Payload::Command { command, .. }) if *command == *filler)
 }
 
 /// The peers with a link.

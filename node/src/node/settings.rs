@@ -194,6 +194,12 @@ pub(crate) fn disk(config: &NodeConfig) -> DiskSettings {
     DiskSettings {
         segment_bytes: config.node.segment_bytes.unwrap_or(usual.segment_bytes),
         max_format: config.node.max_format.unwrap_or(usual.max_format),
+        // A replica that lies could ask for scattered parts of a file, and so keep the others from theirs.
+        large_snapshot_bytes: if config.cluster.protocol.is_byzantine() {
+            u64::MAX
+        } else {
+            usual.large_snapshot_bytes
+        },
         ..usual
     }
 }

@@ -15,7 +15,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use quorumscope_core::entry::{Class, Entry, EntryKind, Tags};
+use quorumscope_core::entry::{Class, Entries, Entry, EntryKind, Tags};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
@@ -100,7 +100,7 @@ impl Lane {
             let Write { ticket: _, hard, truncate, append, snapshot, compact } = write;
             hard.is_none() && truncate.is_none() && snapshot.is_none() && compact.is_none() && !append.is_empty()
         };
-        let bytes = self.held.iter().flat_map(|write| &write.append).map(|entry| entry.payload.len());
+        let bytes = self.held.iter().flat_map(|write| write.append.iter()).map(|entry| entry.payload.len());
         self.held.len() <= HELD_WRITES && self.held.iter().all(only_appends) && bytes.sum::<usize>() <= SHARED_BYTES
     }
 }
@@ -132,10 +132,11 @@ impl Router {
             return own;
         };
         if let Some(ticket) = lane.held.last().map(|last| last.ticket).filter(|_| lane.own.is_none()) {
-            let entries: Vec<_> = lane.held.drain(..).flat_map(|write| write.append).collect();
-            let copies = lane.copies.get_or_insert_with(|| append(ticket, []));
+            let mut entries = Entries::new();
+            lane.held.drain(..).for_each(|write| entries.append(write.append));
+            let copies = lane.copies.get_or_insert_with(|| append(ticket, Entries::new()));
             copies.ticket = ticket;
-            copies.append.extend(entries.iter().cloned());
+            copies.append.append(entries.clone());
             lane.needs.get_or_insert(self.last.next());
             lane.shared.push_back((self.last.next(), ticket));
             self.records.push(Record { after, entries });
@@ -189,7 +190,7 @@ impl Router {
         let ticket = Ticket { incarnation: Incarnation(0), sequence: self.last.0 };
         let snapshot = dropped.map(empty_snapshot);
         let compact = snapshot.as_ref().map(|snapshot| snapshot.meta.base());
-        Write { snapshot, compact, ..append(ticket, [Arc::new(entry)]) }
+        Write { snapshot, compact, ..append(ticket, Arc::new(entry).into()) }
     }
 }
 
@@ -202,5 +203,5 @@ fn index_of(ticket: Option<Ticket>) -> LogIndex {
 fn empty_snapshot(index: LogIndex) -> Arc<Snapshot> {
     let (log_time, membership, digest) = (Wall(0), Membership::default(), Digest(0));
     let meta = SnapshotMeta { index, term: TERM, log_time, membership, digest, subscription: None };
-    Arc::new(Snapshot { meta, data: bytes::Bytes::new() })
+    Arc::new(Snapshot { meta, data: Default::default() })
 }

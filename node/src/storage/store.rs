@@ -192,7 +192,7 @@ mod tests {
             ticket: Ticket { incarnation: Incarnation(1), sequence },
             hard: Some(HardState { current_term: Term(term), voted_for: None }),
             truncate: None,
-            append: [].into_iter().collect(),
+            append: Default::default(),
             snapshot: None,
             compact: None,
         }

@@ -178,10 +178,11 @@ pub(crate) fn make_snapshot<M: Machine>(
     disk: &Disk,
     exactly: bool,
 ) -> Result<Option<Taken>, String> {
-    let made = state.make(blank).map_err(|_| "the node can read its last snapshot")?;
+    let (index, machine) = state.thaw(blank).map_err(|_| "the node can read its last snapshot")?;
+    let (digest, write) = machine.stream();
     loop {
-        match disk.stage_snapshot(made.index, made.digest, &made.data) {
-            Ok(()) => return Ok(Some(made)),
+        match disk.stage_snapshot(index, digest, &write) {
+            Ok(data) => return Ok(Some(Taken { index, digest, data, hash: None })),
             Err(StoreError::Full(error)) => tracing::debug!(error, "a snapshot waits for room"),
             Err(error) => return Err(format!("the store failed: {error}")),
         }

@@ -23,7 +23,7 @@
 //! | raft-io 1.0 | on (always) | has none | 512 entries an append, its `MemoryLog`; it takes one command at a time and sends each at once |
 //! | omnipaxos 0.2 | has none | in its election | `batch_size` equal to the loop's batch, its `MemoryStorage`, commands in `Arc<[u8]>` |
 //! | sailing-proto 0.0 | on | on | 1 MiB an append, window of 4,096 messages, proposals of a batch flushed together, stores of ours (it has none) |
-//! | openraft 0.9 | has none | has none | 512 entries an append, store and network of ours, one tokio runtime of one thread, no ticks |
+//! | openraft 0.10 | off | has none | 512 entries an append, store and network of ours, one tokio runtime of one thread, no ticks |
 //!
 //! raft-io and omnipaxos use their log as their store. The others also write each entry to a separate store.
 //!
@@ -123,7 +123,7 @@ pub const CONTENDERS: &[Contender] = &[
     #[cfg(feature = "sailing")]
     Contender { name: "sailing 0.0", elected: sailing::elected, shorter: 1, min_nodes: 1 },
     #[cfg(all(feature = "peers", not(target_arch = "wasm32")))]
-    Contender { name: "openraft 0.9", elected: tasks::elected, shorter: 10, min_nodes: 1 },
+    Contender { name: "openraft 0.10", elected: tasks::elected, shorter: 10, min_nodes: 1 },
 ];
 
 /// The commands of a run: each holds its number in its first 8 bytes.

@@ -1,7 +1,7 @@
 //! Our Raft in the peer loop, driven by the core's public executor.
 
 use bytes::Bytes;
-use quorumscope_core::entry::{Entry, EntryKind, Proposal};
+use quorumscope_core::entry::{EntryKind, EntryRef, Proposal};
 use quorumscope_core::executor::{self, Machine};
 use quorumscope_core::machine::NotAState;
 use quorumscope_core::protocol::{Applied, Input};
@@ -47,10 +47,10 @@ impl Cluster for Ours {
 
 impl Machine for Tally {
     #[inline]
-    fn apply(&mut self, entry: &Entry) -> Option<Applied> {
-        let Entry { index, client, number, kind, .. } = *entry;
+    fn apply(&mut self, entry: EntryRef<'_>) -> Option<Applied> {
+        let EntryRef { index, client, number, kind, .. } = entry;
         if kind == EntryKind::Command {
-            self.apply(&entry.payload);
+            self.apply(entry.payload);
         }
         (client != NOBODY).then(|| Applied { index, client, number, result: self.read(&[]) })
     }
@@ -64,7 +64,7 @@ impl Machine for Tally {
     }
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
-        *self = Self::decode(&snapshot.data).ok_or(NotAState)?;
+        *self = Self::decode(&snapshot.data.load()?).ok_or(NotAState)?;
         Ok(())
     }
 }

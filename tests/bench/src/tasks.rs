@@ -1,47 +1,56 @@
-//! The crate `openraft` 0.9 in the peer loop: tasks on one runtime of one thread.
+//! The crate `openraft` 0.10 in the peer loop: tasks on one runtime of one thread.
 //!
 //! Store and network are in memory; a network call is a call of the other node's
 //! handle. Ticks are off: nothing here depends on the wall clock. Commands of a
-//! batch are sent without waiting (`client_write_ff`), then all answers are
+//! batch are sent in one call (`client_write_many`), then all answers are
 //! awaited. What that means for fairness is said in the crate's header.
 
 use std::collections::VecDeque;
-use std::fmt::Debug;
-use std::io::Cursor;
+use std::fmt::{self, Debug};
+use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use openraft::error::{InstallSnapshotError, RPCError, RaftError, RemoteError};
-use openraft::network::{RPCOption, RaftNetwork, RaftNetworkFactory};
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse, VoteRequest,
-    VoteResponse,
-};
-use openraft::storage::{LogFlushed, RaftLogStorage, RaftStateMachine};
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
+use openraft::rt::WatchReceiver as _;
+use openraft::storage::{EntryResponder, IOFlushed, RaftLogStorage, RaftStateMachine};
+use openraft::type_config::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf};
 use openraft::{
-    BasicNode, Config, Entry, EntryPayload, LogId, LogState, OptionalSend, Raft, RaftLogReader, RaftSnapshotBuilder,
-    Snapshot, SnapshotMeta, SnapshotPolicy, StorageError, StoredMembership, Vote,
+    BasicNode, Config, EntryPayload, LogState, OptionalSend, Raft, RaftLogReader, RaftSnapshotBuilder, SnapshotPolicy,
 };
 use tokio::runtime::Runtime;
 
 use crate::{Cluster, Commands, Setup, Tally};
 
 openraft::declare_raft_types!(
-    Types: D = Bytes, R = (), SnapshotData = Cursor<Vec<u8>>
+    Types: D = Command, R = ()
 );
 
+/// The crate prints its commands.
+#[derive(Clone, Debug)]
+struct Command(Bytes);
+
+impl fmt::Display for Command {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{} bytes", self.0.len())
+    }
+}
+
 type NodeId = u64;
-type Failure = StorageError<NodeId>;
-type RpcFailure<E> = RPCError<NodeId, BasicNode, E>;
+type Snapshot = SnapshotOf<Types, ()>;
+type Rpc<T> = Result<T, RPCError<Types>>;
 
 /// Entries after the last purged one, and what else a log store keeps.
 #[derive(Default)]
 struct Log {
-    vote: Option<Vote<NodeId>>,
-    purged: Option<LogId<NodeId>>,
-    entries: VecDeque<Entry<Types>>,
+    vote: Option<VoteOf<Types>>,
+    purged: Option<LogIdOf<Types>>,
+    entries: VecDeque<EntryOf<Types>>,
 }
 
 impl Log {
@@ -65,7 +74,7 @@ impl RaftLogReader<Types> for LogStore {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
-    ) -> Result<Vec<Entry<Types>>, Failure> {
+    ) -> io::Result<Vec<EntryOf<Types>>> {
         let log = locked(&self.0);
         let start = match range.start_bound() {
             Bound::Included(index) => *index,
@@ -80,12 +89,16 @@ impl RaftLogReader<Types> for LogStore {
         let (start, end) = (log.position(start), log.position(end));
         Ok(log.entries.range(start..end.max(start)).cloned().collect())
     }
+
+    async fn read_vote(&mut self) -> io::Result<Option<VoteOf<Types>>> {
+        Ok(locked(&self.0).vote)
+    }
 }
 
 impl RaftLogStorage<Types> for LogStore {
     type LogReader = Self;
 
-    async fn get_log_state(&mut self) -> Result<LogState<Types>, Failure> {
+    async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
         let log = locked(&self.0);
         let last_log_id = log.entries.back().map(|entry| entry.log_id).or(log.purged);
         Ok(LogState { last_purged_log_id: log.purged, last_log_id })
@@ -95,33 +108,29 @@ impl RaftLogStorage<Types> for LogStore {
         self.clone()
     }
 
-    async fn save_vote(&mut self, vote: &Vote<NodeId>) -> Result<(), Failure> {
+    async fn save_vote(&mut self, vote: &VoteOf<Types>) -> io::Result<()> {
         locked(&self.0).vote = Some(*vote);
         Ok(())
     }
 
-    async fn read_vote(&mut self) -> Result<Option<Vote<NodeId>>, Failure> {
-        Ok(locked(&self.0).vote)
-    }
-
-    async fn append<I>(&mut self, entries: I, callback: LogFlushed<Types>) -> Result<(), Failure>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> io::Result<()>
     where
-        I: IntoIterator<Item = Entry<Types>> + OptionalSend,
+        I: IntoIterator<Item = EntryOf<Types>> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
         locked(&self.0).entries.extend(entries);
-        callback.log_io_completed(Ok(()));
+        callback.io_completed(Ok(()));
         Ok(())
     }
 
-    async fn truncate(&mut self, log_id: LogId<NodeId>) -> Result<(), Failure> {
+    async fn truncate_after(&mut self, last: Option<LogIdOf<Types>>) -> io::Result<()> {
         let mut log = locked(&self.0);
-        let kept = log.position(log_id.index);
+        let kept = last.map_or(0, |last| log.position(last.index + 1));
         log.entries.truncate(kept);
         Ok(())
     }
 
-    async fn purge(&mut self, log_id: LogId<NodeId>) -> Result<(), Failure> {
+    async fn purge(&mut self, log_id: LogIdOf<Types>) -> io::Result<()> {
         let mut log = locked(&self.0);
         let through = log.position(log_id.index + 1);
         log.entries.drain(..through);
@@ -134,70 +143,61 @@ impl RaftLogStorage<Types> for LogStore {
 #[derive(Default)]
 struct State {
     tally: Tally,
-    applied: Option<LogId<NodeId>>,
-    membership: StoredMembership<NodeId, BasicNode>,
-    snapshot: Option<Snapshot<Types>>,
+    applied: Option<LogIdOf<Types>>,
+    membership: StoredMembershipOf<Types>,
+    snapshot: Option<Snapshot>,
 }
 
 #[derive(Clone, Default)]
 struct Machine(Arc<Mutex<State>>);
 
 impl RaftSnapshotBuilder<Types> for Machine {
-    async fn build_snapshot(&mut self) -> Result<Snapshot<Types>, Failure> {
+    type SnapshotData = ();
+
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let mut state = locked(&self.0);
-        let meta = SnapshotMeta {
-            last_log_id: state.applied,
-            last_membership: state.membership.clone(),
-            snapshot_id: state.tally.count().to_string(),
-        };
-        let snapshot = Snapshot { meta, snapshot: Box::default() };
+        let meta = SnapshotMetaOf::<Types> { last_log_id: state.applied, last_membership: state.membership.clone() };
+        let snapshot = Snapshot { meta, snapshot: () };
         state.snapshot = Some(snapshot.clone());
         Ok(snapshot)
     }
 }
 
 impl RaftStateMachine<Types> for Machine {
+    type SnapshotData = ();
     type SnapshotBuilder = Self;
 
-    async fn applied_state(&mut self) -> Result<(Option<LogId<NodeId>>, StoredMembership<NodeId, BasicNode>), Failure> {
+    async fn applied_state(&mut self) -> io::Result<(Option<LogIdOf<Types>>, StoredMembershipOf<Types>)> {
         let state = locked(&self.0);
         Ok((state.applied, state.membership.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<()>, Failure>
+    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
     where
-        I: IntoIterator<Item = Entry<Types>> + OptionalSend,
-        I::IntoIter: OptionalSend,
+        S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + OptionalSend,
     {
-        let mut state = locked(&self.0);
-        let mut results = Vec::new();
-        for entry in entries {
+        while let Some((entry, responder)) = entries.try_next().await? {
+            let mut state = locked(&self.0);
             state.applied = Some(entry.log_id);
             match entry.payload {
                 EntryPayload::Blank => {}
-                EntryPayload::Normal(command) => state.tally.apply(&command),
+                EntryPayload::Normal(command) => state.tally.apply(&command.0),
                 EntryPayload::Membership(members) => {
-                    state.membership = StoredMembership::new(Some(entry.log_id), members);
+                    state.membership = StoredMembershipOf::<Types>::new(Some(entry.log_id), members);
                 }
             }
-            results.push(());
+            if let Some(responder) = responder {
+                responder.send(());
+            }
         }
-        Ok(results)
+        Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> Self {
         self.clone()
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<Cursor<Vec<u8>>>, Failure> {
-        Ok(Box::default())
-    }
-
-    async fn install_snapshot(
-        &mut self,
-        meta: &SnapshotMeta<NodeId, BasicNode>,
-        snapshot: Box<Cursor<Vec<u8>>>,
-    ) -> Result<(), Failure> {
+    async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<Types>, snapshot: ()) -> io::Result<()> {
         // No node falls behind in this loop. One that did would lack commands, and its tally would show that.
         let mut state = locked(&self.0);
         state.applied = meta.last_log_id;
@@ -206,13 +206,13 @@ impl RaftStateMachine<Types> for Machine {
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<Types>>, Failure> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
         Ok(locked(&self.0).snapshot.clone())
     }
 }
 
 /// All nodes, once they are started.
-type Everybody = Arc<OnceLock<Vec<Raft<Types>>>>;
+type Everybody = Arc<OnceLock<Vec<Raft<Types, Machine>>>>;
 
 #[derive(Clone)]
 struct Wire {
@@ -221,12 +221,8 @@ struct Wire {
 }
 
 impl Wire {
-    fn node(&self) -> &Raft<Types> {
+    fn node(&self) -> &Raft<Types, Machine> {
         &self.everybody.get().expect("all nodes are started before the first message")[self.target as usize - 1]
-    }
-
-    fn failed<E: std::error::Error>(&self, error: E) -> RpcFailure<E> {
-        RPCError::RemoteError(RemoteError::new(self.target, error))
     }
 }
 
@@ -238,35 +234,35 @@ impl RaftNetworkFactory<Types> for Wire {
     }
 }
 
-impl RaftNetwork<Types> for Wire {
+impl RaftNetworkV2<Types> for Wire {
+    type SnapshotData = ();
+
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         _: RPCOption,
-    ) -> Result<AppendEntriesResponse<NodeId>, RpcFailure<RaftError<NodeId>>> {
-        self.node().append_entries(rpc).await.map_err(|error| self.failed(error))
+    ) -> Rpc<AppendEntriesResponse<Types>> {
+        Ok(self.node().append_entries(rpc).await.map_err(|error| Unreachable::new(&error))?)
     }
 
-    async fn install_snapshot(
-        &mut self,
-        rpc: InstallSnapshotRequest<Types>,
-        _: RPCOption,
-    ) -> Result<InstallSnapshotResponse<NodeId>, RpcFailure<RaftError<NodeId, InstallSnapshotError>>> {
-        self.node().install_snapshot(rpc).await.map_err(|error| self.failed(error))
+    async fn vote(&mut self, rpc: VoteRequest<Types>, _: RPCOption) -> Rpc<VoteResponse<Types>> {
+        Ok(self.node().vote(rpc).await.map_err(|error| Unreachable::new(&error))?)
     }
 
-    async fn vote(
+    async fn full_snapshot(
         &mut self,
-        rpc: VoteRequest<NodeId>,
+        vote: VoteOf<Types>,
+        snapshot: Snapshot,
+        _: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _: RPCOption,
-    ) -> Result<VoteResponse<NodeId>, RpcFailure<RaftError<NodeId>>> {
-        self.node().vote(rpc).await.map_err(|error| self.failed(error))
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        Ok(self.node().install_full_snapshot(vote, snapshot).await.map_err(|error| Unreachable::new(&error))?)
     }
 }
 
 struct Peers {
     runtime: Runtime,
-    nodes: Vec<Raft<Types>>,
+    nodes: Vec<Raft<Types, Machine>>,
     machines: Vec<Machine>,
 }
 
@@ -278,6 +274,9 @@ pub(crate) fn elected(setup: &Setup) -> Box<dyn Cluster> {
     let snapshot_policy = setup.compact_every.map_or(SnapshotPolicy::Never, SnapshotPolicy::LogsSinceLast);
     let config = Config {
         enable_tick: false,
+        // A leader refuses commands once its lease is over, and the other crates take their turns in between.
+        election_timeout_min: 3_600_000,
+        election_timeout_max: 7_200_000,
         max_payload_entries: 512,
         snapshot_policy,
         replication_lag_threshold: u64::MAX,
@@ -307,13 +306,11 @@ impl Cluster for Peers {
     fn round(&mut self, batch: usize, commands: &mut Commands) {
         let leader = &self.nodes[0];
         self.runtime.block_on(async {
-            let mut answers = Vec::with_capacity(batch);
-            for _ in 0..batch {
-                let command = Bytes::copy_from_slice(commands.take());
-                answers.push(leader.client_write_ff(command).await.expect("the leader takes commands"));
-            }
-            for answer in answers {
-                answer.await.expect("the leader lives").expect("the command is committed");
+            let batch: Vec<_> = (0..batch).map(|_| Command(Bytes::copy_from_slice(commands.take()))).collect();
+            let written = leader.client_write_many(batch).await;
+            let mut answers = written.expect("the leader takes commands");
+            while let Some(answer) = answers.next().await {
+                answer.expect("the leader lives").expect("the command is committed");
             }
         });
     }
@@ -321,7 +318,7 @@ impl Cluster for Peers {
     fn finish(&mut self) -> Vec<Tally> {
         self.runtime.block_on(async {
             self.nodes[0].trigger().heartbeat().await.expect("the leader lives");
-            let last = self.nodes[0].metrics().borrow().last_log_index;
+            let last = self.nodes[0].metrics().borrow_watched().last_log_index;
             for node in &self.nodes {
                 let applied = node.wait(Some(PATIENCE)).applied_index_at_least(last, "everything is applied").await;
                 applied.expect("a node applies what is committed");

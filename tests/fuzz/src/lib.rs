@@ -183,7 +183,7 @@ impl Source<'_> {
         match self.below(14) {
             12 => {
                 let (to, subscription, mut append) = (self.node(), self.subscription(), self.append(term));
-                append.entries.clear();
+                append.entries = Entries::new();
                 let last = Base { index: LogIndex(self.number()), term: Term(self.number()) };
                 Message::Relay(Box::new(Relay { to, subscription, append, last }))
             }

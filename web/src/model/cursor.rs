@@ -137,7 +137,7 @@ impl Cursor {
         // Entries of a replaced future stay here until they are overwritten; none of them is decided. An edge's elided
         // entry has no body, and adds nothing to a voter's entry.
         for entry in records.iter().flat_map(appended).filter(|entry| entry.kind != EntryKind::Elided) {
-            self.written.insert((entry.index, entry.term), Arc::clone(entry));
+            self.written.insert((entry.index, entry.term), entry);
         }
         self.timeline.push(records);
         self.known = self.known.max(known.0 as f64);
@@ -365,6 +365,7 @@ pub fn instant(time: Micros) -> Time {
 }
 
 /// The entries that a node writes with a record.
-fn appended(record: &Record) -> &[Arc<Entry>] {
-    if let Body::WriteBegan(write) = &record.body { &write.append } else { &[] }
+fn appended(record: &Record) -> impl Iterator<Item = Arc<Entry>> {
+    let write = if let Body::WriteBegan(write) = &record.body { Some(write) } else { None };
+    write.into_iter().flat_map(|write| write.append.shared())
 }

@@ -364,7 +364,7 @@ fn of_entry(node: NodeId, index: LogIndex, props: &Props) -> Html {
     html! {
         <>
             <h2>{ words::inspector::entry(index, node) }{ close(props) }</h2>{ why(props) }
-            <p class="title">{ face::entry(entry).text }</p>
+            <p class="title">{ face::entry(entry.borrowed()).text }</p>
             <dl class="values">
                 { row(&words::inspector::era(props.view.era()), html! { <b class="hued" data-hue={hue_in(&props.view, entry.term).to_string()}>{ entry.term.within_instance().0 }</b> }) }
                 { row(inspect::ON, holds(&|_| true)) }

@@ -50,7 +50,7 @@ impl Federation {
         let (kind, client) = (EntryKind::Command, ClientId(u64::from(from.0) << 20));
         let payload = encode(&data::Command { agent, epoch, operation });
         let entry = Entry { index, term, kind, log_time, client, number, class, tags, payload };
-        decode(&self.data.apply(&entry).unwrap().result).unwrap()
+        decode(&self.data.apply(entry.borrowed()).unwrap().result).unwrap()
     }
 
     /// The agent's holder stores the number of the record, and sends one effect to the device `lamp`.

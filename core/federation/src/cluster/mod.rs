@@ -20,7 +20,7 @@ mod voters;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::executor::Machine;
 use quorumscope_core::machine::NotAState;
 use quorumscope_core::protocol::Applied;
@@ -413,8 +413,8 @@ impl ClusterGroup {
 }
 
 impl Machine for ClusterGroup {
-    fn apply(&mut self, entry: &Entry) -> Option<Applied> {
-        let payload = (entry.kind == EntryKind::Command).then_some(&entry.payload);
+    fn apply(&mut self, entry: EntryRef<'_>) -> Option<Applied> {
+        let payload = (entry.kind == EntryKind::Command).then_some(entry.payload);
         let answer = self.execute(entry.index, entry.log_time, payload.and_then(|payload| decode(payload)));
         payload.map(|_| Applied {
             index: entry.index,
@@ -436,7 +436,7 @@ impl Machine for ClusterGroup {
     }
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
-        self.state = decode(&snapshot.data).ok_or(NotAState)?;
+        self.state = decode(&snapshot.data.load()?).ok_or(NotAState)?;
         self.board = self.state.board(self.rules);
         Ok(())
     }

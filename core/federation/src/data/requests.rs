@@ -67,7 +67,7 @@ mod tests {
         let (index, term, log_time, digest, subscription) = Default::default();
         let meta =
             SnapshotMeta { index, term, log_time, membership: Membership::of(vec![NodeId(1)]), digest, subscription };
-        group.restore(&Snapshot { meta, data }).expect("a state of the data group");
+        group.restore(&Snapshot { meta, data: data.into() }).expect("a state of the data group");
         group
     }
 

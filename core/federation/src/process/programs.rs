@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use quorumscope_core::crypto::Hash256;
-use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::executor::Machine;
 use quorumscope_core::machine::NotAState;
 use quorumscope_core::protocol::Applied;
@@ -39,12 +39,12 @@ pub fn program_name(program: &[u8]) -> String {
 pub struct Programs(pub BTreeMap<String, Bytes>);
 
 impl Machine for Programs {
-    fn apply(&mut self, entry: &Entry) -> Option<Applied> {
+    fn apply(&mut self, entry: EntryRef<'_>) -> Option<Applied> {
         (entry.kind == EntryKind::Command).then(|| {
-            let all = self.0.values().chain([&entry.payload]).map(|program| program.len().max(LEAST_BYTES));
-            let name = program_name(&entry.payload);
+            let all = self.0.values().map(Bytes::len).chain([entry.payload.len()]).map(|bytes| bytes.max(LEAST_BYTES));
+            let name = program_name(entry.payload);
             if all.sum::<usize>() <= MAX_STORED_BYTES {
-                self.0.insert(name.clone(), entry.payload.clone());
+                self.0.insert(name.clone(), Bytes::copy_from_slice(entry.payload));
             }
             let result = encode(&self.0.contains_key(&name));
             Applied { index: entry.index, client: entry.client, number: entry.number, result }
@@ -60,7 +60,7 @@ impl Machine for Programs {
     }
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
-        self.0 = decode(&snapshot.data).ok_or(NotAState)?;
+        self.0 = decode(&snapshot.data.load()?).ok_or(NotAState)?;
         Ok(())
     }
 }
@@ -127,12 +127,18 @@ fn in_turn(nodes: &[NodeId], tries: usize) -> Option<NodeId> {
 #[cfg(test)]
 #[test]
 fn a_full_store_takes_no_new_program_and_still_confirms_a_stored_one() {
+    use quorumscope_core::entry::Entry;
+
     let names = (1..MAX_STORED_BYTES / LEAST_BYTES).map(|number| (number.to_string(), Bytes::new()));
     let mut programs = Programs(names.collect());
     let stores = |program: &'static str| {
         let (index, term, log_time, client, number, class, tags) = Default::default();
         let (kind, payload) = (EntryKind::Command, program.into());
-        decode(&programs.apply(&Entry { index, term, kind, log_time, client, number, class, tags, payload })?.result)
+        decode(
+            &programs
+                .apply(Entry { index, term, kind, log_time, client, number, class, tags, payload }.borrowed())?
+                .result,
+        )
     };
     assert_eq!(["last", "further", "last"].map(stores), [Some(true), Some(false), Some(true)]);
 }

@@ -34,7 +34,7 @@ impl Node {
         let (index, term, log_time) = (LogIndex(self.logs[place].len() as u64 + 1), Term(1), Wall(self.time));
         let (kind, payload) = (EntryKind::Command, encode(command));
         let entry = Entry { index, term, log_time, kind, client, number, class, tags, payload };
-        let answer = decode(&self.groups[place].apply(&entry).unwrap().result).unwrap();
+        let answer = decode(&self.groups[place].apply(entry.borrowed()).unwrap().result).unwrap();
         self.logs[place].push(entry);
         answer
     }
@@ -69,17 +69,17 @@ impl Node {
     /// Applies up to `most` further entries of another node's group.
     fn follow(&mut self, leader: &Self, place: usize, most: usize) {
         for entry in leader.logs[place].iter().skip(self.logs[place].len()).take(most) {
-            self.groups[place].apply(entry);
+            self.groups[place].apply(entry.borrowed());
             self.logs[place].push(entry.clone());
         }
     }
 
     fn reload(&mut self, place: usize) {
-        let (digest, data) = self.groups[place].snapshot(None);
+        let (digest, data) = self.groups[place].freeze().unwrap().snapshot(None);
         let (index, term, log_time, membership) = (LogIndex(1), Term(1), Wall(0), Membership::of(Vec::new()));
         let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
         self.groups[place] = Group::new(IDS[place], settings());
-        self.groups[place].restore(&Snapshot { meta, data }).unwrap();
+        self.groups[place].restore(&Snapshot { meta, data: data.into() }).unwrap();
         assert_eq!(self.groups[place].digest(), digest);
     }
 
@@ -216,7 +216,7 @@ fn a_store_writes_the_bytes_of_older_releases_until_it_is_upgraded() {
     while node.step() {}
     let install = node.logs[1].last().unwrap().payload.clone();
     assert!(install.ends_with(&[3, b'a', b'b', b'c', 1, b'1', 1, 0, 0, 0, 1, 0]), "{install:?}");
-    assert_eq!(node.groups[1].snapshot(None).1, encode(&(&node.groups[1].store, None::<Map>)));
+    assert_eq!(node.groups[1].freeze().unwrap().snapshot(None).1, encode(&(&node.groups[1].store, None::<Map>)));
     assert!(matches!(node.across().changes("", &kv::Cursor(vec![0; 3])), Err(WatchError::Gone { .. })));
     assert_eq!(revision(node.update(Update::delete("abc").when(Condition::revision(1)), None)), 2);
 }

@@ -1,10 +1,11 @@
 //! The state machine of every group: a store, and in the global group the map.
 
 use bytes::Bytes;
-use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::executor::Machine;
 use quorumscope_core::machine::NotAState;
 use quorumscope_core::machine::kv::Update;
+use quorumscope_core::machine::stream::{Sink, Stream, collect, put};
 use quorumscope_core::protocol::Applied;
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{Digest, LogIndex, Wall};
@@ -112,10 +113,10 @@ impl Group {
 }
 
 impl Machine for Group {
-    fn apply(&mut self, entry: &Entry) -> Option<Applied> {
+    fn apply(&mut self, entry: EntryRef<'_>) -> Option<Applied> {
         self.store.advance(entry.log_time, &self.settings);
         (entry.kind == EntryKind::Command).then(|| {
-            let answer = decode(&entry.payload).map_or(Answer::Malformed, |command| self.execute(entry.index, command));
+            let answer = decode(entry.payload).map_or(Answer::Malformed, |command| self.execute(entry.index, command));
             // A range that it has just begun to serve may hold keys that are overdue.
             self.store.advance(entry.log_time, &self.settings);
             Applied { index: entry.index, client: entry.client, number: entry.number, result: encode(&answer) }
@@ -127,16 +128,28 @@ impl Machine for Group {
     }
 
     fn snapshot(&self, _ranges: Option<&[u64]>) -> (Digest, Bytes) {
-        let bytes = match self.store.trailer(&self.settings) {
-            Some(trailer) => encode(&(&self.store, &self.map, trailer)),
-            None => encode(&(&self.store, &self.map)),
-        };
-        (self.digest(), bytes)
+        let (digest, write) = self.stream();
+        (digest, collect(&write).into())
     }
 
+    fn stream(&self) -> (Digest, Stream<'_>) {
+        let trailer = self.store.trailer(&self.settings);
+        let write = move |out: Sink<'_>| {
+            put(out, &(&self.store, &self.map));
+            trailer.iter().for_each(|trailer| put(out, trailer));
+        };
+        (self.digest(), Box::new(write))
+    }
+
+    fn freeze(&self) -> Option<Self> {
+        Some(Self { store: self.store.for_snapshot(&self.settings), map: self.map.clone(), ..*self })
+    }
+
+    /// The old keys go first, so that memory never holds both states. After a failure the store serves no slot.
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
-        let ((mut store, map), rest): ((Store, _), _) =
-            postcard::take_from_bytes(&snapshot.data).map_err(|_| NotAState)?;
+        self.store = Store::default();
+        let bytes = snapshot.data.load()?;
+        let ((mut store, map), rest): ((Store, _), _) = postcard::take_from_bytes(&bytes).map_err(|_| NotAState)?;
         if !rest.is_empty() {
             store.take_trailer(decode(rest).ok_or(NotAState)?);
         }

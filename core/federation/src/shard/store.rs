@@ -8,9 +8,10 @@
 
 mod recent;
 
-use std::collections::BTreeMap;
+use core::ops::Bound;
 
 use quorumscope_core::machine::kv::Update;
+use quorumscope_core::paged::PagedMap;
 use quorumscope_core::types::{Digest, RequestNumber};
 use serde::{Deserialize, Serialize};
 
@@ -44,7 +45,7 @@ pub struct Store {
     /// Sorted. The group serves the slots from the first to the second, from the third to the fourth, and so on.
     edges: Vec<Slot>,
     /// The keys that it serves, and those of a range that is frozen or arriving.
-    pub keys: BTreeMap<Place, Value>,
+    pub keys: PagedMap<Place, Value>,
     bytes: u64,
     /// The revision of its latest write.
     pub revision: u64,
@@ -57,6 +58,12 @@ pub struct Store {
 }
 
 impl Store {
+    /// A copy that shares the keys, and holds only what a snapshot needs.
+    pub(super) fn for_snapshot(&self, settings: &Settings) -> Self {
+        let (edges, keys, sessions) = (self.edges.clone(), self.keys.clone(), self.sessions.clone());
+        Self { edges, keys, sessions, part: self.part.clone(), recent: self.recent.for_snapshot(settings), ..*self }
+    }
+
     pub(super) fn serving(ranges: impl IntoIterator<Item = Range>) -> Self {
         let mut store = Self::default();
         ranges.into_iter().for_each(|range| store.toggle(range));
@@ -208,7 +215,7 @@ impl Store {
         let first_session = match &chunk.from {
             Cursor::Session(session) => *session,
             Cursor::Key(slot, key) => {
-                let keys = self.keys.range((*slot, key.clone())..);
+                let keys = self.keys.iter_from(Bound::Included(&(*slot, key.clone())));
                 for (place, value) in keys.take_while(|((slot, _), _)| *slot < range.end) {
                     if bytes >= settings.chunk_bytes {
                         return Some(Cursor::Key(place.0, place.1.clone()));
@@ -241,10 +248,17 @@ impl Store {
     }
 
     fn delete(&mut self, range: Range) {
-        let keys = self.keys.extract_if((range.start, String::new()).., |(slot, _), _| *slot < range.end);
-        self.bytes = self.bytes.saturating_sub(keys.map(|(place, value)| size(&place, &value)).sum());
+        for place in within(&self.keys, range).map(|(place, _)| place.clone()).collect::<Vec<_>>() {
+            let freed = self.keys.remove(&place).map_or(0, |value| size(&place, &value));
+            self.bytes = self.bytes.saturating_sub(freed);
+        }
         self.forget(range);
     }
+}
+
+/// The items of a range.
+fn within<V>(map: &PagedMap<Place, V>, range: Range) -> impl Iterator<Item = (&Place, &V)> {
+    map.iter_from(Bound::Included(&(range.start, String::new()))).take_while(move |((slot, _), _)| *slot < range.end)
 }
 
 fn size((_, key): &Place, value: &Value) -> u64 {

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::membership::Membership;
@@ -168,7 +168,7 @@ impl Tab {
             commit: status.commit.0,
             timer: timer
                 .map(|it| (millis(it.deadline - it.armed), millis(it.deadline - self.clock.mono.max(it.armed)))),
-            log: entries.map(|entry| line(entry)).collect(),
+            log: entries.map(line).collect(),
             messages: self.traffic.iter().cloned().collect(),
             names: notice.map(|notice| notice.names.clone()).unwrap_or_default(),
             cut: voters.iter().copied().filter(|it| notice.is_some_and(|notice| notice.cut_to.contains(it))).collect(),
@@ -199,10 +199,10 @@ impl Tab {
     }
 }
 
-fn line(entry: &Entry) -> Line {
+fn line(entry: EntryRef<'_>) -> Line {
     let list = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ");
     let text = match entry.kind {
-        EntryKind::Configuration => match Membership::decode(&entry.payload).unwrap_or_default() {
+        EntryKind::Configuration => match Membership::decode(entry.payload).unwrap_or_default() {
             members if members.is_joint() => format!("voters {} → {}", list(&members.outgoing), list(&members.voters)),
             members => match members.learners.len() {
                 0 => format!("voters {}", list(&members.voters)),
@@ -210,7 +210,7 @@ fn line(entry: &Entry) -> Line {
                 learners => format!("voters {}, {learners} learners", list(&members.voters)),
             },
         },
-        EntryKind::Command => match Payload::decode(&entry.payload) {
+        EntryKind::Command => match Payload::decode(entry.payload) {
             Some(Payload::Command { command, .. }) => {
                 Operation::decode(&command).map_or("a command".into(), |it| it.to_string())
             }

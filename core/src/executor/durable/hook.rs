@@ -1,6 +1,6 @@
 //! How does an owner observe its executor?
 
-use crate::entry::Entry;
+use crate::entry::EntryRef;
 use crate::executor::Machine;
 use crate::protocol::{EffectOf, Protocol};
 use crate::snapshot::Snapshot;
@@ -32,7 +32,7 @@ pub trait Hook<P: Protocol, M: Machine> {
 
     /// Whether a client may wait for the result of this entry. A start applies the whole log at once, and all its
     /// results could be larger than the log.
-    fn needs_result(&self, _protocol: &P, _entry: &Entry) -> bool {
+    fn needs_result(&self, _protocol: &P, _entry: EntryRef<'_>) -> bool {
         true
     }
 

@@ -256,7 +256,7 @@ impl<P: Protocol, M: Machine + Clone, H: Hook<P, M>> Durable<P, M, H> {
         if let Some(from) = write.truncate {
             self.log.truncate(from);
         }
-        if !write.append.iter().all(|entry| self.log.append(Arc::clone(entry))) {
+        if !self.log.extend(&write.append) {
             return Err("a write continues the log without a gap");
         }
         self.begun = Some(write.ticket);
@@ -265,14 +265,14 @@ impl<P: Protocol, M: Machine + Clone, H: Hook<P, M>> Durable<P, M, H> {
     }
 
     fn apply(&mut self, from: LogIndex, through: LogIndex) -> Result<(), &'static str> {
-        if from != self.applied.next() || from > through || self.log.get(from).and(self.log.get(through)).is_none() {
+        if from != self.applied.next() || !self.log.holds(from, through) {
             return Err("entries are applied in order, and only what is in the log");
         }
         let (last, results) = self.unreported.get_or_insert_default();
         for entry in self.log.between(from, through) {
             results.extend(self.machine.apply(entry).filter(|_| self.hook.needs_result(&self.protocol, entry)));
             if entry.kind == EntryKind::Configuration
-                && let Some(members) = Membership::decode(&entry.payload)
+                && let Some(members) = Membership::decode(entry.payload)
             {
                 self.members = members;
             }
@@ -285,6 +285,7 @@ impl<P: Protocol, M: Machine + Clone, H: Hook<P, M>> Durable<P, M, H> {
     fn restore(&mut self) -> Result<(), &'static str> {
         let snapshot = self.snapshot.as_ref().ok_or("the store holds the snapshot to restore")?;
         self.hook.restore(&mut self.machine, snapshot)?;
+        snapshot.data.release();
         (self.applied, self.members, self.changed) = (snapshot.meta.index, snapshot.meta.membership.clone(), true);
         Ok(())
     }
@@ -349,7 +350,7 @@ impl<P: Protocol, M, H> Durable<P, M, H> {
 
     /// The store's content once all writes are durable.
     pub fn image(&self) -> DiskImage<P::Hard> {
-        let (hard, log) = (self.hard.clone(), self.log.iter().cloned().collect());
+        let (hard, log) = (self.hard.clone(), self.log.shared());
         let (format, snapshot) = (self.format.clone(), self.snapshot.clone());
         DiskImage { format, incarnation: self.incarnation, hard, log, base: self.log.base(), snapshot }
     }

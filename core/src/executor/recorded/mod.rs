@@ -17,7 +17,7 @@ use super::{Durable, Outbox};
 use crate::client::request::Bundle;
 use crate::crypto::{Claim, Verified, Verifier};
 use crate::edge;
-use crate::entry::{Entry, Proposal};
+use crate::entry::{Entries, Entry, Proposal};
 use crate::machine::kv::KeyValue;
 use crate::machine::session::Sessions;
 use crate::membership::MembershipChange;
@@ -114,7 +114,7 @@ impl<P: Recordable, C: Clock> Recorded<P, C> {
             cause: None,
             replayed: last.map_or(Base::NONE, |entry| Base { index: entry.index, term: entry.term }),
             tags: image.snapshot.as_ref().is_some_and(|snapshot| !snapshot.meta.membership.edges.is_empty())
-                || image.log.iter().any(|entry| names_edges(entry)),
+                || image.log.iter().any(|entry| names_edges(entry.borrowed())),
         };
         let (incarnation, mono) = (image.incarnation, now.mono);
         let body = Body::Started { incarnation, mono, rate_ppm: TRUE_RATE_PPM, new_disk: image.format.is_none() };
@@ -302,8 +302,14 @@ impl<P: Recordable, C: Clock> Recorded<P, C> {
         };
         self.record_cause(None, Body::NodeState(Box::new(state)));
         if let Some(ticket) = writing {
-            let write =
-                Write { ticket, hard: None, truncate: None, append: append.into(), snapshot: None, compact: None };
+            let write = Write {
+                ticket,
+                hard: None,
+                truncate: None,
+                append: Entries::from_iter(append),
+                snapshot: None,
+                compact: None,
+            };
             self.node.hook.follow(|| Body::WriteBegan(write));
         }
         self.node.hook.follow(|| Body::ClockChanged { mono, rate_ppm: TRUE_RATE_PPM });
@@ -343,7 +349,7 @@ impl<P: Recordable, C: Clock> Recorded<P, C> {
     pub fn report(&self) -> Report {
         Report {
             status: self.status(),
-            log: self.log().iter().cloned().collect(),
+            log: self.log().shared(),
             base: self.log().base(),
             state: (self.applied(), self.machine().digest()),
             machine: self.values().clone(),

@@ -1,7 +1,7 @@
 //! How do effects become records?
 
 use super::{Clock, Values};
-use crate::entry::{Entry, EntryKind};
+use crate::entry::{EntryKind, EntryRef};
 use crate::executor::Hook;
 use crate::membership::Membership;
 use crate::protocol::{Effect, EffectOf};
@@ -112,13 +112,16 @@ impl<P: Recordable, C: Clock> Hook<P, Values> for Recorder<C> {
         self.follow(|| Body::Broke { fact: fact.into() });
     }
 
-    fn needs_result(&self, _: &P, entry: &Entry) -> bool {
+    fn needs_result(&self, _: &P, entry: EntryRef<'_>) -> bool {
         entry.index > self.replayed.index || entry.term > self.replayed.term
     }
 
     fn restore(&mut self, machine: &mut Values, snapshot: &Snapshot) -> Result<(), &'static str> {
         let (began, mut restored) = (self.clock.now().mono, Values::default());
-        if restored.restore(&snapshot.data).is_err() || restored.digest() != snapshot.meta.digest {
+        // The old state goes first, so that memory never holds both. A failure stops the node.
+        *machine = Values::default();
+        let read = snapshot.data.load().and_then(|data| restored.restore(&data));
+        if read.is_err() || restored.digest() != snapshot.meta.digest {
             return Err("a restored state has the digest of its snapshot");
         }
         *machine = restored;
@@ -139,7 +142,7 @@ pub(super) fn applied(through: LogIndex, machine: &Values) -> Body {
 }
 
 /// Whether an entry is a configuration with edges.
-pub(super) fn names_edges(entry: &Entry) -> bool {
+pub(super) fn names_edges(entry: EntryRef<'_>) -> bool {
     entry.kind == EntryKind::Configuration
-        && Membership::decode(&entry.payload).is_some_and(|members| !members.edges.is_empty())
+        && Membership::decode(entry.payload).is_some_and(|members| !members.edges.is_empty())
 }

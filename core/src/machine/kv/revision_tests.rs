@@ -1,5 +1,7 @@
 //! Revisions, conditions, pages and changes, on stores without a log.
 
+use std::collections::BTreeMap;
+
 use super::*;
 use crate::entry::{Entry, EntryKind};
 use crate::machine::session::Sessions;
@@ -62,7 +64,7 @@ impl Replica {
             digest: Digest(0),
             subscription: None,
         };
-        let backup = Snapshot { meta, data: Sessions::of(self.store.clone()).snapshot() };
+        let backup = Snapshot { meta, data: Sessions::of(self.store.clone()).snapshot().into() };
         let (digest, data) = restored(&backup, LogIndex(index), floor).unwrap();
         let mut state = Sessions::<KeyValue>::default();
         state.restore(&data).unwrap();
@@ -143,7 +145,7 @@ fn an_expiry_without_a_command_has_the_revision_of_its_entry() {
     let mut state = Sessions::of(replica.store);
     let (client, number, class, tags, payload) = Default::default();
     let (index, term, log_time, kind) = (LogIndex(7), Term(1), Wall(10), EntryKind::Tick);
-    state.apply_entry(&Entry { index, term, log_time, kind, client, number, class, tags, payload });
+    state.apply_entry(Entry { index, term, log_time, kind, client, number, class, tags, payload }.borrowed());
     let replica = Replica { store: state.machine().clone(), index: 7, time: 10 };
     assert_eq!(replica.effects("x").last(), Some(&(13, Effect::Expired)));
 }

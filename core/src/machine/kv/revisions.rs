@@ -8,8 +8,6 @@
 //! none until an entry raises [`FORMAT_KEY`] to [`REVISIONS_FORMAT`]. From that entry on, the older keys have revision 1,
 //! and the store keeps a history. Before it, snapshots and digests are those of the older releases.
 
-use core::ops::Bound;
-
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +17,7 @@ use super::{
 };
 use crate::machine::expiry::Due;
 use crate::machine::session::Sessions;
+use crate::machine::stream::{Sink, put};
 use crate::machine::{NotAState, read_state};
 use crate::snapshot::Snapshot;
 use crate::types::{Digest, LogIndex, Span, Wall};
@@ -48,7 +47,7 @@ enum Trailer {
 /// The backup holds no key-value store.
 pub fn restored(backup: &Snapshot, index: LogIndex, floor: u64) -> Result<(Digest, Bytes), NotAState> {
     let mut state = Sessions::<KeyValue>::default();
-    state.restore(&backup.data)?;
+    state.restore(&backup.data.load()?)?;
     state.forget_convictions();
     let store = state.machine_mut();
     let first = store.revision_at(backup.meta.index).saturating_add(RESTORED_ABOVE).max(floor);
@@ -84,7 +83,7 @@ impl KeyValue {
     /// One page of the clients' keys.
     #[must_use]
     pub fn list(&self, list: &List) -> Page {
-        let keys = self.entries.range::<str, _>((list.start(), Bound::Unbounded)).filter(|(key, _)| !is_reserved(key));
+        let keys = self.entries.iter_from::<str>(list.start()).filter(|(key, _)| !is_reserved(key));
         list.fill(keys.map(|(key, stored)| (key.as_str(), self.item_of(stored))), PAGE_BYTES)
     }
 
@@ -130,14 +129,15 @@ impl KeyValue {
         }
     }
 
-    pub(super) fn write_trailer(&self, bytes: Vec<u8>) -> Vec<u8> {
+    /// Writes the keys, and then the trailer.
+    pub(super) fn write(&self, out: Sink<'_>) {
+        put(out, &self.entries);
         if !self.has_revisions() && self.entries.values().all(|stored| stored.revision == 0) {
-            return bytes;
+            return;
         }
         let revisions = self.entries.values().map(|stored| stored.revision).collect();
         let history = self.history.as_ref().map(|history| history.save(SAVED_HISTORY_BYTES));
-        let trailer = Trailer::First { origin: self.origin, revisions, history };
-        postcard::to_extend(&trailer, bytes).expect("numbers and bytes always encode")
+        put(out, &Trailer::First { origin: self.origin, revisions, history });
     }
 
     pub(super) fn read_trailer(&mut self, bytes: &[u8]) -> Result<(), NotAState> {

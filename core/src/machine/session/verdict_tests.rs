@@ -55,7 +55,7 @@ fn a_restored_cluster_inherits_no_conviction() {
     let (term, log_time, digest) = (Term(1), Wall(1), sessions.snapshot_digest());
     let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
     let (_, data) =
-        crate::machine::kv::restored(&Snapshot { meta, data: sessions.snapshot() }, index, 0).expect("a state");
+        crate::machine::kv::restored(&Snapshot { meta, data: sessions.snapshot().into() }, index, 0).expect("a state");
     sessions.restore(&data).expect("a state");
     assert_eq!(sessions.convicted(), []);
 }

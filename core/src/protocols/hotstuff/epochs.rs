@@ -44,7 +44,7 @@ impl<R: Rules> Instance for HotStuff<R> {
         let (log, base, snapshot) = match state {
             Some(state) => (Vec::new(), state.meta.base(), Some(state)),
             None => (
-                before.kernel.log.iter().cloned().collect(),
+                before.kernel.log.shared(),
                 before.kernel.log.base(),
                 before.snapshots.newest().map(|(_, snapshot)| snapshot),
             ),

@@ -64,7 +64,7 @@ impl<R: Rules> Instance for Hybrid<R> {
         let hard = HardState { era, rounds: Some(Box::new(rounds)), convicted, ..HardState::default() };
         let (log, base, snapshot) = match state {
             Some(state) => (Vec::new(), state.meta.base(), Some(state)),
-            None => (before.log().iter().cloned().collect(), before.log().base(), before.newest_snapshot()),
+            None => (before.log().shared(), before.log().base(), before.newest_snapshot()),
         };
         DiskImage { hard, log, base, snapshot: snapshot.cloned(), ..DiskImage::empty() }
     }

@@ -126,12 +126,7 @@ impl<R: Rules> Hybrid<R> {
                 snapshot: Some(Arc::clone(state)),
                 ..self.empty_image()
             },
-            None => DiskImage {
-                hard: hard.clone(),
-                base: log.base(),
-                log: log.iter().cloned().collect(),
-                ..self.empty_image()
-            },
+            None => DiskImage { hard: hard.clone(), base: log.base(), log: log.shared(), ..self.empty_image() },
         };
         self.era = era;
         self.rounds = Rounds::recover(&self.config.rounds(era), self.id, &image, now);

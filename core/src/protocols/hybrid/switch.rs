@@ -214,7 +214,7 @@ impl<R: Rules> Hybrid<R> {
     pub(super) fn begin_bft(&mut self, now: Now, out: &mut Effects) {
         let log = self.rounds.log();
         let image = DiskImage {
-            log: log.iter().cloned().collect(),
+            log: log.shared(),
             base: log.base(),
             snapshot: self.rounds.newest_snapshot().cloned(),
             ..self.empty_image()

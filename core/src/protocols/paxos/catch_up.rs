@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::members::Members;
 use super::{Body, Effects, Event, Paxos, StepDown};
-use crate::entry::Entry;
+use crate::entry::Entries;
 use crate::rules::Rules;
 use crate::snapshot::{Assembly, Base, Snapshot, SnapshotMeta, Taken};
 use crate::types::{LogIndex, Mono, NodeId};
@@ -72,18 +72,19 @@ impl<R: Rules> Paxos<R> {
                 self.catch_up.serving_until = self.now.mono + self.settings.election_timeout.1;
                 let total = snapshot.data.len() as u64;
                 let offset = if index == snapshot.meta.index { offset.min(total) } else { 0 };
-                let data = snapshot.data.slice(offset as usize..total.min(offset + limit) as usize);
+                // If the part is not at hand, the peer asks again.
+                let Some(data) = snapshot.data.part(offset, self.settings.chunk_bytes) else { return };
                 Body::Chunk { meta: Box::new(snapshot.meta.clone()), total, offset, data }
             }
         };
         self.send(from, self.hard.promised, body, None, out);
     }
 
-    pub(super) fn on_values(&mut self, from: NodeId, values: &[Arc<Entry>], out: &mut Effects) {
+    pub(super) fn on_values(&mut self, from: NodeId, values: &Entries, out: &mut Effects) {
         let before = self.chosen();
-        for value in values {
+        for value in values.shared() {
             if value.index == self.chosen().next() {
-                self.learn(value, out);
+                self.learn(&value, out);
             }
         }
         if self.chosen() > before {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::members::is_quorum;
 use super::{Ballot, Body, Change, Effects, Event, Paxos, StepDown, log_time_after};
-use crate::entry::{Entries, Entry};
+use crate::entry::Entry;
 use crate::few;
 use crate::protocol::{Applied, ChangeFate, OperatorAnswer, Outcome};
 use crate::rules::{Rule, Rules};
@@ -67,12 +67,12 @@ impl<R: Rules> Paxos<R> {
         if own.is_some_and(|slot| self.next_entry(&slot.value) != entry) {
             self.become_follower(StepDown::Overtaken, out);
         }
-        if let Some((from, members)) = self.members.learn(&entry, self.settings.window) {
+        if let Some((from, members)) = self.members.learn(entry.borrowed(), self.settings.window) {
             out.note(|| Event::Change(Change::Learned(*from, Box::new(members.clone()))));
         }
         self.hard.trim(entry.index);
         self.log.append(Arc::clone(&entry));
-        self.persist.append(Entries::from_buf([entry]));
+        self.persist.append(entry.into());
     }
 
     /// A value as the next entry of the log. Its proposer did not know the entry before it, so each replica corrects

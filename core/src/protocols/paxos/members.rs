@@ -4,7 +4,7 @@
 //! set of acceptors, and any set may follow any other. The leader fills the instances between with no-ops.
 
 use super::{Change, Effects, Event, Origin, Paxos};
-use crate::entry::{Entry, EntryKind};
+use crate::entry::{EntryKind, EntryRef};
 use crate::few;
 use crate::membership::{Membership, MembershipChange};
 use crate::protocol::{ChangeRefusal, OperatorAnswer};
@@ -22,12 +22,12 @@ impl Members {
     }
 
     /// Takes a chosen entry. Returns the configuration that it adds.
-    pub(super) fn learn(&mut self, entry: &Entry, window: u32) -> Option<&(LogIndex, Membership)> {
+    pub(super) fn learn(&mut self, entry: EntryRef<'_>, window: u32) -> Option<&(LogIndex, Membership)> {
         // A change inside the window of another one was computed without it, and would undo it.
         if entry.kind != EntryKind::Configuration || entry.index < self.newest_from() {
             return None;
         }
-        self.0.push((LogIndex(entry.index.0 + u64::from(window)), Membership::decode(&entry.payload)?));
+        self.0.push((LogIndex(entry.index.0 + u64::from(window)), Membership::decode(entry.payload)?));
         self.0.last()
     }
 

@@ -101,7 +101,7 @@ impl<R: Rules> Protocol for Paxos<R> {
         let first = first.cloned().unwrap_or_else(|| Membership::of(config.voters.clone()));
         let mut members = Members::new(applied, first);
         for entry in image.entries(applied.next(), image.last_index()) {
-            members.learn(entry, config.settings.window);
+            members.learn(entry.borrowed(), config.settings.window);
         }
         let mut paxos = Self {
             id: node,

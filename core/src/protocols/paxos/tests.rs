@@ -3,7 +3,6 @@
 //! The tests deliver messages by hand. The laboratory covers random faults, and has a witness for each rule.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -211,7 +210,7 @@ fn a_learner_that_missed_its_promotion_finds_it_without_a_leader() {
 fn a_leader_that_fetches_another_value_for_its_instance_steps_down() {
     let mut cluster = Cluster::led(5);
     cluster.propose(1, "x").run(&[2]).timeout(5).propose(5, "y").run(&[3, 4, 5]);
-    let body = Body::Values(cluster.node(5).log().iter().map(Arc::clone).collect());
+    let body = Body::Values(cluster.node(5).log().shared().into_iter().collect());
     let message = Message { ballot: cluster.node(1).promised(), chosen: LogIndex(1), body };
     cluster.step(1, Input::Receive { from: NodeId(5), message });
     assert_eq!(cluster.node(1).role(), Role::Follower);

@@ -60,7 +60,7 @@ impl<R: Rules> Instance for Pbft<R> {
             }
             None => {
                 let hard = HardState { executed: before.executed, ..hard };
-                let (log, base): (_, Base) = (before.kernel.log.iter().cloned().collect(), before.kernel.log.base());
+                let (log, base): (_, Base) = (before.kernel.log.shared(), before.kernel.log.base());
                 DiskImage { format, incarnation, hard, log, base, snapshot: before.snapshot().cloned() }
             }
         }

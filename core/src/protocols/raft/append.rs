@@ -4,13 +4,11 @@
 //! one matches. It removes its own entries only if they conflict with the leader's. It replies once the accepted
 //! entries are durable. Read `replication` for the leader's part.
 
-use std::sync::Arc;
-
 use super::message::{AppendEntries, AppendEntriesReply, AppendOutcome, Message};
 use super::role::{Heard, Role};
 use super::{CommitReason, Effects, Event, FollowerReason, IgnoreReason, Raft, TimerReason};
 use crate::edge::LeftOut;
-use crate::entry::{Entries, Entry, EntryKind};
+use crate::entry::{Entries, EntryKind, EntryRef};
 use crate::membership::Membership;
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
@@ -75,7 +73,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     fn skip_compacted(&self, append: &mut AppendEntries) {
         let base = self.log.base();
         if append.prev_log_index < base.index {
-            append.entries.retain(|entry| entry.index > base.index);
+            append.entries.skip(append.entries.iter().take_while(|entry| entry.index <= base.index).count());
             append.prev_log_index = base.index;
             append.prev_log_term = base.term;
         }
@@ -142,9 +140,9 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         // What continues the log is new; only what overlaps with it is compared.
         let Some(first) = entries.first().map(|entry| entry.index) else { return Some(0) };
         if first <= self.log.last_index() {
-            let held = |entry: &&Arc<Entry>| self.log.term_at(entry.index) == Some(entry.term);
+            let held = |entry: &EntryRef<'_>| self.log.term_at(entry.index) == Some(entry.term);
             let known = entries.iter().take_while(held).count();
-            entries.drain(..known);
+            entries.skip(known);
             let Some(first) = entries.first().map(|entry| entry.index) else { return Some(0) };
             if first <= self.log.last_index() {
                 if !out.check(first > self.commit_index, "a committed entry is never replaced") {
@@ -155,10 +153,10 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
         let new = u32::try_from(entries.len()).unwrap_or(u32::MAX);
         let mut others = false;
-        for entry in &entries {
-            others |= self.members.appended(entry);
+        for run in entries.runs() {
+            others |= self.members.appended(run.first());
         }
-        let follows = entries.iter().all(|entry| self.log.append(Arc::clone(entry)));
+        let follows = self.log.extend(&entries);
         self.persist.appended(entries);
         if !out.check(follows, "a follower's log has no gap") {
             return None;
@@ -187,14 +185,15 @@ fn is_well_formed(append: &AppendEntries, may_have_holes: bool) -> bool {
     let mut term = append.prev_log_term;
     let entries: &Entries = &append.entries;
     index.0.checked_add(entries.len() as u64).is_some()
-        && entries.iter().all(|entry| {
+        && entries.runs().iter().all(|run| {
+            let entry = run.first();
             let follows = entry.index.0 == index.0 + 1 && entry.term >= term && entry.term <= append.term;
             let is_sound = match entry.kind {
                 EntryKind::Command | EntryKind::NoOp | EntryKind::Tick => true,
-                EntryKind::Configuration => Membership::decode(&entry.payload).is_some(),
-                EntryKind::Elided => may_have_holes && LeftOut::decode(&entry.payload).is_some(),
+                EntryKind::Configuration => Membership::decode(entry.payload).is_some(),
+                EntryKind::Elided => may_have_holes && LeftOut::decode(entry.payload).is_some(),
             };
-            index = entry.index;
+            index.0 += run.count() as u64;
             term = entry.term;
             follows && is_sound
         })

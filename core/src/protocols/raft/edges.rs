@@ -50,7 +50,7 @@ impl Projecting {
 
 /// The entries as they go to this edge.
 pub(super) fn without_bodies(edge: &Edge, entries: Entries) -> Entries {
-    entries.iter().map(|entry| entry_for(&edge.ranges, entry)).collect()
+    entries.shared().map(|entry| entry_for(&edge.ranges, &entry)).collect()
 }
 
 /// The message that brings an append to a follower, an observer or an edge.
@@ -157,7 +157,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let Some(meta) = meta.filter(|meta| meta.membership.edge(edge.node) == Some(&*edge)) else { return };
         let Some((position, progress)) = self.progress_of(edge.node) else { return };
         if progress.edge.as_ref() == Some(&edge) && matches!(progress.mode, Mode::Probe { .. } | Mode::Replicate) {
-            let snapshot = Snapshot { meta, data };
+            let snapshot = Snapshot { meta, data: data.into() };
             self.transfer(position, Arc::new(snapshot), out);
         }
     }

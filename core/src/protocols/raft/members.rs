@@ -16,7 +16,7 @@ use super::progress::{Mode, Progress};
 use super::role::Role;
 use super::{Effects, Event, FollowerReason, Log, Raft};
 use crate::edge::Edge;
-use crate::entry::{Entry, EntryKind, Proposal};
+use crate::entry::{EntryKind, EntryRef, Proposal};
 use crate::membership::{Membership, MembershipChange};
 use crate::protocol::{ChangeRefusal, OperatorAnswer};
 use crate::quorum::QuorumSystem;
@@ -55,10 +55,16 @@ impl Members {
     }
 
     /// Takes note of an entry at the end of the log. Returns whether it is a configuration.
-    pub(super) fn appended(&mut self, entry: &Entry) -> bool {
-        let members = if entry.kind == EntryKind::Configuration { Membership::decode(&entry.payload) } else { None };
+    #[inline]
+    pub(super) fn appended(&mut self, entry: EntryRef<'_>) -> bool {
+        entry.kind == EntryKind::Configuration && self.configured(entry.index, entry.payload)
+    }
+
+    #[cold]
+    fn configured(&mut self, index: LogIndex, payload: &[u8]) -> bool {
+        let members = Membership::decode(payload);
         let found = members.is_some();
-        self.history.extend(members.map(|members| (entry.index, members)));
+        self.history.extend(members.map(|members| (index, members)));
         found
     }
 

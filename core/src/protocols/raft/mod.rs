@@ -222,6 +222,11 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
         self.waits().then_some(self.timer.deadline)
     }
 
+    #[inline]
+    fn written_log(&self) -> Option<&Log> {
+        Some(&self.log)
+    }
+
     fn clock_skipped(&mut self, time: Span) {
         self.disk_did_not_wait(time);
     }

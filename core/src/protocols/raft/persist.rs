@@ -111,15 +111,10 @@ impl Persist {
     }
 
     /// Entries were added at the end.
+    #[inline(always)]
     pub(super) fn appended(&mut self, entries: Entries) {
-        if entries.is_empty() {
-            return;
-        }
-        let append = &mut self.open().append;
-        if append.is_empty() {
-            *append = entries;
-        } else {
-            append.extend(entries);
+        if !entries.is_empty() {
+            self.open().append.append(entries);
         }
     }
 

@@ -278,7 +278,7 @@ mod tests {
             digest: crate::types::Digest(0),
             subscription: None,
         };
-        let snapshot = Arc::new(Snapshot { meta, data: bytes::Bytes::new() });
+        let snapshot = Arc::new(Snapshot { meta, data: Default::default() });
         let sending = Sending { snapshot, offset: 0, asked: false };
         let mut progress = Progress { mode: Mode::Snapshot(Box::new(sending)), ..replicating(0, 3) };
         assert_eq!((progress.room(10), progress.back_up(LogIndex(2), LogIndex(1))), (0, false));

@@ -3,8 +3,6 @@
 //! The leader appends commands up to its limits on uncommitted entries (Raft paper §5.3). A follower refuses them and
 //! names the leader. A refused command never executes. Read `replication` next.
 
-use std::sync::Arc;
-
 use super::role::{Role, Waiting};
 use super::{Effects, Event, Limit, Raft};
 use crate::entry::{Class, Entries, Entry, EntryKind, Proposal};
@@ -85,31 +83,28 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         proposals: impl IntoIterator<Item = Proposal>,
         out: &mut Effects,
     ) {
-        let mut log_time = self.last_log_time().unwrap_or_default().max(now.wall);
+        let log_time = self.last_log_time().unwrap_or_default().max(now.wall);
         let Role::Leader(leader) = &mut self.role else { return };
-        let first = self.log.last_index().next();
-        let proposals = proposals.into_iter();
-        let mut appended = Entries::with_capacity(proposals.size_hint().0);
-        let (mut bytes, mut relaxed) = (0, false);
-        for proposal in proposals {
-            let index = self.log.last_index().next();
-            let Proposal { client, number, class, tags, payload } = proposal;
-            let term = self.hard.current_term;
-            bytes += payload.len() as u64;
+        let (first, term) = (self.log.last_index().next(), self.hard.current_term);
+        let (mut index, mut relaxed) = (first.previous(), false);
+        let entry = |Proposal { client, number, class, tags, payload }| {
+            index = index.next();
             relaxed |= class == Class::Relaxed;
-            let entry = Arc::new(Entry { index, term, kind, log_time, client, number, class, tags, payload });
-            log_time = entry.log_time;
-            self.members.appended(&entry);
-            appended.push(Arc::clone(&entry));
-            if !out.check(self.log.append(entry), "a leader's entries continue its log without a gap") {
-                return;
-            }
             if client != ClientId(0) {
                 leader.waiting.push_back(Waiting { index, client, number });
             }
+            Entry { index, term, kind, log_time, client, number, class, tags, payload }
+        };
+        let appended: Entries = proposals.into_iter().map(entry).collect();
+        let before = self.log.bytes();
+        if !out.check(self.log.extend(&appended), "a leader's entries continue its log without a gap") {
+            return;
+        }
+        for run in appended.runs() {
+            self.members.appended(run.first());
         }
         self.persist.appended(appended);
-        leader.uncommitted.add(self.log.last_index(), bytes);
+        leader.uncommitted.add(self.log.last_index(), self.log.bytes() - before);
         out.note(|| Event::EntriesAppended { first, last: self.log.last_index(), term: self.hard.current_term });
         if relaxed {
             self.expect_early(first, out);

@@ -15,7 +15,7 @@
 //! * a log that holds the snapshot's last entry needs no snapshot: all up to
 //!   that entry is committed, and all that follows stays (Figure 13, step 6).
 //!
-//! Bounded: one snapshot in memory, one being made, one arriving (at most
+//! Bounded: one stored snapshot, one being made, one arriving (at most
 //! `max_bytes`), and what a leader still sends of an older one. Left out:
 //! incremental snapshots (thesis §5.2's copy-on-write is the executor's part).
 
@@ -32,7 +32,7 @@ use super::{CommitReason, Event, IgnoreReason, SnapshotReason, config};
 use super::{Effects, Raft};
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
-use crate::snapshot::{Assembly, Base, Snapshot, SnapshotMeta};
+use crate::snapshot::{Assembly, Base, Blob, Snapshot, SnapshotMeta};
 use crate::types::{Digest, LogIndex, Mono, NodeId, Now, Term, Ticket};
 
 /// A node's snapshots: the one it has, and those that come and go.
@@ -161,7 +161,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         now: Now,
         index: LogIndex,
         digest: Digest,
-        data: Bytes,
+        data: Blob,
         out: &mut Effects,
     ) {
         if self.snapshots.being_made.take().is_none() {
@@ -238,17 +238,13 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.send_part(position, out);
     }
 
-    /// Sends the part that the follower lacks next, where there is one.
+    /// Sends the part that the follower lacks next. If it is not at hand, the next heartbeat asks again.
     fn send_part(&mut self, position: usize, out: &mut Effects) {
-        let size = u64::from(self.config.snapshots.chunk_bytes);
+        let size = self.config.snapshots.chunk_bytes;
         let Role::Leader(leader) = &self.role else { return };
         let Some(progress) = leader.progress.get(position) else { return };
         let Mode::Snapshot(sending) = &progress.mode else { return };
-        let data = &sending.snapshot.data;
-        let [start, end] = [sending.offset, sending.offset.saturating_add(size)]
-            .map(|at| usize::try_from(at).map_or(data.len(), |at| at.min(data.len())));
-        if start < end {
-            let part = data.slice(start..end);
+        if let Some(part) = sending.snapshot.data.part(sending.offset, size).filter(|part| !part.is_empty()) {
             self.send_install(progress.node, sending, part, out);
         }
     }

@@ -94,10 +94,8 @@ impl<H: Default> Kernel<H> {
     pub(crate) fn append(&mut self, batch: &Batch, view: Term, floor: Option<Wall>) -> u64 {
         let before = self.log.last_index();
         let entries = batch.entries_after(before, view.in_instance(self.domain.instance), floor.unwrap_or_default());
-        for entry in &entries {
-            self.log.append(Arc::clone(entry));
-            self.log_time = Some(entry.log_time);
-        }
+        self.log.extend(&entries);
+        self.log_time = entries.last().map(|last| last.log_time).or(self.log_time);
         self.persist.append(entries);
         for bundle in batch.bundles() {
             self.pool.executed(&bundle.hash());

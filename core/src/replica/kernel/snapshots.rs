@@ -155,8 +155,7 @@ impl Snapshots {
         let membership = end.filter(|(end, _)| *end == sequence).map_or(&kernel.members, |(_, next)| next).clone();
         let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
         let snapshot = Arc::new(Snapshot { meta, data });
-        let checkpoint =
-            Checkpoint::with_hash(sequence, &snapshot, known.unwrap_or_else(|| Hash256::of(&snapshot.data)));
+        let checkpoint = Checkpoint::with_hash(sequence, &snapshot, known.unwrap_or_else(|| snapshot.data.sha256()));
         Some(Checkpointed { checkpoint, chain: hash, snapshot })
     }
 

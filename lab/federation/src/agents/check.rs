@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::Applied;
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RequestNumber};
@@ -202,7 +202,7 @@ impl Checker {
     }
 
     /// A replica of the cluster group has applied an entry.
-    pub fn cluster_applied(&mut self, entry: &Entry, group: &ClusterGroup) {
+    pub fn cluster_applied(&mut self, entry: EntryRef<'_>, group: &ClusterGroup) {
         let cluster = group.state();
         if !self.is_first(Group::Cluster, cluster.index, digest(cluster)) {
             return;
@@ -245,7 +245,7 @@ impl Checker {
     }
 
     /// A replica of the data group has applied an entry.
-    pub fn data_applied(&mut self, entry: &Entry, applied: Option<&Applied>, group: &DataGroup) {
+    pub fn data_applied(&mut self, entry: EntryRef<'_>, applied: Option<&Applied>, group: &DataGroup) {
         let (node, digest) = (sender(entry.client), group.digest());
         let unchanged = self.digests[Group::Data as usize].last() == Some(&digest);
         if !self.is_first(Group::Data, entry.index, digest) {
@@ -258,7 +258,7 @@ impl Checker {
         if self.banned.contains(&node) {
             return self.require(unchanged, Invariant::Banned, || format!("{node} has changed a history"));
         }
-        let Some(Command { agent, epoch, operation }) = decode(&entry.payload) else { return };
+        let Some(Command { agent, epoch, operation }) = decode(entry.payload) else { return };
         let owns = self.owners.get(&(agent, epoch)).is_some_and(|(owner, _)| *owner == node);
         self.require(
             owns || !matches!(operation, Operation::Acquire(_) | Operation::Resume(..)),
@@ -319,7 +319,7 @@ impl Checker {
     }
 
     /// A replica of the programs' group has applied an entry.
-    pub fn programs_applied(&mut self, entry: &Entry, programs: &Programs) {
+    pub fn programs_applied(&mut self, entry: EntryRef<'_>, programs: &Programs) {
         if self.is_first(Group::Programs, entry.index, digest(&programs.0)) {
             self.check_members(Group::Programs, entry);
         }

@@ -142,12 +142,12 @@ impl World {
 fn append(raft: &raft::Raft, payload: Bytes) -> Option<raft::Message> {
     let last = raft.log().get(raft.log().last_index())?;
     let (index, term) = (last.index.next(), Term(FAR));
-    let entry = Entry { index, term, kind: EntryKind::Command, payload, ..Entry::clone(last) };
+    let entry = Entry { index, term, kind: EntryKind::Command, payload, ..last.into() };
     Some(raft::Message::AppendEntries(AppendEntries {
         term,
         prev_log_index: last.index,
         prev_log_term: last.term,
-        entries: [Arc::new(entry)].into(),
+        entries: Arc::new(entry).into(),
         leader_commit: index,
         round: 0,
     }))

@@ -1,6 +1,6 @@
 //! Changes of the voters in a simulated run: the drawn steps, the written scripts, and what the checker requires.
 
-use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{LogIndex, NodeId, Span, Time};
@@ -87,9 +87,9 @@ pub(super) fn disk_lost() -> Script {
 
 impl Checker {
     /// A group's first replica has applied an entry. Outside a change, each group must have the decided voters.
-    pub fn check_members(&mut self, group: Group, entry: &Entry) {
+    pub fn check_members(&mut self, group: Group, entry: EntryRef<'_>) {
         if entry.kind == EntryKind::Configuration {
-            self.members[group as usize] = Membership::decode(&entry.payload);
+            self.members[group as usize] = Membership::decode(entry.payload);
         }
         let voters = &self.cluster.voters;
         if voters.index == LogIndex::ZERO || voters.are_changing() {

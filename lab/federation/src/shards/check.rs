@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorumscope_core::entry::Entry;
+use quorumscope_core::entry::EntryRef;
 use quorumscope_core::machine::kv::{Action, Update};
 use quorumscope_core::protocol::Applied;
 use quorumscope_core::types::{Digest, RequestNumber};
@@ -108,7 +108,7 @@ impl Checker {
     }
 
     /// A replica has applied an entry.
-    pub fn applied(&mut self, id: GroupId, entry: &Entry, group: &Group, applied: Option<&Applied>) {
+    pub fn applied(&mut self, id: GroupId, entry: EntryRef<'_>, group: &Group, applied: Option<&Applied>) {
         let (Some((latest, digests)), digest) = (self.groups.get_mut(&id), group.digest()) else { return };
         if let Some(known) = digests.get(entry.index.previous().0 as usize).copied() {
             let detail = || format!("two states of {id} at entry {}", entry.index);
@@ -119,7 +119,7 @@ impl Checker {
         let before = core::mem::replace(latest, group.clone());
         let ran = group.store.revision != before.store.revision;
         let answer = applied.and_then(|applied| decode(&applied.result));
-        match (decode(&entry.payload), answer) {
+        match (decode(entry.payload), answer) {
             (Some(Command::Write(Write { key, value, request })), Some(Answer::Written(written))) => {
                 let action = value.map_or(Action::Delete, |value| Action::Set { value, ttl: None });
                 self.wrote(id, Update { action, ..Update::delete(key) }, request, written, ran);

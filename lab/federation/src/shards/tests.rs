@@ -93,8 +93,8 @@ fn a_group_that_ignores_a_condition_is_caught() {
             let (term, log_time, client, number, class, tags) = Default::default();
             Entry { index: LogIndex(1), term, kind: EntryKind::Command, log_time, client, number, class, tags, payload }
         };
-        let applied = group.apply(&entry(executed));
-        world.checker.borrow_mut().applied(id, &entry(Condition::exists()), &group, applied.as_ref());
+        let applied = group.apply(entry(executed).borrowed());
+        world.checker.borrow_mut().applied(id, entry(Condition::exists()).borrowed(), &group, applied.as_ref());
         world.sim.violation().map(|violation| violation.invariant)
     };
     assert_eq!([Condition::exists(), Condition::default()].map(violation), [None, Some(Invariant::Linearizable)]);

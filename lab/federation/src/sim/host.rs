@@ -7,7 +7,7 @@ use core::any::Any;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use quorumscope_core::entry::Entry;
+use quorumscope_core::entry::EntryRef;
 use quorumscope_core::executor::{Durable, Machine, Output};
 use quorumscope_core::machine::NotAState;
 use quorumscope_core::membership::Membership;
@@ -21,7 +21,7 @@ use quorumscope_core::types::{Digest, Incarnation, LogIndex, Mono, NodeId, Now, 
 use super::store::{Drive, Store};
 
 pub type RaftMessage = <Raft as Protocol>::Message;
-type Watch = dyn Fn(&Entry, &dyn Any, Option<&Applied>);
+type Watch = dyn Fn(EntryRef<'_>, &dyn Any, Option<&Applied>);
 
 trait AnyMachine: Machine + Any {
     fn copy(&self) -> Box<dyn AnyMachine>;
@@ -38,8 +38,11 @@ pub struct Observed(Box<dyn AnyMachine>, Box<Watch>);
 
 impl Observed {
     /// `watch` gets each entry, the state after it, and its result.
-    pub fn new<M: Machine + Clone + Any>(machine: M, watch: impl Fn(&Entry, &M, Option<&Applied>) + 'static) -> Self {
-        let watch = move |entry: &Entry, machine: &dyn Any, applied: Option<&Applied>| {
+    pub fn new<M: Machine + Clone + Any>(
+        machine: M,
+        watch: impl Fn(EntryRef<'_>, &M, Option<&Applied>) + 'static,
+    ) -> Self {
+        let watch = move |entry: EntryRef<'_>, machine: &dyn Any, applied: Option<&Applied>| {
             watch(entry, machine.downcast_ref().expect("a machine keeps its type"), applied);
         };
         Self(Box::new(machine), Box::new(watch))
@@ -54,7 +57,7 @@ impl Clone for Observed {
 }
 
 impl Machine for Observed {
-    fn apply(&mut self, entry: &Entry) -> Option<Applied> {
+    fn apply(&mut self, entry: EntryRef<'_>) -> Option<Applied> {
         let applied = self.0.apply(entry);
         (self.1)(entry, &*self.0, applied.as_ref());
         applied

@@ -44,7 +44,7 @@ pub(super) fn notes(node: &NodeView) -> Vec<String> {
     let vote = votes.iter().filter(|vote| vote.value.index > node.last_index()).max_by_key(|vote| vote.value.index);
     let entry = vote.map(|vote| &vote.value).or(node.log.last());
     let instance = entry.map_or(node.last_index(), |entry| entry.index);
-    let (value, ballot) = (entry.map(|entry| face::entry(entry).label), vote.map(|vote| vote.ballot));
+    let (value, ballot) = (entry.map(|entry| face::entry(entry.borrowed()).label), vote.map(|vote| vote.ballot));
     let template = match (instance.0, &value, ballot) {
         (0, ..) => "accepted nothing",
         (_, None, _) => "learned up to #{instance}",
@@ -76,7 +76,7 @@ pub(super) fn support(view: &View, instance: LogIndex) -> Support {
 pub(super) fn chosen(view: &View, instance: LogIndex) -> Option<String> {
     let voted = || Some(&stored(view.nodes.get(holders(view, instance).first()?)?, instance)?.value);
     let entry = view.nodes.values().find_map(|node| node.entry(instance)).or_else(voted)?;
-    Some(text!("{value} is chosen", value = face::entry(entry).label))
+    Some(text!("{value} is chosen", value = face::entry(entry.borrowed()).label))
 }
 
 fn hard(any: Option<&AnyHard>) -> Option<&HardState> {
@@ -126,7 +126,7 @@ fn cell(node: &NodeView, instance: LogIndex) -> Cell {
             (reached, "{value} @{ballot}", "accepted {value} in ballot {ballot}")
         }
     };
-    let (value, ballot) = (entry.map(|entry| face::entry(entry).label), vote.map(|vote| vote.ballot));
+    let (value, ballot) = (entry.map(|entry| face::entry(entry.borrowed()).label), vote.map(|vote| vote.ballot));
     let term = ballot.map(|ballot| ballot.round).or(entry.map(|entry| entry.term));
     Cell { text: text!(short, value, ballot), words: text!(long, value, ballot), term, reached }
 }

@@ -42,7 +42,7 @@ pub(crate) fn face(message: &Message) -> MessageFace {
     let face = match body {
         Body::Prepare | Body::Chosen | Body::Fetch { .. } => face,
         Body::Promise(votes) => face.with(values![votes = list(votes)]).granted(true),
-        Body::Accept(value) => face.with(values![instance = value.index, value = face::entry(value).label]),
+        Body::Accept(value) => face.with(values![instance = value.index, value = face::entry(value.borrowed()).label]),
         Body::Accepted(instance) => face.with(values![instance]).granted(true),
         Body::Rejected => face.granted(false),
         Body::Heartbeat(beat) | Body::HeartbeatReply { beat, .. } => face.with(values![beat]),
@@ -58,7 +58,7 @@ fn list(votes: &[Vote]) -> Option<String> {
     let one = |Vote { ballot, value }: &Vote| {
         text!(
             "{value} for instance {instance} in {ballot}",
-            value = face::entry(value).label,
+            value = face::entry(value.borrowed()).label,
             instance = value.index,
             ballot
         )

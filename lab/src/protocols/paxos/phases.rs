@@ -17,7 +17,9 @@ pub(crate) fn leg(Message { ballot, chosen, body }: &Message, _: NodeId) -> Opti
     let round = |route: &'static Route, instance| route.round(ballot.round, instance).owned_by(ballot.node);
     Some(match body {
         Body::Prepare => round(&BALLOT, 0).phase(0),
-        Body::Accept(value) => Leg::Of(round(&INSTANCE, value.index.0), 2, request_of(value).into_iter().collect()),
+        Body::Accept(value) => {
+            Leg::Of(round(&INSTANCE, value.index.0), 2, request_of(value.borrowed()).into_iter().collect())
+        }
         Body::Chosen => round(&INSTANCE, chosen.0).phase(4),
         Body::Promise(_) | Body::Accepted(_) | Body::Rejected => Leg::Answer,
         Body::Heartbeat(_)

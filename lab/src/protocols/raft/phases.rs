@@ -50,9 +50,5 @@ pub(crate) fn leg(message: &Message, from: NodeId) -> Option<Leg> {
 /// An append belongs to the round of its last entry.
 fn append(append: &AppendEntries) -> Option<Leg> {
     let last = append.entries.last()?;
-    Some(Leg::Of(
-        ENTRY.round(append.term, last.index.0),
-        0,
-        append.entries.iter().filter_map(|entry| request_of(entry)).collect(),
-    ))
+    Some(Leg::Of(ENTRY.round(append.term, last.index.0), 0, append.entries.iter().filter_map(request_of).collect()))
 }

@@ -53,7 +53,7 @@ pub fn conflict(view: &View) -> Option<Conflict> {
         for (id, node) in honest().filter(|(_, node)| index <= committed(node)) {
             let Some(entry_here) = node.entry(index) else { continue };
             held.push(entry_here);
-            let look = entry(entry_here);
+            let look = entry(entry_here.borrowed());
             match sides.iter_mut().find(|side| side.text == look.text) {
                 Some(side) => side.nodes.push(*id),
                 None => sides.push(Side { label: look.label, text: look.text, nodes: vec![*id] }),

@@ -3,7 +3,7 @@
 //! Each entry gets a short label and a full description, decoded from its payload. `outcomes` describes the client's
 //! result.
 
-use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::membership::Membership;
@@ -40,7 +40,7 @@ pub struct EntryFace {
 
 /// An entry of a log.
 #[must_use]
-pub fn entry(entry: &Entry) -> EntryFace {
+pub fn entry(entry: EntryRef<'_>) -> EntryFace {
     match entry.kind {
         EntryKind::NoOp => EntryFace {
             class: EntryClass::NoOp,
@@ -48,7 +48,7 @@ pub fn entry(entry: &Entry) -> EntryFace {
             text: "no-op: a new leader appends it to commit in its own term, or to fill a gap".into(),
         },
         EntryKind::Configuration => {
-            let (label, text) = match Membership::decode(&entry.payload) {
+            let (label, text) = match Membership::decode(entry.payload) {
                 Some(members) => {
                     (if members.is_joint() { "joint" } else { "members" }, text!("the new members: {members}", members))
                 }
@@ -73,7 +73,7 @@ pub fn entry(entry: &Entry) -> EntryFace {
     }
 }
 
-fn command(entry: &Entry) -> EntryFace {
+fn command(entry: EntryRef<'_>) -> EntryFace {
     let client = entry.client;
     let session =
         |label, text| EntryFace { class: EntryClass::Session, label: text!(label, client), text: text!(text, client) };
@@ -82,12 +82,12 @@ fn command(entry: &Entry) -> EntryFace {
         label: text!("{count} B", count),
         text: text!("{count} bytes of {client} that are not a known operation", count, client),
     };
-    if change::is_marked(&entry.payload) {
+    if change::is_marked(entry.payload) {
         let text =
             text!("a change of the members (request {number} of {client})", client, number = entry.number.to_string());
         return EntryFace { class: EntryClass::Configuration, label: "members".into(), text };
     }
-    match Payload::decode(&entry.payload) {
+    match Payload::decode(entry.payload) {
         Some(Payload::Open | Payload::OpenFor { .. }) => session("open {client}", "{client} opens its session"),
         Some(Payload::Close) => session("close {client}", "{client} closes its session"),
         Some(Payload::Command { command, .. }) => match AnyCommand::decode(&command) {

@@ -33,7 +33,7 @@ fn an_entry(index: u64, kind: EntryKind, payload: Bytes) -> Entry {
 fn a_change_of_voters_is_the_operators_and_no_unknown_bytes() {
     let payload = Bytes::from_static(b"members\0 and what it asks for");
     let asked = Entry { client: ClientId::OPERATOR, ..an_entry(3, EntryKind::Command, payload) };
-    let look = entry(&asked);
+    let look = entry(asked.borrowed());
     assert_eq!((look.label.as_str(), look.class), ("members", EntryClass::Configuration));
     assert_eq!(look.text, "a change of the members (request #4 of the operator)");
 }
@@ -115,12 +115,12 @@ fn no_two_kinds_of_requests_look_alike_without_colour() {
 
 #[test]
 fn entries_are_read_through_session_and_store() {
-    assert_eq!(entry(&an_entry(1, EntryKind::NoOp, Bytes::new())).label, "no-op");
-    assert_eq!(entry(&an_entry(1, EntryKind::Command, Payload::Open.encode())).label, "open c1");
-    let command = entry(&an_entry(1, EntryKind::Command, set("x", "1")));
+    assert_eq!(entry(an_entry(1, EntryKind::NoOp, Bytes::new()).borrowed()).label, "no-op");
+    assert_eq!(entry(an_entry(1, EntryKind::Command, Payload::Open.encode()).borrowed()).label, "open c1");
+    let command = entry(an_entry(1, EntryKind::Command, set("x", "1")).borrowed());
     assert_eq!((command.label.as_str(), command.text.as_str()), ("x=1", "set x = 1 (request #4 of c1)"));
-    assert_eq!(entry(&an_entry(1, EntryKind::Command, set("x", "a long value"))).label, "x=a long …");
-    assert_eq!(entry(&an_entry(1, EntryKind::Command, vec![9; 5].into())).label, "5 B");
+    assert_eq!(entry(an_entry(1, EntryKind::Command, set("x", "a long value")).borrowed()).label, "x=a long …");
+    assert_eq!(entry(an_entry(1, EntryKind::Command, vec![9; 5].into()).borrowed()).label, "5 B");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! What a federation's node reports about itself, for metrics and health checks. No logic reads it.
 
-use quorumscope_core::entry::Entry;
+use quorumscope_core::entry::EntryRef;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::types::{Span, Wall};
 use quorumscope_federation::cluster::{Choice, Decision, Role};
@@ -48,7 +48,7 @@ impl Default for Decided {
 }
 
 impl Decided {
-    pub(super) fn count(&mut self, entry: &Entry, decisions: &[Decision]) {
+    pub(super) fn count(&mut self, entry: EntryRef<'_>, decisions: &[Decision]) {
         if entry.log_time < self.since {
             return;
         }

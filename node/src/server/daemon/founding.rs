@@ -6,7 +6,6 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use quorumscope_core::protocols::raft::AllOn;
 use quorumscope_core::protocols::{hotstuff, hybrid, pbft};
 use quorumscope_core::replica::epoch::{EpochProof, HardState, Instance, Kept as _};
@@ -38,7 +37,8 @@ fn format_as<P: Instance<Hard: Durable>>(
     let (node, members, state) = (config.node.id, settings::first_members(config), state.map(Arc::new));
     let (index, term, log_time, digest) = (LogIndex(1), Term(0), Wall(0), Digest(0));
     let meta = SnapshotMeta { index, term, log_time, membership: members.clone(), digest, subscription: None };
-    let checkpoint = Checkpoint::of(Sequence(1), state.as_deref().unwrap_or(&Snapshot { meta, data: Bytes::new() }));
+    let checkpoint =
+        Checkpoint::of(Sequence(1), state.as_deref().unwrap_or(&Snapshot { meta, data: Default::default() }));
     let proof = EpochProof { epoch: 1, checkpoint, members: members.clone(), certificate: Certificate::default() };
 
     let blank = DiskImage::formatted(config.cluster.id, node, members);

@@ -90,11 +90,12 @@ impl Daemon {
         let (digest, data) = kv::restored(&old, index, config.cluster.revision_floor()).map_err(DaemonError::input)?;
         let meta =
             SnapshotMeta { index, term: Term(0), membership: settings::first_members(config), digest, ..old.meta };
+        let first = Some(Snapshot { meta, data: data.into() });
         match config.cluster.protocol {
-            ProtocolKind::Raft => format::<raft::HardState>(config, Some(Snapshot { meta, data })),
-            ProtocolKind::Paxos => format::<paxos::HardState>(config, Some(Snapshot { meta, data })),
+            ProtocolKind::Raft => format::<raft::HardState>(config, first),
+            ProtocolKind::Paxos => format::<paxos::HardState>(config, first),
             ProtocolKind::Pbft | ProtocolKind::HotStuff | ProtocolKind::Hybrid => {
-                super::founding::format(config, Some(Snapshot { meta, data }))
+                super::founding::format(config, first)
             }
         }
     }
@@ -162,14 +163,14 @@ fn apply_all(image: &DiskImage<raft::HardState>, membership: Membership) -> Resu
     let mut machine = Sessions::<KeyValue>::default();
     let mut last = (Base::NONE, Default::default());
     if let Some(snapshot) = &image.snapshot {
-        machine.restore(&snapshot.data).map_err(DaemonError::input)?;
+        snapshot.data.load().and_then(|data| machine.restore(&data)).map_err(DaemonError::input)?;
         last = (snapshot.meta.base(), snapshot.meta.log_time);
     }
     for entry in image.entries(last.0.index.next(), image.last_index()) {
-        machine.apply_entry(entry);
+        machine.apply_entry(entry.borrowed());
         last = (Base { index: entry.index, term: entry.term }, entry.log_time);
     }
     let ((Base { index, term }, log_time), digest) = (last, machine.snapshot_digest());
     let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
-    Ok(Snapshot { meta, data: machine.snapshot() })
+    Ok(Snapshot { meta, data: machine.snapshot().into() })
 }

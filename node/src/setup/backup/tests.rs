@@ -21,7 +21,7 @@ fn snapshot(voters: &[u32]) -> Snapshot {
     let (index, term, log_time, digest) = (LogIndex(9), Term(2), Wall(5), Digest(7));
     let membership = Membership::of(ids(voters));
     let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
-    Snapshot { meta, data: Bytes::from_static(b"state") }
+    Snapshot { meta, data: b"state".to_vec().into() }
 }
 
 /// The keys of a PBFT cluster with the first voters n1 to n4, and with n5 and n6.
@@ -127,7 +127,7 @@ fn a_change_with_a_mended_checksum_is_refused() {
     let keys = Keys::new();
     let signatures = keys.signatures(&[], FIRST, &[1, 2, 3]);
     let changes: [fn(&mut Snapshot); 7] = [
-        |it| it.data = Bytes::from_static(b"other"),
+        |it| it.data = b"other".to_vec().into(),
         |it| it.meta.index = LogIndex(1),
         |it| it.meta.term = Term(1),
         |it| it.meta.log_time = Wall(1),

@@ -8,16 +8,17 @@ use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
-use bytes::Bytes;
-use quorumscope_core::snapshot::Snapshot;
+use quorumscope_core::machine::stream::{Sink, collect, length_of};
+use quorumscope_core::snapshot::{Blob, Snapshot};
 use quorumscope_core::types::{Digest, LogIndex};
 
 use super::folder::{BLOCK, Folder};
 use super::frame::SnapshotFile;
 use super::gauges::Gauges;
 use super::slots::Slots;
+use super::stored::{Outline, Stored};
 use super::volume::{RESERVE, Volume};
-use super::{Doing, io_error, is_full};
+use super::{DiskSettings, Doing, io_error, is_full};
 use crate::os::lock;
 use crate::storage::store::StoreError;
 
@@ -32,6 +33,8 @@ const SPARES: usize = 4;
 const SMALL_SEGMENT: u64 = 64 << 10;
 /// Most snapshot files that wait for a write to name them.
 const STAGED: usize = 4;
+/// A large snapshot is not compressed if the disk has room for this many of its size.
+const AMPLE: u64 = 4;
 
 /// The name of a segment or a snapshot.
 pub(super) fn name(kind: &str, number: u64) -> String {
@@ -44,6 +47,27 @@ pub(super) fn numbered(listing: &[(String, u64)], kind: &str) -> Vec<(u64, u64)>
     let mut files: Vec<_> = listing.iter().filter_map(parse).collect();
     files.sort_unstable();
     files
+}
+
+/// Takes the pieces of a file in order.
+type Pieces<'a> = &'a mut dyn FnMut(&[u8]) -> io::Result<()>;
+
+/// Passes on what `write` writes, in pieces of [`PIECE`] bytes, until one of them fails.
+fn in_pieces(write: &dyn Fn(Sink<'_>), out: Pieces<'_>) -> io::Result<()> {
+    let (mut piece, mut result) = (Vec::new(), Ok(()));
+    write(&mut |mut bytes| {
+        while result.is_ok() && piece.len() + bytes.len() > PIECE {
+            let rest;
+            (rest, bytes) = bytes.split_at(PIECE - piece.len());
+            piece.extend_from_slice(rest);
+            result = out(&piece);
+            piece.clear();
+        }
+        if result.is_ok() {
+            piece.extend_from_slice(bytes);
+        }
+    });
+    result.and_then(|()| if piece.is_empty() { Ok(()) } else { out(&piece) })
 }
 
 /// A segment's file.
@@ -95,6 +119,8 @@ pub(super) struct Files {
     pub(super) number: u64,
     pub(super) gauges: Arc<Gauges>,
     pub(super) segment_bytes: u64,
+    /// A snapshot of this size stays only in its file.
+    large_bytes: u64,
     pub(super) shelf: Mutex<Shelf>,
     pub(super) slots: Mutex<Slots>,
     /// The number of the last synced frame.
@@ -114,7 +140,7 @@ impl Files {
         (volume, number): (Arc<Volume>, u64),
         gauges: Arc<Gauges>,
         slots: Slots,
-        segment_bytes: u64,
+        settings: &DiskSettings,
     ) -> Self {
         gauges.format.store(slots.label.format, Relaxed);
         let listing = folder.list().unwrap_or_default();
@@ -124,7 +150,8 @@ impl Files {
             volume,
             number,
             gauges,
-            segment_bytes: segment_bytes.max(1).next_multiple_of(BLOCK as u64),
+            segment_bytes: settings.segment_bytes.max(1).next_multiple_of(BLOCK as u64),
+            large_bytes: settings.large_snapshot_bytes,
             shelf: Mutex::default(),
             synced: AtomicU64::new(slots.label.synced),
             shares_as: slots.label.shares.then_some(slots.label.secret),
@@ -149,14 +176,16 @@ impl Files {
 
     /// Makes a file durable under a temporary name, then renames it and syncs the folder. Only a `needed` file may take
     /// the reserves.
-    fn put<'a>(&self, name: &str, pieces: impl Iterator<Item = &'a [u8]>, needed: bool) -> io::Result<()> {
+    fn put(&self, name: &str, needed: bool, fill: impl FnOnce(Pieces<'_>) -> io::Result<()>) -> io::Result<()> {
         let temporary = format!("{name}.tmp");
         let file = self.folder.open(&temporary, true)?;
-        let written = pieces.zip((0..).step_by(PIECE)).try_for_each(|(piece, offset)| {
+        let mut offset = 0;
+        let written = fill(&mut |piece| {
             if self.closed.load(Relaxed) {
                 return Err(io::Error::other("the store is closed"));
             }
             if needed { self.write(&*file, offset, piece) } else { file.write(offset, piece) }?;
+            offset += piece.len() as u64;
             file.sync()
         });
         drop(file);
@@ -166,15 +195,28 @@ impl Files {
     }
 
     /// Writes a snapshot's file. A later write names it.
-    pub(super) fn stage(&self, index: LogIndex, digest: Digest, data: &Bytes) -> Result<(), StoreError> {
-        let file = self.write_snapshot(data, false)?;
+    pub(super) fn stage(
+        self: &Arc<Self>,
+        index: LogIndex,
+        digest: Digest,
+        write: &dyn Fn(Sink<'_>),
+    ) -> Result<Blob, StoreError> {
+        let length = length_of(write);
+        let (file, data) = if self.streams(length) {
+            let (file, outline) = self.write_snapshot(length, write, false)?;
+            let stored = Stored::open(self, name(SNAPSHOT, file.number), outline);
+            (file, stored.map(|stored| Blob::of(length as usize, stored)))
+        } else {
+            let data = collect(write);
+            (self.write_small_snapshot(&data, false)?, Ok(data.into()))
+        };
         let mut shelf = lock(&self.shelf);
         shelf.staged.push((index, digest, file));
         if shelf.staged.len() > STAGED {
             let (_, _, oldest) = shelf.staged.remove(0);
             shelf.trash.push(name(SNAPSHOT, oldest.number));
         }
-        Ok(())
+        data
     }
 
     /// The durable file of a snapshot: the staged one, or else a new one.
@@ -192,27 +234,58 @@ impl Files {
             }
         }
         drop(shelf);
-        found.map_or_else(|| self.write_snapshot(&snapshot.data, true), Ok)
+        let (data, length) = (&snapshot.data, snapshot.data.len() as u64);
+        found.map(Ok).unwrap_or_else(|| match data.in_memory().filter(|_| !self.streams(length)) {
+            Some(bytes) => self.write_small_snapshot(&bytes, true),
+            None => self.write_snapshot(length, &|out| data.write_to(out), true).map(|(file, _)| file),
+        })
+    }
+
+    /// Lets the file stand in for the memory of a large snapshot that has the same bytes.
+    pub(super) fn stand_in(self: &Arc<Self>, file: &SnapshotFile, data: &Blob) -> Result<(), StoreError> {
+        let is_large = !file.compressed && file.length >= self.large_bytes;
+        let Some(bytes) = data.in_memory().filter(|_| is_large) else { return Ok(()) };
+        let mut outline = Outline::default();
+        outline.add(&bytes);
+        if outline.checksum == file.checksum {
+            data.keep_in(Stored::open(self, name(SNAPSHOT, file.number), outline)?);
+        }
+        Ok(())
+    }
+
+    /// Whether a snapshot goes to its file piece by piece. Compression needs all of it in memory, but saves scarce room.
+    fn streams(&self, length: u64) -> bool {
+        length >= self.large_bytes && self.account(|account| account.slack()) / AMPLE >= length
+    }
+
+    /// Writes a snapshot from memory, compressed if the format allows it.
+    fn write_small_snapshot(&self, data: &[u8], waits: bool) -> Result<SnapshotFile, StoreError> {
+        let packed = (self.gauges.format.load(Relaxed) >= 2).then(|| lz4_flex::block::compress(data));
+        let bytes = packed.as_deref().unwrap_or(data);
+        let (file, _) = self.write_snapshot(bytes.len() as u64, &|out| out(bytes), waits)?;
+        Ok(SnapshotFile { length: data.len() as u64, compressed: packed.is_some(), ..file })
     }
 
     /// The log cannot go on without a snapshot that a write names, so that one `waits` for room.
-    fn write_snapshot(&self, data: &[u8], waits: bool) -> Result<SnapshotFile, StoreError> {
+    fn write_snapshot(
+        &self,
+        length: u64,
+        write: &dyn Fn(Sink<'_>),
+        waits: bool,
+    ) -> Result<(SnapshotFile, Outline), StoreError> {
         let number = {
             let mut shelf = lock(&self.shelf);
             shelf.last_snapshot += 1;
             shelf.last_snapshot
         };
-        let packed = (self.gauges.format.load(Relaxed) >= 2).then(|| lz4_flex::block::compress(data));
-        let (bytes, name) = (packed.as_deref().unwrap_or(data), name(SNAPSHOT, number));
-        let place = || self.place(&name, bytes).doing("writing", &name);
-        if waits { self.patiently(place) } else { place() }?;
-        let (stored, length) = (bytes.len() as u64, data.len() as u64);
-        Ok(SnapshotFile { number, stored, length, checksum: crc32c::crc32c(bytes), compressed: packed.is_some() })
+        let name = name(SNAPSHOT, number);
+        let place = || self.place(&name, length, write).doing("writing", &name);
+        let outline = if waits { self.patiently(place) } else { place() }?;
+        Ok((SnapshotFile { number, stored: length, length, checksum: outline.checksum, compressed: false }, outline))
     }
 
     /// Writes a snapshot into the room of the reserve. A file that cannot fit is not begun, because it would stop the log.
-    fn place(&self, file: &str, bytes: &[u8]) -> io::Result<()> {
-        let length = bytes.len() as u64;
+    fn place(&self, file: &str, length: u64, write: &dyn Fn(Sink<'_>)) -> io::Result<Outline> {
         let fits = || self.account(|account| account.fits(length));
         lock(&self.shelf).staging += length;
         let put = || {
@@ -222,7 +295,16 @@ impl Files {
             if self.folder.space()?.free < length + self.account(|account| account.margin()) {
                 self.release(length)?;
             }
-            self.put(file, bytes.chunks(PIECE), true)
+            let mut outline = Outline::default();
+            self.put(file, true, |store| {
+                in_pieces(write, &mut |piece| {
+                    outline.add(piece);
+                    store(piece)
+                })?;
+                let is_whole = outline.length as u64 == length;
+                if is_whole { Ok(()) } else { Err(io::Error::other("its source cannot be read")) }
+            })?;
+            Ok(outline)
         };
         let result = put();
         let refused = result.as_ref().is_err_and(is_full);
@@ -303,7 +385,7 @@ impl Files {
         }
         let (number, zeros) = (self.next_segment(), vec![0; PIECE.min(length as usize)]);
         let pieces = (0..length).step_by(PIECE).map(|offset| &zeros[..PIECE.min((length - offset) as usize)]);
-        self.put(&name(LOG, number), pieces, false)?;
+        self.put(&name(LOG, number), false, |store| pieces.into_iter().try_for_each(store))?;
         lock(&self.shelf).spares.push_back(Segment { number, length, highest: LogIndex::ZERO });
         Ok(())
     }

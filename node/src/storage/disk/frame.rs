@@ -9,7 +9,7 @@
 
 use std::sync::Arc;
 
-use quorumscope_core::entry::Entry;
+use quorumscope_core::entry::Entries;
 use quorumscope_core::snapshot::{Base, SnapshotMeta};
 use quorumscope_core::types::Incarnation;
 use serde::{Deserialize, Serialize};
@@ -30,7 +30,7 @@ pub(super) struct Frame<H> {
     /// The partial writes of the hard state, if the frame does not hold the whole.
     pub(super) changes: Vec<H>,
     /// Each entry replaces the log from its index on.
-    pub(super) entries: Vec<Arc<Entry>>,
+    pub(super) entries: Entries,
 }
 
 /// What every frame repeats. The log ends at `last`, which records a truncation.

@@ -4,7 +4,8 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
+use quorumscope_core::machine::stream::{Sink, collect};
+use quorumscope_core::snapshot::Blob;
 use quorumscope_core::types::{Digest, LogIndex};
 
 use super::files::Files;
@@ -68,13 +69,19 @@ pub(super) struct Gauges {
 
 impl Disk {
     /// Writes a snapshot's file and blocks until it is durable. The write that names the snapshot then costs one frame.
+    /// `write` must write the same bytes each time.
     ///
     /// # Errors
     /// [`StoreError::Full`] if the file finds no room. The file cannot be written, or the store is closed. The log is
     /// unchanged.
-    pub fn stage_snapshot(&self, index: LogIndex, digest: Digest, data: &Bytes) -> Result<(), StoreError> {
-        let Some(files) = lock(&self.0.files).clone() else { return Ok(()) };
-        files.upgrade().ok_or_else(super::closed)?.stage(index, digest, data)
+    pub fn stage_snapshot(
+        &self,
+        index: LogIndex,
+        digest: Digest,
+        write: &dyn Fn(Sink<'_>),
+    ) -> Result<Blob, StoreError> {
+        let Some(files) = lock(&self.0.files).clone() else { return Ok(collect(write).into()) };
+        files.upgrade().ok_or_else(super::closed)?.stage(index, digest, write)
     }
 
     /// Whether the node may accept commands that add data.

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use quorumscope_core::entry::Entry;
+use quorumscope_core::entry::Entries;
 use quorumscope_core::snapshot::{Base, Snapshot};
 use quorumscope_core::storage::{DiskImage, Gap, Write};
 use quorumscope_core::types::LogIndex;
@@ -76,11 +76,13 @@ impl<H: Durable> Log<H> {
         let mut log = Self { files, chores, file, secret, end, hard, terms, buffer, unsaved, opening };
         let position = &mut log.end.position;
         (position.incarnation, position.base, position.last) = (image.incarnation, image.base, image.base);
-        log.extend(&image.log)?;
-        if let (Some(snapshot), None) = (&image.snapshot, &log.end.position.snapshot) {
-            log.name_snapshot(snapshot)?;
+        log.extend(&image.log.iter().cloned().collect())?;
+        match (&image.snapshot, &log.end.position.snapshot) {
+            (Some(snapshot), None) => _ = log.name_snapshot(snapshot)?,
+            (Some(snapshot), Some(named)) => log.files.stand_in(&named.1, &snapshot.data)?,
+            (None, _) => {}
         }
-        image.log.chunks(1).for_each(|entry| log.count(entry));
+        image.log.iter().for_each(|entry| log.count(&Arc::clone(entry).into()));
         // The hard state of a Byzantine protocol holds whole batches. A start on a full disk has no room to repeat them.
         let repeats = from < LogIndex::MAX || follows < log.end.position.number || as_raft(&log.hard).is_some();
         let entries = image.log.iter().filter(|entry| entry.index >= from).cloned().collect();
@@ -92,11 +94,11 @@ impl<H: Durable> Log<H> {
     /// Makes a batch durable as one frame.
     pub(super) fn write(&mut self, batch: &[Write<H>]) -> Result<(), StoreError> {
         let (mut changes, mut replaced) = (Vec::new(), Vec::new());
-        let mut entries = Vec::with_capacity(batch.iter().map(|write| write.append.len()).sum());
+        let mut entries = Entries::new();
         for write in batch {
             self.cut(write)?;
             self.extend(&write.append)?;
-            entries.extend(write.append.iter().cloned());
+            entries.append(write.append.clone());
             if let Some(hard) = &write.hard {
                 self.hard.absorb(hard.clone());
                 changes.push(hard.clone());
@@ -117,7 +119,7 @@ impl<H: Durable> Log<H> {
     }
 
     /// Counts entries for the size of the next snapshot. Truncated ones count until a snapshot passes them.
-    fn count(&mut self, entries: &[Arc<Entry>]) {
+    fn count(&mut self, entries: &Entries) {
         let bytes = entries.iter().map(|entry| entry.payload.len() as u64 + ENTRY_BYTES).sum();
         self.unsaved.0.extend(entries.last().map(|last| (last.index, bytes)));
         self.unsaved.1 += bytes;
@@ -126,18 +128,18 @@ impl<H: Durable> Log<H> {
     /// Points the position at a durable file of the snapshot. Returns the file that it replaces.
     fn name_snapshot(&mut self, snapshot: &Snapshot) -> Result<Option<String>, StoreError> {
         let named = &mut self.end.position.snapshot;
-        if named
-            .as_deref()
-            .is_some_and(|(meta, file)| *meta == snapshot.meta && file.length == snapshot.data.len() as u64)
+        let length = snapshot.data.len() as u64;
+        if let Some((_, file)) = named.as_deref().filter(|(meta, file)| *meta == snapshot.meta && file.length == length)
         {
-            return Ok(None);
+            return self.files.stand_in(file, &snapshot.data).map(|()| None);
         }
-        let old = named.replace(Arc::new((snapshot.meta.clone(), self.files.file_of(snapshot)?)));
-        Ok(old.map(|old| name(SNAPSHOT, old.1.number)))
+        let file = self.files.file_of(snapshot)?;
+        self.files.stand_in(&file, &snapshot.data)?;
+        Ok(named.replace(Arc::new((snapshot.meta.clone(), file))).map(|old| name(SNAPSHOT, old.1.number)))
     }
 
     /// Writes and syncs one frame. Without `changes`, the frame holds the whole hard state.
-    fn append(&mut self, follows: u64, changes: Option<Vec<H>>, entries: Vec<Arc<Entry>>) -> Result<(), StoreError> {
+    fn append(&mut self, follows: u64, changes: Option<Vec<H>>, entries: Entries) -> Result<(), StoreError> {
         let End { segment, offset, position, .. } = &mut self.end;
         position.number += 1;
         segment.highest = entries.iter().map(|entry| entry.index).fold(segment.highest, Ord::max);
@@ -248,9 +250,9 @@ impl<H: Durable> Log<H> {
         Ok(())
     }
 
-    fn extend(&mut self, entries: &[Arc<Entry>]) -> Result<(), Gap> {
+    fn extend(&mut self, entries: &Entries) -> Result<(), Gap> {
         let last = &mut self.end.position.last;
-        for entry in entries {
+        for entry in entries.iter() {
             if entry.index != last.index.next() {
                 return Err(Gap { expected: last.index.next(), found: entry.index });
             }

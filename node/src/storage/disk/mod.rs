@@ -12,6 +12,7 @@
 //! - `folder` is the only module that calls the file system.
 
 mod account;
+mod ahead;
 mod files;
 mod folder;
 mod frame;
@@ -21,6 +22,7 @@ mod recover;
 mod repair;
 mod shared;
 mod slots;
+mod stored;
 #[cfg(test)]
 mod tests;
 mod volume;
@@ -98,15 +100,18 @@ pub struct DiskSettings {
     pub identity: Identity,
     /// The size of a segment of the log.
     pub segment_bytes: u64,
+    /// A snapshot of this size stays only in its file, uncompressed, if the disk has ample room.
+    pub large_snapshot_bytes: u64,
     /// The store acts like the release whose newest format this is.
     pub max_format: u8,
 }
 
 impl DiskSettings {
-    /// Segments of 64 MiB, and the newest format.
+    /// Segments of 64 MiB, large snapshots from 16 MiB on, and the newest format.
     #[must_use]
     pub fn new(folder: impl Into<PathBuf>, identity: Identity) -> Self {
-        Self { folder: folder.into(), identity, segment_bytes: 64 << 20, max_format: NEWEST_FORMAT }
+        let (segment_bytes, large_snapshot_bytes) = (64 << 20, 16 << 20);
+        Self { folder: folder.into(), identity, segment_bytes, large_snapshot_bytes, max_format: NEWEST_FORMAT }
     }
 
     fn newest(&self) -> u8 {
@@ -173,8 +178,8 @@ impl<H: Durable> DiskStore<H> {
 
     fn files(&self, slots: Slots) -> Result<Arc<Files>, StoreError> {
         let volume = self.folder.volume().doing("finding", "the data folder's file system")?;
-        let (folder, gauges, segment_bytes) = (self.folder.clone(), self.disk.0.clone(), self.settings.segment_bytes);
-        Ok(volume.join(|number| Files::new(folder, (volume.clone(), number), gauges, slots, segment_bytes)))
+        let (folder, gauges) = (self.folder.clone(), self.disk.0.clone());
+        Ok(volume.join(|number| Files::new(folder, (volume.clone(), number), gauges, slots, &self.settings)))
     }
 
     fn format(&self, image: &DiskImage<H>, secret: u64) -> Result<(), StoreError> {

@@ -140,7 +140,7 @@ impl<H: Durable> Replay<H> {
         if let Some(hard) = &mut self.hard {
             frame.changes.into_iter().for_each(|change| hard.absorb(change));
         }
-        for entry in frame.entries {
+        for entry in frame.entries.shared() {
             self.end_at(entry.index.previous());
             self.log.push_back(entry);
         }

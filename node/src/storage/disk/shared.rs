@@ -8,7 +8,7 @@
 
 use std::sync::Arc;
 
-use quorumscope_core::entry::Entry;
+use quorumscope_core::entry::{Entries, Entry};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::storage::{self, DiskImage, Write};
@@ -37,7 +37,7 @@ pub(crate) struct Mark {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Record {
     pub(crate) after: Mark,
-    pub(crate) entries: Vec<Arc<Entry>>,
+    pub(crate) entries: Entries,
 }
 
 /// An open store, and what it holds.
@@ -66,6 +66,7 @@ impl SharedLog {
             segment_bytes: first.segment_bytes.min(SEGMENT_BYTES),
             // It needs no later format, so `max_format` never refuses it.
             max_format: 1,
+            ..*first
         });
         let (mut log, mut groups) = Self::start(log, stores, super::draw_secret()?)?;
         log.store.start_keeper()?;
@@ -134,13 +135,13 @@ fn take_in<'a>(found: &mut Recovered<HardState>, records: impl Iterator<Item = &
         if let Some(first) = entries.first().filter(|_| after.frame == last) {
             found.repeat.0 = found.repeat.0.min(first.index);
             let ticket = Ticket { incarnation: Incarnation(0), sequence: 0 };
-            storage::change_log(&mut image.base, &mut image.log, &append(ticket, entries.iter().cloned()))?;
+            storage::change_log(&mut image.base, &mut image.log, &append(ticket, entries.clone()))?;
         }
     }
     Ok(())
 }
 
 /// A write that only appends.
-pub(crate) fn append(ticket: Ticket, entries: impl IntoIterator<Item = Arc<Entry>>) -> Write<HardState> {
-    Write { ticket, hard: None, truncate: None, append: entries.into_iter().collect(), snapshot: None, compact: None }
+pub(crate) fn append(ticket: Ticket, append: Entries) -> Write<HardState> {
+    Write { ticket, hard: None, truncate: None, append, snapshot: None, compact: None }
 }

@@ -20,12 +20,12 @@ static COUNTING: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 const ENTRIES: usize = 1_000_000;
 
 fn main() -> Result<()> {
-    println!("MB (10^6 bytes) for {ENTRIES} log entries of one node, nothing compacted");
+    println!("MB (10^6 bytes) for {ENTRIES} log entries of one node, proposed in batches of 64, nothing compacted");
     println!("{:<14} {:>10} {:>10}", "", "16 bytes", "256 bytes");
     for contender in CONTENDERS.iter().filter(|contender| contender.min_nodes == 1) {
         let mut line = format!("{:<14}", contender.name);
         for payload_bytes in [16, 256] {
-            let setup = Setup { nodes: 1, payload_bytes, batch: 100, compact_every: None };
+            let setup = Setup { nodes: 1, payload_bytes, batch: 64, compact_every: None };
             let mut race = Race::start(contender, &setup);
             let region = Region::new(COUNTING);
             race.run(ENTRIES);

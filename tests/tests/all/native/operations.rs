@@ -22,6 +22,27 @@ fn survives_sigkill_of_one_and_of_all(protocol: &str) {
     cluster.nodes().into_iter().for_each(|node| cluster.assert_holds(node, index, &pairs));
 }
 
+/// The peers hold such a snapshot only in its file.
+#[test]
+fn a_node_catches_up_from_a_large_snapshot_and_starts_from_it_again() {
+    for protocol in ["raft", "paxos"] {
+        let mut cluster = Cluster::launch(Plan::new(&binary(), protocol).with_snapshots_every(128));
+        let (behind, mut pairs) = (cluster.others(cluster.leader())[0], Vec::new());
+        cluster.kill(&[behind]);
+        for number in 0..260 {
+            let (key, value) = (format!("large/{number}"), format!("{number:04}").repeat(16_384));
+            cluster.set(&key, &value);
+            pairs.extend((number % 37 == 0).then_some((key, value)));
+        }
+        let index = fill(&cluster, "small", 130, &mut pairs);
+        for _ in 0..2 {
+            cluster.start(behind);
+            cluster.assert_holds(behind, index, &pairs);
+            cluster.kill(&[behind]);
+        }
+    }
+}
+
 #[test]
 fn raft_survives_sigkill_of_one_and_of_all() {
     survives_sigkill_of_one_and_of_all("raft");

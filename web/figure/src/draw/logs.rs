@@ -234,7 +234,7 @@ fn cell(
         let below = corner.moved(2.0, height + 2.2);
         bars.push(Shape::path(format!("M{below}h{}", Fixed(width - 4.0, 1)), stroke(SOFT, 1.8)));
     }
-    let (look, hue, this) = (face::entry(entry), lanes::ink(entry.term), Selection::Entry(row.node, index));
+    let (look, hue, this) = (face::entry(entry.borrowed()), lanes::ink(entry.term), Selection::Entry(row.node, index));
     let (faint, elided) = (!row.up || !cell.durable, entry.kind == EntryKind::Elided);
     let (paint, ink) = match (cell.committed, faint || elided) {
         (true, false) => (fill(hue).stroke(hue, 1.3), BACKGROUND),

@@ -16,10 +16,11 @@ use quorumscope_core::machine::kv::{
     Action, HISTORY_BYTES, History, Item, List, Note, NoteKind, RESTORED_ABOVE, SAVED_HISTORY_BYTES, SavedHistory,
     Update,
 };
+use quorumscope_core::paged::PagedMap;
 use quorumscope_core::types::{Span, Wall};
 use serde::{Deserialize, Serialize};
 
-use super::{Place, Store, size};
+use super::{Place, Store, size, within};
 use crate::shard::sessions::Owned;
 use crate::shard::{Answer, Chunk, Range, Settings, Slot, Value, Written};
 
@@ -32,7 +33,7 @@ const LEAST_SHARE: u16 = 8;
 pub(super) struct Recent {
     /// `None` until the store is upgraded.
     history: Option<History>,
-    deadlines: BTreeMap<Place, Wall>,
+    deadlines: PagedMap<Place, Wall>,
     /// For each group that gave it a range: that group's revision at the last such move.
     sources: BTreeMap<u16, u64>,
     /// The deadlines of the keys that it serves, soonest first.
@@ -66,6 +67,13 @@ impl Hash for Recent {
         if self.history.is_some() {
             (&self.deadlines, &self.sources).hash(state);
         }
+    }
+}
+
+impl Recent {
+    pub(super) fn for_snapshot(&self, settings: &Settings) -> Self {
+        let history = self.history.as_ref().map(|history| history.save(share(SAVED_HISTORY_BYTES, settings)).into());
+        Self { history, deadlines: self.deadlines.clone(), sources: self.sources.clone(), ..Self::default() }
     }
 }
 
@@ -211,7 +219,7 @@ impl Store {
     pub(super) fn replan(&mut self, range: Range) {
         let serves = self.serves(range.start);
         let Recent { deadlines, due, .. } = &mut self.recent;
-        for (place, at) in deadlines.range((range.start, String::new())..(range.end.max(range.start), String::new())) {
+        for (place, at) in within(deadlines, range) {
             let planned = (*at, place.clone());
             if serves {
                 due.insert(planned)
@@ -224,7 +232,8 @@ impl Store {
     /// The group has dropped the keys of a range that it does not serve.
     pub(super) fn forget(&mut self, range: Range) {
         self.recent.sorted.take();
-        self.recent.deadlines.retain(|(slot, _), _| !range.contains(*slot));
+        let places: Vec<_> = within(&self.recent.deadlines, range).map(|(place, _)| place.clone()).collect();
+        places.iter().for_each(|place| _ = self.recent.deadlines.remove(place));
     }
 
     /// It takes a revision also if the key is absent, as the older releases do.
@@ -240,8 +249,8 @@ impl Store {
     }
 
     fn set_deadline(&mut self, place: &Place, at: Option<Wall>) {
-        if let Some((place, before)) = self.recent.deadlines.remove_entry(place) {
-            self.recent.due.remove(&(before, place));
+        if let Some(before) = self.recent.deadlines.remove(place) {
+            self.recent.due.remove(&(before, place.clone()));
         }
         let Some(at) = at else { return };
         self.recent.deadlines.insert(place.clone(), at);

@@ -65,7 +65,7 @@ fn copies_from_any_steps_of_moves_hold_each_key_once_with_its_earlier_writes_or_
                 let servers: Vec<_> =
                     [1, 2].into_iter().filter(|it| copies[usize::from(*it)].store.serves(slot)).collect();
                 assert!(servers.len() == 1 && map.group_of(slot) == GroupId::Shard(servers[0]), "{case:?}");
-                let value = &copies[usize::from(servers[0])].store.keys[&(slot, key.clone())];
+                let value = copies[usize::from(servers[0])].store.keys.get(&(slot, key.clone())).unwrap();
                 assert!(value.bytes.len() >= *length, "{key} has lost a write: {case:?}");
             }
         }

@@ -37,7 +37,7 @@ fn state_after(cluster: &Cluster, view: u64) -> (StableCheckpoint, Bytes) {
         digest: machine.digest(),
         subscription: None,
     };
-    let checkpoint = Checkpoint::of(Sequence(view), &Snapshot { meta, data: data.clone() });
+    let checkpoint = Checkpoint::of(Sequence(view), &Snapshot { meta, data: data.clone().into() });
     let statement = checkpoint.statement(&cluster.config.domain());
     let signed = [2, 3, 4].map(|by| (n(by), sign(n(by), &statement)));
     (StableCheckpoint { checkpoint, certificate: Certificate::of(signed.into_iter(), 3) }, data)

@@ -154,6 +154,6 @@ fn an_immediate_executor_needs_no_reports() {
         assert!(matches!(&outputs[..], [Output::Answer(.., Outcome::Replied(reply))] if reply.index.0 == number));
         assert_eq!(node.protocol().log().base().index, LogIndex(number / 4 * 4), "a snapshot after four batches");
     }
-    let again = Pbft::recover(&cluster.config, n(1), node.image(), 0, now);
+    let again = Pbft::recover(&cluster.config, n(1), &node.image(), 0, now);
     assert_eq!((again.executed(), again.log()), (node.protocol().executed(), node.protocol().log()));
 }

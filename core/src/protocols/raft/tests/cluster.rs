@@ -72,7 +72,7 @@ impl Cluster {
         let image = |(node, terms): (&NodeId, &&[u64])| {
             let mut image = DiskImage::<HardState>::formatted(1, *node, first.clone());
             image.hard.current_term = Term(term);
-            image.log = super::super::testing::log_of_terms(terms).iter().cloned().collect();
+            image.log = super::super::testing::log_of_terms(terms).shared();
             (*node, image)
         };
         let images = config.voters.iter().zip(logs).map(image).collect();

@@ -85,7 +85,7 @@ impl World {
     }
 
     fn looks(&self) -> impl PartialEq + std::fmt::Debug {
-        let nodes = self.nodes.iter().map(|node| (node.protocol.status(), node.applied, &node.image));
+        let nodes = self.nodes.iter().map(|node| (node.protocol.status(), node.applied, node.image()));
         (nodes.collect::<Vec<_>>(), &self.mail, &self.answers)
     }
 }
@@ -105,7 +105,7 @@ fn an_executor_that_does_everything_at_once_need_not_report_it() {
             answered += usize::from(matches!(outcome, Outcome::Applied { .. }));
             read += usize::from(matches!(outcome, Outcome::Read { .. }));
         }
-        snapshots += reporting.nodes.iter().filter(|node| node.image.snapshot.is_some()).count();
+        snapshots += reporting.nodes.iter().filter(|node| node.store.snapshot.is_some()).count();
         leaders += reporting.nodes.iter().filter(|node| node.protocol.role() == Role::Leader).count();
     }
     let is_covered = answered > 100 && read > 20 && snapshots > 20 && leaders > 20;

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::super::progress::{Mode, Progress};
 use super::super::testing::entry;
-use crate::entry::Entry;
+use crate::entry::{Entries, Entry, EntryKind};
 use crate::membership::{Membership, MembershipChange};
 use crate::protocols::raft::Log;
 use crate::quorum::{Majority, QuorumSystem as _};
@@ -17,8 +17,8 @@ use crate::types::{LogIndex, NodeId, Term};
 /// An operation on a log. The test clamps its numbers to valid ones.
 #[derive(Clone, Debug)]
 enum Change {
-    /// Appends an entry whose term is this much higher than the last one, with a payload of this length.
-    Append(u64, usize),
+    /// Appends a batch whose term is this much higher than the last one, with payloads of these lengths.
+    Append(u64, Vec<usize>),
     /// Removes everything from so far behind the base on.
     Truncate(u64),
     /// Compacts through so far behind the base; the term there is higher by so much.
@@ -27,7 +27,7 @@ enum Change {
 
 fn change() -> impl Strategy<Value = Change> {
     prop_oneof![
-        5 => (0..3_u64, 0..9_usize).prop_map(|(term, bytes)| Change::Append(term, bytes)),
+        3 => (0..3_u64, prop::collection::vec(0..9_usize, 1..5)).prop_map(|(term, bytes)| Change::Append(term, bytes)),
         1 => (0..12_u64).prop_map(Change::Truncate),
         1 => (0..12_u64, prop_oneof![4 => Just(0_u64), 1 => Just(1)]).prop_map(|(index, term)| Change::Compact(index, term)),
     ]
@@ -52,6 +52,19 @@ impl PlainLog {
         core::iter::once(self.base).chain(self.entries.iter().map(of)).collect()
     }
 
+    fn slice(&self, from: LogIndex, limit: u32, first_bytes: u64, bytes: u64) -> (Entries, u64) {
+        let (mut entries, mut sum) = (Entries::new(), 0);
+        for entry in self.entries.iter().skip_while(|entry| entry.index != from).take(limit as usize) {
+            let with = sum + entry.payload.len() as u64;
+            if with > if entries.is_empty() { first_bytes } else { bytes } {
+                break;
+            }
+            entries.push(Arc::clone(entry));
+            sum = with;
+        }
+        (entries, sum)
+    }
+
     fn term_at(&self, index: LogIndex) -> Option<Term> {
         self.places().into_iter().find(|place| place.index == index).map(|place| place.term)
     }
@@ -62,9 +75,13 @@ fn apply(log: &mut Log, plain: &mut PlainLog, change: &Change) {
     match change {
         Change::Append(higher, bytes) => {
             let term = last.term.0 + higher;
-            let new = Arc::new(Entry { payload: vec![0; *bytes].into(), ..entry(last.index.0 + 1, term) });
-            assert!(log.append(Arc::clone(&new)));
-            plain.entries.push(new);
+            let command = |(bytes, index): (&usize, u64)| {
+                let payload = vec![index.to_le_bytes()[0]; *bytes].into();
+                Entry { kind: EntryKind::Command, payload, ..entry(index, term) }
+            };
+            let batch = bytes.iter().zip(last.index.0 + 1..).map(command);
+            assert!(log.extend(&batch.clone().collect()));
+            plain.entries.extend(batch.map(Arc::new));
         }
         Change::Truncate(behind) => {
             let from = LogIndex(plain.base.index.0 + behind);
@@ -91,14 +108,19 @@ fn same(log: &Log, plain: &PlainLog) -> Result<(), TestCaseError> {
     prop_assert_eq!(log.base(), plain.base);
     prop_assert_eq!((log.last_index(), log.last_term()), (plain.last().index, plain.last().term));
     prop_assert_eq!(log.bytes(), plain.entries.iter().map(|entry| entry.payload.len() as u64).sum::<u64>());
-    prop_assert!(log.iter().eq(&plain.entries));
+    prop_assert!(log.shared() == plain.entries);
     for index in (0..plain.last().index.0 + 3).map(LogIndex) {
         prop_assert_eq!(log.term_at(index), plain.term_at(index), "index {}", index);
-        prop_assert_eq!(log.get(index), plain.entries.iter().find(|entry| entry.index == index));
-        for limit in [0, 1, 3, 100] {
-            let tail = plain.entries.iter().filter(|entry| entry.index >= index).take(limit as usize);
-            let tail: Vec<_> = if index <= plain.base.index { Vec::new() } else { tail.cloned().collect() };
-            prop_assert_eq!(log.slice(index, limit, u64::MAX, u64::MAX).0.to_vec(), tail);
+        prop_assert_eq!(
+            log.get(index),
+            plain.entries.iter().find(|entry| entry.index == index).map(|entry| entry.borrowed())
+        );
+        let after = plain.entries.iter().filter(|entry| entry.index > index);
+        prop_assert_eq!(log.bytes_after(index), after.map(|entry| entry.payload.len() as u64).sum::<u64>());
+        for (limit, first_bytes, bytes) in
+            [(0, 9, 999), (1, 9, 999), (3, 9, 999), (100, 9, 999), (100, 6, 3), (100, 4, 14)]
+        {
+            prop_assert_eq!(log.slice(index, limit, first_bytes, bytes), plain.slice(index, limit, first_bytes, bytes));
         }
         if let Some(held) = log.get(index) {
             let first = plain.entries.iter().find(|entry| entry.term == held.term).map(|entry| entry.index);

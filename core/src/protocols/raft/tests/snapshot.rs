@@ -157,7 +157,7 @@ fn a_snapshot_beside_a_log_that_it_supersedes_is_recovered_and_mended() {
     for left in [&[1u64, 1][..], &[1, 1, 1, 1, 9, 9]] {
         let node = cluster.nodes.get_mut(&n(3)).expect("a member");
         node.hook.disk.base = Base::NONE;
-        node.hook.disk.log = crate::protocols::raft::testing::log_of_terms(left).iter().cloned().collect();
+        node.hook.disk.log = crate::protocols::raft::testing::log_of_terms(left).shared();
         node.hook.disk.snapshot.clone_from(&snapshot);
         cluster.restart(n(3));
         assert_eq!((cluster.commit(3), cluster.extent(3)), (5, (5, 5)));

@@ -35,7 +35,7 @@ fn snapshot<H: Drawn>(world: &mut World<H>, bytes: usize) -> Result<(), StoreErr
     let base = if base.index > world.image().base.index { base } else { world.image().base };
     let write = compact(end, base, vec![7; bytes]);
     let made = write.snapshot.clone().unwrap();
-    world.store.disk().stage_snapshot(made.meta.index, made.meta.digest, &made.data)?;
+    world.store.disk().stage_snapshot(made.meta.index, made.meta.digest, &|out| made.data.write_to(out))?;
     world.write(&[write])
 }
 

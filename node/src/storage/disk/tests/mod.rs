@@ -2,6 +2,7 @@
 
 mod damage;
 mod full;
+mod large;
 mod power_cut;
 mod real;
 mod repair;
@@ -31,10 +32,14 @@ fn count(usual: u64) -> u64 {
     usual * std::env::var("QUORUMSCOPE_STORE_EFFORT").map_or(1, |effort| effort.parse().expect("a whole number"))
 }
 
-/// Segments of four blocks, so that a short run fills and recycles many.
+/// Segments of four blocks, so that a short run fills and recycles many. Some drawn snapshots count as large.
 fn settings(folder: impl Into<std::path::PathBuf>) -> DiskSettings {
     let identity = Identity { cluster: CLUSTER, node: NodeId(1), key: [1; 32], protocol: "raft".into() };
-    DiskSettings { segment_bytes: 4 * BLOCK as u64, ..DiskSettings::new(folder, identity) }
+    DiskSettings {
+        segment_bytes: 4 * BLOCK as u64,
+        large_snapshot_bytes: BLOCK as u64,
+        ..DiskSettings::new(folder, identity)
+    }
 }
 
 fn formatted<H: Hard>(node: u32) -> DiskImage<H> {
@@ -79,7 +84,7 @@ impl Drawn for Parts {
 
 fn nothing<H>() -> Write<H> {
     let ticket = Ticket { incarnation: Incarnation(1), sequence: 1 };
-    Write { ticket, hard: None, truncate: None, append: [].into_iter().collect(), snapshot: None, compact: None }
+    Write { ticket, hard: None, truncate: None, append: Default::default(), snapshot: None, compact: None }
 }
 
 fn entry(index: u64, term: Term, payload: Vec<u8>) -> Arc<Entry> {

@@ -157,7 +157,7 @@ fn a_thousand_starts_leave_a_bounded_folder() {
     for start in 0..1000 {
         // Each life leaves a snapshot's file that no frame names, or a part of it.
         world.folder.get().killed_after = 2 + start % 5;
-        let _ = world.store.disk().stage_snapshot(LogIndex(9), Default::default(), &vec![1; 100].into());
+        let _ = world.store.disk().stage_snapshot(LogIndex(9), Default::default(), &|out| out(&[1; 100]));
         world.crash(|machine, rng| machine.cut(|| Fate::draw(rng)));
         world.open().unwrap();
         world.tend().unwrap();

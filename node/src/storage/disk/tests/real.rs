@@ -28,7 +28,8 @@ fn restarts_find_what_was_written<H: Drawn>() {
         for _ in 0..20 {
             let batch = draw_batch(&mut image, &mut rng);
             if let Some(snapshot) = &batch[0].snapshot {
-                disk.stage_snapshot(snapshot.meta.index, snapshot.meta.digest, &snapshot.data).unwrap();
+                disk.stage_snapshot(snapshot.meta.index, snapshot.meta.digest, &|out| snapshot.data.write_to(out))
+                    .unwrap();
             }
             store.write(&batch).unwrap();
         }
@@ -86,8 +87,13 @@ fn an_open_store_holds_no_entry_and_no_snapshot() {
     let opened = store.open().unwrap();
     let write = append(&opened, vec![1]);
     store.write(std::slice::from_ref(&write)).unwrap();
-    assert!(opened.log.iter().chain(&write.append).all(|entry| std::sync::Arc::strong_count(entry) == 1));
-    assert!(std::sync::Arc::into_inner(opened.snapshot.unwrap()).unwrap().data.is_unique());
+    assert!(opened.log.iter().all(|entry| std::sync::Arc::strong_count(entry) == 1));
+    assert!(
+        write.append.shared().all(|entry| std::sync::Arc::strong_count(&entry) == 2),
+        "the write's count and this one"
+    );
+    let bytes = opened.snapshot.unwrap().data.load().unwrap();
+    assert!(bytes.is_unique());
 }
 
 fn fixture_writes() -> Vec<Write<HardState>> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use quorumscope_core::entry::{Entry, Proposal};
+use quorumscope_core::entry::{EntryRef, Proposal};
 use quorumscope_core::executor::{Executor, Machine, Output};
 use quorumscope_core::machine::NotAState;
 use quorumscope_core::membership::Membership;
@@ -52,7 +52,7 @@ const ORDERS: [[Event; 4]; 3] = {
 struct Stateless;
 
 impl Machine for Stateless {
-    fn apply(&mut self, _: &Entry) -> Option<Applied> {
+    fn apply(&mut self, _: EntryRef<'_>) -> Option<Applied> {
         None
     }
 
@@ -159,7 +159,7 @@ impl Run {
                 return Err("a term has two leaders");
             }
             let mut due = self.committed.range(image.base.index.next()..).filter(|(_, at)| at.1 <= raft.current_term());
-            if due.any(|(index, (term, _))| term_at(image, *index) != Some(*term)) {
+            if due.any(|(index, (term, _))| term_at(&image, *index) != Some(*term)) {
                 return Err(LOST);
             }
         }
@@ -201,7 +201,7 @@ impl Run {
         if self.draw(8) == 0 {
             self.step(first, Input::TakeSnapshot)?;
         }
-        self.offers.push(self.nodes[first].executor.image().clone());
+        self.offers.push(self.nodes[first].executor.image());
         Ok(())
     }
 
@@ -215,7 +215,7 @@ impl Run {
 
     /// The image that a damaged node starts with. `None` if it must stay silent for now.
     fn cured(&mut self, node: usize, hole: LogIndex) -> Option<Image> {
-        let mut own = self.nodes[node].executor.image().clone();
+        let mut own = self.nodes[node].executor.image();
         let up = || self.nodes.iter().filter(|peer| peer.state == State::Up).map(|peer| peer.executor.image());
         let lacking = up().filter(|peer| peer.base.index < hole && term_at(peer, hole) != term_at(&own, hole)).count();
         let cuts = match self.cure {
@@ -227,8 +227,8 @@ impl Run {
             own.log.retain(|entry| entry.index < hole);
             return Some(own);
         }
-        let offers = self.offers.iter().chain(up());
-        let mut accepted: Vec<_> = offers.filter_map(|peer| repair(&damage(&own), peer.clone()).ok()).collect();
+        let offers = self.offers.iter().cloned().chain(up());
+        let mut accepted: Vec<_> = offers.filter_map(|peer| repair(&damage(&own), peer).ok()).collect();
         let image = (!accepted.is_empty()).then(|| accepted.swap_remove(self.draw(accepted.len())))?;
         self.repairs += 1;
         Some(Image { incarnation: own.incarnation, ..image })
@@ -238,7 +238,7 @@ impl Run {
         for node in 0..self.nodes.len() {
             let image = match self.nodes[node] {
                 Node { state: State::Returning, hole: Some(hole), .. } => self.cured(node, hole),
-                Node { state: State::Returning, ref executor, .. } => Some(executor.image().clone()),
+                Node { state: State::Returning, ref executor, .. } => Some(executor.image()),
                 Node { .. } => None,
             };
             if let Some(mut image) = image {

@@ -165,7 +165,9 @@ impl<H: Drawn> World<H> {
                 let batch = draw_batch(&mut self.image().clone(), &mut self.rng);
                 for snapshot in batch.iter().filter_map(|write| write.snapshot.as_ref()) {
                     for _ in 0..self.rng.below(3) {
-                        self.store.disk().stage_snapshot(snapshot.meta.index, snapshot.meta.digest, &snapshot.data)?;
+                        self.store.disk().stage_snapshot(snapshot.meta.index, snapshot.meta.digest, &|out| {
+                            snapshot.data.write_to(out)
+                        })?;
                     }
                 }
                 self.write(&batch)

@@ -6,6 +6,7 @@
 
 mod load;
 mod report;
+mod snapshots;
 mod system;
 
 use std::fs::File;
@@ -34,6 +35,7 @@ enum Measure {
     Reads,
     Memory,
     Restart,
+    Snapshots,
 }
 
 /// Measures native nodes beside etcd and prints Markdown tables. Progress goes to standard error.
@@ -46,7 +48,7 @@ struct Options {
     #[arg(long, value_delimiter = ',', default_value = "raft,etcd-3.4,etcd-3.5,etcd-3.4-grpc,etcd-3.5-grpc,pbft")]
     systems: Vec<System>,
     /// What to measure
-    #[arg(long, value_delimiter = ',', default_value = "writes,reads,memory,restart")]
+    #[arg(long, value_delimiter = ',', default_value = "writes,reads,memory,restart,snapshots")]
     measure: Vec<Measure>,
     /// Numbers of concurrent clients
     #[arg(long, value_delimiter = ',', default_value = "1,64,256,1000", value_parser = clap::value_parser!(u16).range(1..=5000))]
@@ -99,6 +101,9 @@ fn main() -> std::process::ExitCode {
     }
     if options.measure.contains(&Measure::Restart) {
         report::restart(&restarts(&options), RESTART_LOG.0, RESTART_LOG.1);
+    }
+    if options.measure.contains(&Measure::Snapshots) {
+        snapshots::measure(&options);
     }
     std::process::ExitCode::SUCCESS
 }

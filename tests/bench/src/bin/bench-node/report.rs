@@ -90,7 +90,7 @@ fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-fn table(title: &str, columns: &str) {
+pub fn table(title: &str, columns: &str) {
     println!("\n{title}\n\n| {columns} |\n|{}", " ---: |".repeat(columns.split('|').count()));
 }
 

@@ -1,0 +1,183 @@
+//! What do messages and writes carry?
+//!
+//! A list of entries, held as runs. Its equality, hash and encoding are those of the plain list, so nobody can tell how
+//! it is divided. Read `log` next.
+
+use std::fmt;
+use std::hash::{Hash, Hasher};
+use std::sync::Arc;
+
+use serde::ser::SerializeSeq as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use smallvec::SmallVec;
+
+use super::{Entry, EntryRef, Run};
+
+/// A list of entries. A clone costs one count for each run, and a list of one run needs no allocation of its own.
+///
+/// Collecting [`Entry`] values packs them into runs, and so does decoding. Collecting `Arc<Entry>` copies nothing.
+#[derive(Clone, Default)]
+pub struct Entries(SmallVec<[Run; 1]>);
+
+impl Entries {
+    /// No entries.
+    #[inline]
+    #[must_use]
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// The number of entries.
+    #[inline]
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.0.iter().map(Run::count).sum()
+    }
+
+    /// Whether there are none.
+    #[inline]
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The first entry.
+    #[inline]
+    #[must_use]
+    pub fn first(&self) -> Option<EntryRef<'_>> {
+        self.0.first().map(Run::first)
+    }
+
+    /// The last entry.
+    #[must_use]
+    pub fn last(&self) -> Option<EntryRef<'_>> {
+        self.0.last().map(|run| run.entry(run.count() - 1))
+    }
+
+    /// The runs, in order.
+    #[inline]
+    #[must_use]
+    pub fn runs(&self) -> &[Run] {
+        &self.0
+    }
+
+    /// The entries, in order.
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = EntryRef<'_>> + Clone {
+        self.0.iter().flat_map(|run| (0..run.count()).map(|position| run.entry(position)))
+    }
+
+    /// The entries, each to keep for itself. That copies the packed ones.
+    pub fn shared(&self) -> impl Iterator<Item = Arc<Entry>> {
+        self.0.iter().flat_map(|run| (0..run.count()).map(|position| run.shared(position)))
+    }
+
+    /// Adds a run or an entry at the end.
+    #[inline]
+    pub fn push(&mut self, run: impl Into<Run>) {
+        self.0.push(run.into());
+    }
+
+    /// Adds entries at the end.
+    #[inline(always)]
+    pub fn append(&mut self, more: Self) {
+        if self.is_empty() {
+            *self = more;
+        } else {
+            self.0.extend(more.0);
+        }
+    }
+
+    /// Removes the first `count` entries, or all if there are fewer.
+    pub fn skip(&mut self, mut count: usize) {
+        self.0.retain(|run| {
+            let (skipped, all) = (count.min(run.count()), run.count());
+            count -= skipped;
+            if skipped < all {
+                run.keep(skipped..all);
+            }
+            skipped < all
+        });
+    }
+
+    #[inline(never)]
+    fn packed(first: Entry, second: Entry, mut rest: impl Iterator<Item = Entry>) -> Self {
+        let (mut all, mut pair) = (Self::new(), Some((first, Some(second))));
+        while let Some((first, second)) = pair {
+            let (run, next) = Run::pack(first, second, &mut rest);
+            all.push(run);
+            pair = next.map(|next| (next, rest.next()));
+        }
+        all
+    }
+}
+
+impl From<Run> for Entries {
+    #[inline]
+    fn from(run: Run) -> Self {
+        Self(SmallVec::from_buf([run]))
+    }
+}
+
+impl From<Arc<Entry>> for Entries {
+    #[inline]
+    fn from(entry: Arc<Entry>) -> Self {
+        Run::from(entry).into()
+    }
+}
+
+impl FromIterator<Arc<Entry>> for Entries {
+    fn from_iter<I: IntoIterator<Item = Arc<Entry>>>(entries: I) -> Self {
+        let mut all = Self::new();
+        entries.into_iter().for_each(|entry| all.push(entry));
+        all
+    }
+}
+
+impl FromIterator<Entry> for Entries {
+    #[inline]
+    fn from_iter<I: IntoIterator<Item = Entry>>(entries: I) -> Self {
+        let mut entries = entries.into_iter();
+        let Some(first) = entries.next() else { return Self::new() };
+        match entries.next() {
+            None => Arc::new(first).into(),
+            Some(second) => Self::packed(first, second, entries),
+        }
+    }
+}
+
+impl PartialEq for Entries {
+    fn eq(&self, other: &Self) -> bool {
+        self.iter().eq(other.iter())
+    }
+}
+
+impl Eq for Entries {}
+
+impl Hash for Entries {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.len().hash(state);
+        self.iter().for_each(|entry| entry.hash(state));
+    }
+}
+
+impl fmt::Debug for Entries {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_list().entries(self.iter()).finish()
+    }
+}
+
+impl Serialize for Entries {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut list = serializer.serialize_seq(Some(self.len()))?;
+        for entry in self.iter() {
+            list.serialize_element(&entry)?;
+        }
+        list.end()
+    }
+}
+
+impl<'de> Deserialize<'de> for Entries {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Vec::<Entry>::deserialize(deserializer).map(Self::from_iter)
+    }
+}

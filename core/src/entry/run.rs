@@ -1,0 +1,276 @@
+//! How do many entries share one count of references?
+//!
+//! A run packs small commands that follow each other. It stores what they have in common once, and their payloads end
+//! to end. Every other entry is a run of its own, and its payload is never copied. Read `entries` next.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use super::{Class, Entry, EntryKind, EntryRef};
+use crate::types::{ClientId, LogIndex, RequestNumber, Term, Wall};
+
+/// A run has at most this many entries, and this many bytes of payload. That bounds what one entry keeps alive.
+const MAX_ENTRIES: usize = 1_024;
+const MAX_BYTES: usize = 64 << 10;
+/// A larger payload costs more to copy than to count.
+const MAX_PACKED_PAYLOAD: usize = 1_024;
+
+/// One or more consecutive entries with one term, kind, log time and class. A clone or a part of it costs one count.
+///
+/// Only commands share a run, so a configuration is always the [first](Self::first) of its run.
+#[derive(Clone, Debug)]
+pub struct Run(Form);
+
+#[derive(Clone, Debug)]
+enum Form {
+    Alone(Arc<Entry>),
+    /// The commands from `start` up to `end`. There is at least one.
+    Part {
+        start: u16,
+        end: u16,
+        pack: Arc<Pack>,
+    },
+}
+
+/// Commands without tags.
+#[derive(Debug)]
+struct Pack {
+    first: LogIndex,
+    term: Term,
+    log_time: Wall,
+    class: Class,
+    commands: Vec<Command>,
+    payloads: Vec<u8>,
+}
+
+#[derive(Debug)]
+struct Command {
+    client: ClientId,
+    number: RequestNumber,
+    /// Its bytes in `payloads`.
+    payload: Range<u32>,
+}
+
+impl From<Arc<Entry>> for Run {
+    #[inline]
+    fn from(entry: Arc<Entry>) -> Self {
+        Self(Form::Alone(entry))
+    }
+}
+
+impl Run {
+    /// The first entry.
+    #[inline]
+    #[must_use]
+    pub fn first(&self) -> EntryRef<'_> {
+        self.entry(0)
+    }
+
+    /// The number of entries.
+    #[inline]
+    #[must_use]
+    pub fn count(&self) -> usize {
+        match &self.0 {
+            Form::Alone(_) => 1,
+            Form::Part { start, end, .. } => usize::from(end - start),
+        }
+    }
+
+    /// The index of the first entry.
+    #[inline]
+    #[must_use]
+    pub fn index(&self) -> LogIndex {
+        match &self.0 {
+            Form::Alone(entry) => entry.index,
+            Form::Part { start, pack, .. } => LogIndex(pack.first.0 + u64::from(*start)),
+        }
+    }
+
+    /// The term of all entries.
+    #[inline]
+    #[must_use]
+    pub fn term(&self) -> Term {
+        match &self.0 {
+            Form::Alone(entry) => entry.term,
+            Form::Part { pack, .. } => pack.term,
+        }
+    }
+
+    /// The entry at `position`, which is below [`Self::count`].
+    #[inline]
+    pub(crate) fn entry(&self, position: usize) -> EntryRef<'_> {
+        match &self.0 {
+            Form::Alone(entry) => entry.borrowed(),
+            Form::Part { start, pack, .. } => pack.entry(usize::from(*start) + position),
+        }
+    }
+
+    /// The entry at `position`, to keep. A packed entry is copied, so that it keeps no others alive.
+    pub(crate) fn shared(&self, position: usize) -> Arc<Entry> {
+        match &self.0 {
+            Form::Alone(entry) => Arc::clone(entry),
+            Form::Part { .. } => Arc::new(self.entry(position).into()),
+        }
+    }
+
+    /// Bytes of payload in all entries.
+    #[inline]
+    pub(crate) fn all_bytes(&self) -> u64 {
+        match &self.0 {
+            Form::Alone(entry) => entry.payload.len() as u64,
+            Form::Part { .. } => self.bytes(0..self.count()),
+        }
+    }
+
+    /// Passes on the entries at these positions. It looks at the run's form only once.
+    #[inline]
+    pub(crate) fn visit(&self, positions: Range<usize>, mut visit: impl FnMut(EntryRef<'_>)) {
+        match &self.0 {
+            Form::Alone(entry) => positions.for_each(|_| visit(entry.borrowed())),
+            Form::Part { start, pack, .. } => positions.for_each(|at| visit(pack.entry(usize::from(*start) + at))),
+        }
+    }
+
+    /// Bytes of payload in the entries at these positions.
+    #[inline]
+    pub(crate) fn bytes(&self, positions: Range<usize>) -> u64 {
+        match &self.0 {
+            _ if positions.is_empty() => 0,
+            Form::Alone(entry) => entry.payload.len() as u64,
+            Form::Part { start, pack, .. } => {
+                let payload = |position: usize| &pack.commands[usize::from(*start) + position].payload;
+                u64::from(payload(positions.end - 1).end - payload(positions.start).start)
+            }
+        }
+    }
+
+    /// Keeps the entries at these positions. They are at least one.
+    #[inline]
+    pub(crate) fn keep(&mut self, positions: Range<usize>) {
+        if let Form::Part { start, end, .. } = &mut self.0 {
+            (*start, *end) = (*start + narrow::<u16>(positions.start), *start + narrow::<u16>(positions.end));
+        }
+    }
+
+    /// Grows by `next`, if that is the next part of the same pack. Returns whether it was.
+    #[inline]
+    pub(crate) fn join(&mut self, next: &Self) -> bool {
+        match (&mut self.0, &next.0) {
+            (Form::Part { end, pack, .. }, Form::Part { start, end: last, pack: same })
+                if end == start && Arc::ptr_eq(pack, same) =>
+            {
+                *end = *last;
+                true
+            }
+            (Form::Alone(_) | Form::Part { .. }, _) => false,
+        }
+    }
+
+    /// Copies the entries out of their pack, if they are less than half of it. The rest can then be freed.
+    #[inline]
+    pub(crate) fn trim(&mut self) {
+        if let Form::Part { start, end, pack } = &self.0
+            && (2 * self.count() < pack.commands.len() || 2 * self.all_bytes() < pack.payloads.len() as u64)
+        {
+            *self = pack.copy(usize::from(*start)..usize::from(*end));
+        }
+    }
+
+    /// The run that begins with `first` and goes on with `second` and `rest`, and the entry that did not fit into it.
+    #[inline]
+    pub(crate) fn pack(
+        first: Entry,
+        second: Option<Entry>,
+        rest: &mut impl Iterator<Item = Entry>,
+    ) -> (Self, Option<Entry>) {
+        let second = match second {
+            Some(second) if is_packable(first.borrowed()) && follows(first.borrowed(), second.borrowed()) => second,
+            next => return (Arc::new(first).into(), next),
+        };
+        let expected = rest.size_hint().0.saturating_add(2).min(MAX_ENTRIES);
+        let mut pack = Pack::like(first.borrowed(), expected, (expected * first.payload.len()).min(MAX_BYTES));
+        pack.push(first.borrowed());
+        pack.push(second.borrowed());
+        let next = rest.find(|entry| !pack.take(entry.borrowed()));
+        (pack.close(), next)
+    }
+
+    /// Bytes of payload that the run keeps alive.
+    #[cfg(test)]
+    pub(crate) fn held_bytes(&self) -> usize {
+        match &self.0 {
+            Form::Alone(entry) => entry.payload.len(),
+            Form::Part { pack, .. } => pack.payloads.capacity(),
+        }
+    }
+}
+
+impl Pack {
+    /// An empty pack for `first` and those that follow it, with this much room.
+    fn like(EntryRef { index, term, log_time, class, .. }: EntryRef<'_>, entries: usize, bytes: usize) -> Self {
+        let (commands, payloads) = (Vec::with_capacity(entries), Vec::with_capacity(bytes));
+        Self { first: index, term, log_time, class, commands, payloads }
+    }
+
+    /// Adds the entry if it can follow the last one. Returns whether it could.
+    #[inline]
+    fn take(&mut self, entry: EntryRef<'_>) -> bool {
+        let has_room = self.commands.len() < MAX_ENTRIES && self.payloads.len() + entry.payload.len() <= MAX_BYTES;
+        let fits = has_room
+            && is_packable(entry)
+            && entry.index.0.checked_sub(self.first.0) == Some(self.commands.len() as u64)
+            && (self.term, self.log_time, self.class) == (entry.term, entry.log_time, entry.class);
+        if fits {
+            self.push(entry);
+        }
+        fits
+    }
+
+    #[inline]
+    fn push(&mut self, EntryRef { client, number, payload, .. }: EntryRef<'_>) {
+        let start = narrow(self.payloads.len());
+        self.payloads.extend_from_slice(payload);
+        self.commands.push(Command { client, number, payload: start..narrow(self.payloads.len()) });
+    }
+
+    fn close(mut self) -> Run {
+        self.commands.shrink_to_fit();
+        self.payloads.shrink_to_fit();
+        Run(Form::Part { start: 0, end: narrow(self.commands.len()), pack: Arc::new(self) })
+    }
+
+    #[cold]
+    fn copy(&self, positions: Range<usize>) -> Run {
+        let mut copy = Self::like(self.entry(positions.start), positions.len(), 0);
+        positions.for_each(|position| copy.push(self.entry(position)));
+        copy.close()
+    }
+
+    #[inline]
+    fn entry(&self, position: usize) -> EntryRef<'_> {
+        let Self { first, term, log_time, class, .. } = *self;
+        let Command { client, number, ref payload } = self.commands[position];
+        let payload = &self.payloads[payload.start as usize..payload.end as usize];
+        let index = LogIndex(first.0 + position as u64);
+        EntryRef { index, term, kind: EntryKind::Command, log_time, client, number, class, tags: &[], payload }
+    }
+}
+
+#[inline]
+fn is_packable(entry: EntryRef<'_>) -> bool {
+    entry.kind == EntryKind::Command && entry.tags.is_empty() && entry.payload.len() <= MAX_PACKED_PAYLOAD
+}
+
+/// Whether `next` can stand after `last` in a pack.
+#[inline]
+fn follows(last: EntryRef<'_>, next: EntryRef<'_>) -> bool {
+    is_packable(next)
+        && last.index.0.checked_add(1) == Some(next.index.0)
+        && (last.term, last.log_time, last.class) == (next.term, next.log_time, next.class)
+}
+
+/// A position within a pack. The limits of a pack keep it small.
+#[inline]
+fn narrow<T: TryFrom<usize> + Default>(position: usize) -> T {
+    T::try_from(position).unwrap_or_default()
+}

@@ -1,0 +1,72 @@
+//! How does a state become bytes without a second copy in memory?
+//!
+//! A machine writes value after value into a [`Sink`]. The bytes are those of postcard.
+
+use postcard::ser_flavors::Flavor;
+use serde::Serialize;
+
+pub use crate::snapshot::Sink;
+
+/// Writes the same bytes each time that it is called.
+pub type Stream<'a> = Box<dyn Fn(Sink<'_>) + 'a>;
+
+/// Writes a value.
+pub fn put(out: Sink<'_>, value: &impl Serialize) {
+    postcard::serialize_with_flavor(value, Passing(out)).expect("a state knows the lengths of its parts");
+}
+
+/// How many bytes `write` writes.
+pub fn length_of(write: &dyn Fn(Sink<'_>)) -> u64 {
+    let mut length = 0;
+    write(&mut |piece| length += piece.len() as u64);
+    length
+}
+
+/// The bytes that `write` writes. It runs twice, so that the buffer never grows.
+pub fn collect(write: &dyn Fn(Sink<'_>)) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(length_of(write) as usize);
+    write(&mut |piece| bytes.extend_from_slice(piece));
+    bytes
+}
+
+struct Passing<'a>(Sink<'a>);
+
+impl Flavor for Passing<'_> {
+    type Output = ();
+
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        (self.0)(bytes);
+        Ok(())
+    }
+
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.try_extend(&[byte])
+    }
+
+    fn finalize(self) -> postcard::Result<()> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::machine::StateMachine as _;
+    use crate::machine::kv::{FORMAT_KEY, KeyValue, Operation};
+    use crate::types::{LogIndex, Span, Wall};
+
+    fn set(store: &mut KeyValue, index: u64, bytes: usize) {
+        let (key, value) = (format!("k{}", index % 100), "v".repeat(bytes));
+        store.apply(LogIndex(index), Wall(0), &Operation::SetFor { key, value, ttl: Span(index) }.encode());
+    }
+
+    #[test]
+    fn a_frozen_store_keeps_the_snapshot_of_its_moment() {
+        let mut store = KeyValue::default();
+        store.apply(LogIndex(1), Wall(0), &Operation::Set { key: FORMAT_KEY.into(), value: "3".into() }.encode());
+        // The history is longer than the part that a snapshot holds.
+        (2..300).for_each(|index| set(&mut store, index, 5_000));
+        let (frozen, then) = (store.freeze().unwrap(), (store.digest(), store.snapshot()));
+        (300..500).for_each(|index| set(&mut store, index, 9));
+        assert!((frozen.digest(), frozen.snapshot()) == then);
+    }
+}

@@ -1,0 +1,329 @@
+//! How does a snapshot begin without a copy of the state?
+//!
+//! A [`PagedMap`] keeps its items in sorted pages. A clone shares the pages, and a write copies the one page that it
+//! changes. The persistent maps of `rpds` and `immutable-chunkmap` take twice as long as a `BTreeMap` for a write.
+
+use core::borrow::Borrow;
+use core::fmt;
+use core::hash::{Hash, Hasher};
+use core::ops::Bound;
+use std::sync::Arc;
+
+use serde::ser::SerializeSeq as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+
+/// The most items of a page. A write after a clone copies that many.
+const PAGE: usize = 64;
+
+/// A page grows by this many items, so that it wastes little memory.
+const GROWTH: usize = 8;
+
+/// An ordered map whose clone copies one key for each page. It hashes like a `BTreeMap`, and has its postcard encoding.
+#[derive(Clone)]
+pub struct PagedMap<K, V> {
+    /// No page is empty.
+    pages: Vec<Page<K, V>>,
+    length: usize,
+}
+
+#[derive(Clone)]
+struct Page<K, V> {
+    /// All keys of earlier pages are lower, and none of this page is. It does not count in the first page.
+    from: K,
+    items: Arc<Vec<(K, V)>>,
+}
+
+impl<K, V> PagedMap<K, V> {
+    /// The number of items.
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.length
+    }
+
+    /// Whether it has no items.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.length == 0
+    }
+
+    /// All items, in the order of their keys.
+    pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
+        self.iter_at(0, 0)
+    }
+
+    /// All keys, in order.
+    pub fn keys(&self) -> impl Iterator<Item = &K> {
+        self.iter().map(|(key, _)| key)
+    }
+
+    /// All values, in the order of their keys.
+    pub fn values(&self) -> impl Iterator<Item = &V> {
+        self.iter().map(|(_, value)| value)
+    }
+
+    /// The items from `start` on, in order.
+    pub fn iter_from<'a, Q: Ord + ?Sized>(
+        &'a self,
+        start: Bound<&Q>,
+    ) -> impl Iterator<Item = (&'a K, &'a V)> + use<'a, K, V, Q>
+    where
+        K: Borrow<Q>,
+    {
+        let (Bound::Included(key) | Bound::Excluded(key)) = start else { return self.iter_at(0, 0) };
+        match self.find(key) {
+            (page, Ok(place)) if matches!(start, Bound::Excluded(_)) => self.iter_at(page, place + 1),
+            (page, Ok(place) | Err(place)) => self.iter_at(page, place),
+        }
+    }
+
+    /// The value under `key`.
+    pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
+    where
+        K: Borrow<Q>,
+    {
+        let (page, place) = self.find(key);
+        place.ok().map(|place| &self.pages[page].items[place].1)
+    }
+
+    fn iter_at(&self, page: usize, place: usize) -> impl Iterator<Item = (&K, &V)> {
+        self.pages[page..].iter().flat_map(|page| page.items.iter()).skip(place).map(|(key, value)| (key, value))
+    }
+
+    /// The page of a key, and the place where it is or belongs.
+    fn find<Q: Ord + ?Sized>(&self, key: &Q) -> (usize, Result<usize, usize>)
+    where
+        K: Borrow<Q>,
+    {
+        let Some((_, later)) = self.pages.split_first() else { return (0, Err(0)) };
+        let page = later.partition_point(|page| page.from.borrow() <= key);
+        (page, self.pages[page].items.binary_search_by(|(known, _)| known.borrow().cmp(key)))
+    }
+}
+
+impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
+    /// The value under `key`, to change it.
+    pub fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
+    where
+        K: Borrow<Q>,
+    {
+        let (page, place) = self.find(key);
+        place.ok().map(|place| &mut self.own(page)[place].1)
+    }
+
+    /// All values in the order of their keys, to change them.
+    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
+        self.pages.iter_mut().flat_map(|page| Arc::make_mut(&mut page.items)).map(|(_, value)| value)
+    }
+
+    /// Stores a value, and returns the one that it replaces.
+    pub fn insert(&mut self, key: K, value: V) -> Option<V> {
+        match self.find(&key) {
+            (page, Ok(place)) => return Some(core::mem::replace(&mut self.own(page)[place].1, value)),
+            (page, Err(place)) => self.insert_at(page, place, key, value),
+        }
+        None
+    }
+
+    /// Appends an item without a search. Returns false, and drops the item, unless its key is the highest.
+    pub fn push(&mut self, key: K, value: V) -> bool {
+        let items = self.pages.last().map_or(&[][..], |page| &page.items);
+        let rises = items.last().is_none_or(|(last, _)| *last < key);
+        if rises {
+            self.insert_at(self.pages.len().saturating_sub(1), items.len(), key, value);
+        }
+        rises
+    }
+
+    /// Takes the value under `key` out.
+    pub fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<V>
+    where
+        K: Borrow<Q>,
+    {
+        let (page, Ok(place)) = self.find(key) else { return None };
+        self.length -= 1;
+        let items = self.own(page);
+        let (_, value) = items.remove(place);
+        if items.is_empty() {
+            self.pages.remove(page);
+        } else if items.capacity() > items.len() + 2 * GROWTH {
+            items.shrink_to_fit();
+        }
+        self.join(page);
+        self.join(page.saturating_sub(1));
+        Some(value)
+    }
+
+    /// The items of a page. It copies them if a clone has them too.
+    fn own(&mut self, page: usize) -> &mut Vec<(K, V)> {
+        Arc::make_mut(&mut self.pages[page].items)
+    }
+
+    fn insert_at(&mut self, page: usize, place: usize, key: K, value: V) {
+        self.length += 1;
+        // Rising keys leave full pages behind.
+        if self.pages.is_empty() || place == PAGE && page + 1 == self.pages.len() {
+            return self.pages.push(Page { from: key.clone(), items: Arc::new(vec![(key, value)]) });
+        }
+        let items = self.own(page);
+        if items.len() == items.capacity() {
+            items.reserve_exact(GROWTH);
+        }
+        items.insert(place, (key, value));
+        if items.len() > PAGE {
+            let upper = items.split_off(PAGE / 2);
+            items.shrink_to_fit();
+            self.pages.insert(page + 1, Page { from: upper[0].0.clone(), items: Arc::new(upper) });
+        }
+    }
+
+    /// Joins a page with the next one if both are small. So deletes leave no long row of small pages.
+    fn join(&mut self, page: usize) {
+        if let Some([first, second]) = self.pages.get(page..page + 2)
+            && first.items.len() + second.items.len() <= PAGE / 2
+        {
+            let mut second = self.pages.remove(page + 1).items;
+            self.own(page).append(Arc::make_mut(&mut second));
+        }
+    }
+}
+
+impl<K, V> Default for PagedMap<K, V> {
+    fn default() -> Self {
+        Self { pages: Vec::new(), length: 0 }
+    }
+}
+
+impl<K: Ord + Clone, V: Clone> Extend<(K, V)> for PagedMap<K, V> {
+    fn extend<I: IntoIterator<Item = (K, V)>>(&mut self, items: I) {
+        items.into_iter().for_each(|(key, value)| drop(self.insert(key, value)));
+    }
+}
+
+impl<K: PartialEq, V: PartialEq> PartialEq for PagedMap<K, V> {
+    fn eq(&self, other: &Self) -> bool {
+        self.iter().eq(other.iter())
+    }
+}
+
+impl<K: Eq, V: Eq> Eq for PagedMap<K, V> {}
+
+impl<K: Hash, V: Hash> Hash for PagedMap<K, V> {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        state.write_usize(self.length);
+        self.iter().for_each(|item| item.hash(state));
+    }
+}
+
+impl<K: fmt::Debug, V: fmt::Debug> fmt::Debug for PagedMap<K, V> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_map().entries(self.iter()).finish()
+    }
+}
+
+impl<K: Serialize, V: Serialize> Serialize for PagedMap<K, V> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut items = serializer.serialize_seq(Some(self.length))?;
+        self.iter().try_for_each(|item| items.serialize_element(&item))?;
+        items.end()
+    }
+}
+
+impl<'de, K: Deserialize<'de> + Ord + Clone, V: Deserialize<'de> + Clone> Deserialize<'de> for PagedMap<K, V> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_seq(Filling(Self::default()))
+    }
+}
+
+/// Fills a map item by item, so that no list holds them all.
+struct Filling<K, V>(PagedMap<K, V>);
+
+impl<'de, K: Deserialize<'de> + Ord + Clone, V: Deserialize<'de> + Clone> de::Visitor<'de> for Filling<K, V> {
+    type Value = PagedMap<K, V>;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("items with rising keys")
+    }
+
+    fn visit_seq<A: de::SeqAccess<'de>>(mut self, mut items: A) -> Result<Self::Value, A::Error> {
+        while let Some((key, value)) = items.next_element()? {
+            if !self.0.push(key, value) {
+                return Err(de::Error::custom("the keys of a map must rise"));
+            }
+        }
+        Ok(self.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::digest::Chain;
+    use crate::rng::Rng;
+
+    fn digest(value: &impl Hash) -> u64 {
+        let mut chain = Chain::new();
+        value.hash(&mut chain);
+        chain.finish()
+    }
+
+    fn assert_same(map: &PagedMap<u64, u64>, tree: &BTreeMap<u64, u64>) {
+        let bytes = postcard::to_allocvec(tree).unwrap();
+        assert_eq!((postcard::to_allocvec(map).unwrap(), digest(map)), (bytes.clone(), digest(tree)));
+        assert_eq!(postcard::from_bytes(&bytes).as_ref(), Ok(map));
+        assert!(map.pages.iter().all(|page| (1..=PAGE).contains(&page.items.len())));
+    }
+
+    #[test]
+    fn it_acts_like_a_tree_and_its_clones_never_change() {
+        for seed in 0..8 {
+            let (mut rng, mut clones) = (Rng::new(seed, 0), Vec::new());
+            let (mut map, mut tree) = (PagedMap::default(), BTreeMap::new());
+            for step in 0..6_000 {
+                // The map grows, shrinks to almost nothing, and grows again. Half of the runs begin with falling keys.
+                let key = if step < 300 && seed % 2 == 0 { 600 - step } else { rng.below(600) };
+                if rng.below(16) < if (1_500..4_500).contains(&step) { 15 } else { 2 } {
+                    assert_eq!(map.remove(&key), tree.remove(&key));
+                } else {
+                    assert_eq!(map.insert(key, step), tree.insert(key, step));
+                }
+                let key = rng.below(600);
+                map.get_mut(&key).into_iter().chain(tree.get_mut(&key)).for_each(|value| *value += 1);
+                assert_eq!(map.get(&key), tree.get(&key));
+                for start in [Bound::Included(&key), Bound::Excluded(&key)] {
+                    assert!(map.iter_from(start).take(3).eq(tree.range((start, Bound::Unbounded)).take(3)));
+                }
+                clones.extend((step % 250 == 0).then(|| (map.clone(), tree.clone())));
+            }
+            map.values_mut().chain(tree.values_mut()).for_each(|value| *value += 1);
+            clones.iter().chain([&(map, tree)]).for_each(|(map, tree)| assert_same(map, tree));
+        }
+    }
+
+    #[test]
+    fn a_write_after_a_clone_copies_one_page() {
+        let mut map = PagedMap::default();
+        map.extend((0..100 * PAGE).map(|key| (key, 0)));
+        let clone = map.clone();
+        map.insert(777, 1);
+        let shared = map.pages.iter().zip(&clone.pages).filter(|(own, other)| Arc::ptr_eq(&own.items, &other.items));
+        assert_eq!((shared.count(), map.pages.len()), (99, 100));
+    }
+
+    #[test]
+    fn deletes_free_pages() {
+        let mut map = PagedMap::default();
+        map.extend((0..100 * PAGE).map(|key| (key, 0)));
+        (0..100 * PAGE).filter(|key| key % PAGE > 0).for_each(|key| _ = map.remove(&key));
+        assert!(map.pages.len() < 10, "{} pages for 100 items", map.pages.len());
+    }
+
+    #[test]
+    fn keys_that_do_not_rise_are_no_map() {
+        for keys in [[2u8, 1], [1, 1]] {
+            let bytes = postcard::to_allocvec(&keys.map(|key| (key, 0u8)).to_vec()).unwrap();
+            assert!(postcard::from_bytes::<PagedMap<u8, u8>>(&bytes).is_err());
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! Which parts of a snapshot's file does a node hold in memory?
+//!
+//! A transfer that misses its part asks again one heartbeat later. The part must still be there then, however many
+//! transfers run. So a part that was asked for keeps its place for a while, and a part that was only read ahead gives way.
+
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+
+/// A transfer finds this many parts ready after the one that it asked for.
+const AHEAD: usize = 3;
+/// Most parts in memory. Further transfers wait until one ends.
+const KEPT: usize = 32;
+/// A part keeps its place for this time after a transfer last needed it.
+const LEASE: Duration = Duration::from_secs(5);
+
+/// The parts that transfers need.
+#[derive(Default)]
+pub(super) struct Ahead(Vec<Part>);
+
+struct Part {
+    number: usize,
+    /// `None` until it is read.
+    bytes: Option<Bytes>,
+    is_asked: bool,
+    needed: Instant,
+}
+
+impl Ahead {
+    /// A transfer asks for one of `parts` parts. `None` if it is not read yet.
+    pub(super) fn ask(&mut self, now: Instant, asked: usize, parts: usize) -> Option<Bytes> {
+        self.0.retain(|part| part.number + 1 != asked && now < part.needed + LEASE);
+        for number in (asked..parts).take(AHEAD + 1) {
+            let is_asked = number == asked;
+            let new = Part { number, bytes: None, is_asked, needed: now };
+            if let Some(part) = self.find(number) {
+                (part.is_asked, part.needed) = (part.is_asked || is_asked, now);
+            } else if self.0.len() < KEPT {
+                self.0.push(new);
+            } else if let Some(spare) = self.0.iter_mut().rfind(|part| is_asked && !part.is_asked) {
+                *spare = new;
+            }
+        }
+        self.find(asked)?.bytes.clone()
+    }
+
+    /// The part to read next.
+    pub(super) fn unread(&self) -> Option<usize> {
+        self.0.iter().filter(|part| part.bytes.is_none()).min_by_key(|part| !part.is_asked).map(|part| part.number)
+    }
+
+    /// A part was read, or with `None` could not be.
+    pub(super) fn on_read(&mut self, number: usize, bytes: Option<Bytes>) {
+        self.0.retain(|part| part.number != number || bytes.is_some());
+        if let Some(part) = self.find(number) {
+            part.bytes = bytes;
+        }
+    }
+
+    fn find(&mut self, number: usize) -> Option<&mut Part> {
+        self.0.iter_mut().find(|part| part.number == number)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PARTS: usize = 200;
+
+    /// Each transfer asks once a heartbeat, and then the disk reads all that is wanted. Returns the heartbeats and reads.
+    fn finish(ahead: &mut Ahead, start: Instant, mut transfers: Vec<usize>) -> (u32, usize) {
+        let (mut beats, mut reads) = (0, 0);
+        while !transfers.is_empty() && beats < 10_000 {
+            let now = start + beats * Duration::from_millis(100);
+            transfers.iter_mut().for_each(|next| *next += usize::from(ahead.ask(now, *next, PARTS).is_some()));
+            transfers.retain(|next| *next < PARTS);
+            while let Some(number) = ahead.unread() {
+                ahead.on_read(number, Some(Bytes::new()));
+                reads += 1;
+            }
+            assert!(ahead.0.len() <= KEPT);
+            beats += 1;
+        }
+        (beats, reads)
+    }
+
+    #[test]
+    fn one_transfer_misses_once_reads_each_part_once_and_leaves_one_behind() {
+        let mut ahead = Ahead::default();
+        assert_eq!((finish(&mut ahead, Instant::now(), vec![0]), ahead.0.len()), ((201, PARTS), 1));
+    }
+
+    #[test]
+    fn transfers_at_different_parts_do_not_starve_each_other() {
+        for count in [6, 20, 40] {
+            let (beats, _) = finish(&mut Ahead::default(), Instant::now(), (0..count).map(|it| 5 * it).collect());
+            assert!(beats <= 600, "{count} transfers took {beats} heartbeats");
+        }
+    }
+
+    #[test]
+    fn abandoned_transfers_give_their_places_up() {
+        let (mut ahead, start) = (Ahead::default(), Instant::now());
+        (0..KEPT).for_each(|it| drop(ahead.ask(start, 100 + 2 * it, PARTS)));
+        assert_eq!(finish(&mut ahead, start, vec![0]).0, 50 + 201);
+    }
+}

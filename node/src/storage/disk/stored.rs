@@ -1,0 +1,112 @@
+//! How does a node send a large snapshot without holding it in memory?
+//!
+//! It keeps the file open, and a checksum for each part. A thread reads a few parts ahead of each transfer, so the event
+//! loop never waits for the disk. A part that is damaged stops the store, and no peer sees it.
+
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Instant;
+
+use bytes::Bytes;
+use quorumscope_core::snapshot::Source;
+
+use super::Doing;
+use super::ahead::Ahead;
+use super::files::Files;
+use super::folder::File;
+use crate::os::lock;
+use crate::storage::store::StoreError;
+
+/// The unit of reading. It is the size of the protocols' chunks.
+const PART_BYTES: usize = 1 << 20;
+
+/// The checksums of a file's parts. It takes the file's bytes in pieces of any size.
+#[derive(Default)]
+pub(super) struct Outline {
+    pub(super) length: usize,
+    /// CRC32C of the file.
+    pub(super) checksum: u32,
+    parts: Vec<u32>,
+    /// The first part stays in memory, so that a transfer begins at once.
+    first: Vec<u8>,
+}
+
+impl Outline {
+    pub(super) fn add(&mut self, mut bytes: &[u8]) {
+        self.checksum = crc32c::crc32c_append(self.checksum, bytes);
+        while !bytes.is_empty() {
+            let (number, used) = (self.length / PART_BYTES, self.length % PART_BYTES);
+            let piece;
+            (piece, bytes) = bytes.split_at(bytes.len().min(PART_BYTES - used));
+            self.parts.resize(number + 1, 0);
+            self.parts[number] = crc32c::crc32c_append(self.parts[number], piece);
+            if number == 0 {
+                self.first.extend_from_slice(piece);
+            }
+            self.length += piece.len();
+        }
+    }
+}
+
+/// The uncompressed file of a snapshot. It stays readable after the keeper has deleted its name.
+pub(super) struct Stored {
+    name: String,
+    file: Mutex<Box<dyn File>>,
+    length: usize,
+    checksums: Vec<u32>,
+    first: Bytes,
+    /// The parts in memory, and whether a thread reads.
+    ahead: Mutex<(Ahead, bool)>,
+    files: Weak<Files>,
+}
+
+impl Stored {
+    pub(super) fn open(files: &Arc<Files>, name: String, outline: Outline) -> Result<Arc<Self>, StoreError> {
+        let file = Mutex::new(files.folder.open(&name, false).doing("opening", &name)?);
+        let Outline { length, parts: checksums, first, .. } = outline;
+        let (first, ahead, files) = (first.into(), Mutex::default(), Arc::downgrade(files));
+        Ok(Arc::new(Self { name, file, length, checksums, first, ahead, files }))
+    }
+
+    fn read_part(&self, number: usize) -> Option<Bytes> {
+        let (checksum, start) = (*self.checksums.get(number)?, number * PART_BYTES);
+        let mut bytes = vec![0; PART_BYTES.min(self.length - start)];
+        let error = match lock(&self.file).read(start as u64, &mut bytes).doing("reading", &self.name) {
+            Ok(()) if crc32c::crc32c(&bytes) == checksum => return Some(bytes.into()),
+            Ok(()) => StoreError::Io(format!("{} does not match its checksum", self.name)),
+            Err(error) => error,
+        };
+        self.files.upgrade()?.guarded(|| Err(error)).ok()
+    }
+
+    fn read_ahead(&self) {
+        let mut read = None;
+        loop {
+            let mut state = lock(&self.ahead);
+            let (ahead, is_reading) = &mut *state;
+            if let Some((number, bytes)) = read {
+                ahead.on_read(number, bytes);
+            }
+            let Some(number) = ahead.unread() else { return *is_reading = false };
+            drop(state);
+            read = Some((number, self.read_part(number)));
+        }
+    }
+}
+
+impl Source for Stored {
+    fn read(&self, offset: usize) -> Option<Bytes> {
+        Some(self.read_part(offset / PART_BYTES)?.slice(offset % PART_BYTES..))
+    }
+
+    fn try_read(self: Arc<Self>, offset: usize) -> Option<Bytes> {
+        let (asked, mut state) = (offset / PART_BYTES, lock(&self.ahead));
+        let (ahead, is_reading) = &mut *state;
+        let part = ahead.ask(Instant::now(), asked, self.checksums.len());
+        if !*is_reading && ahead.unread().is_some() {
+            let (reader, thread) = (Arc::clone(&self), std::thread::Builder::new().name("reader".into()));
+            // Without a thread, the next call tries again.
+            *is_reading = thread.spawn(move || reader.read_ahead()).is_ok();
+        }
+        Some(part.or_else(|| (asked == 0).then(|| self.first.clone()))?.slice(offset % PART_BYTES..))
+    }
+}

@@ -1,0 +1,101 @@
+//! Snapshots that stay only in their file.
+
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+use std::sync::Arc;
+
+use quorumscope_core::protocols::raft::HardState;
+use quorumscope_core::snapshot::{Base, Blob, Snapshot};
+use quorumscope_core::storage::Write;
+use quorumscope_core::types::{LogIndex, Term};
+
+use super::{compact, formatted, nothing, settings};
+use crate::{DiskStore, Store};
+
+/// Many parts, and a short last one.
+fn state() -> Vec<u8> {
+    (0..(14 << 10) + 1).flat_map(|number: u32| number.to_le_bytes().repeat(256)).collect()
+}
+
+fn opened(folder: &Path) -> DiskStore<HardState> {
+    DiskStore::init(&settings(folder), &formatted::<HardState>(1)).unwrap();
+    let mut store = DiskStore::new(settings(folder));
+    store.open().unwrap();
+    store
+}
+
+/// A write of this state at this index, and the bytes that it names.
+fn received(index: u64, state: Vec<u8>) -> (Write<HardState>, Blob) {
+    let base = Base { index: LogIndex(index), term: Term(1) };
+    let write = compact(base, base, state);
+    let data = write.snapshot.as_ref().unwrap().data.clone();
+    (write, data)
+}
+
+/// Stages the state in small pieces, as a node does with its own.
+fn made(store: &DiskStore<HardState>, index: u64) -> (Write<HardState>, Blob) {
+    let ((write, _), state) = (received(index, state()), state());
+    let meta = write.snapshot.as_ref().unwrap().meta.clone();
+    let data = store.disk().stage_snapshot(meta.index, meta.digest, &|out| state.chunks(1_000).for_each(out)).unwrap();
+    (Write { snapshot: Some(Arc::new(Snapshot { meta, data: data.clone() })), ..write }, data)
+}
+
+/// Reads as a protocol does: it asks again if a part is not at hand.
+fn transfer(data: &Blob, chunk_bytes: u32) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    while bytes.len() < data.len() {
+        match data.part(bytes.len() as u64, chunk_bytes) {
+            Some(part) => bytes.extend_from_slice(&part),
+            None => std::thread::yield_now(),
+        }
+    }
+    bytes
+}
+
+#[test]
+fn a_made_snapshot_is_sent_from_its_file_to_many_also_after_a_newer_one_replaced_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut store = opened(folder.path());
+    let (write, data) = made(&store, 5);
+    assert_eq!(data.in_memory(), None);
+    store.write(&[write, received(9, vec![1]).0]).unwrap();
+    store.opened().unwrap().log.files.tidy().unwrap();
+    std::thread::scope(|scope| {
+        for chunk_bytes in [1 << 20, 700_001, 65_536, u32::MAX, 300_000] {
+            let data = &data;
+            scope.spawn(move || assert!(transfer(data, chunk_bytes) == state()));
+        }
+    });
+}
+
+#[test]
+fn a_received_or_recovered_snapshot_leaves_memory_once_it_is_restored() {
+    let folder = tempfile::tempdir().unwrap();
+    let (mut store, (write, received)) = (opened(folder.path()), received(5, state()));
+    store.write(&[write]).unwrap();
+    drop(store);
+    let image = DiskStore::<HardState>::new(settings(folder.path())).open().unwrap();
+    for data in [&received, &image.snapshot.unwrap().data] {
+        assert!(data.in_memory().is_some());
+        data.release();
+        assert!(data.in_memory().is_none() && data.load().unwrap() == state());
+    }
+}
+
+#[test]
+fn a_flipped_bit_reaches_no_peer_and_stops_the_store() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut store = opened(folder.path());
+    let (write, data) = made(&store, 5);
+    store.write(&[write]).unwrap();
+    let file = std::fs::File::options().write(true).open(folder.path().join("snapshot-0000000001")).unwrap();
+    file.write_all_at(&[0x80], (3 << 20) + 3).unwrap();
+    assert!(data.load().is_err());
+    let error = store.write(&[nothing()]).unwrap_err().to_string();
+    assert!(error.starts_with("snapshot-0000000001 does not match its checksum; check the disk"), "{error}");
+
+    // Nor does a second store take the readable start for the whole.
+    let (other, (write, _)) = (tempfile::tempdir().unwrap(), received(5, state()));
+    let snapshot = Snapshot { meta: write.snapshot.as_ref().unwrap().meta.clone(), data };
+    assert!(opened(other.path()).write(&[Write { snapshot: Some(Arc::new(snapshot)), ..write }]).is_err());
+}

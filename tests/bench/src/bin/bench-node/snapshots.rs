@@ -1,0 +1,107 @@
+//! What does a snapshot of a large state cost in memory, and how long does it hold up a write?
+//!
+//! Clients write all the time. First each node makes a snapshot. Then a follower stops, falls behind a snapshot, and
+//! starts again, so the leader sends one. The peaks are the kernel's high-water marks, so this needs Linux.
+
+use std::fs;
+use std::time::Duration;
+
+use quorumscope_core::rng::Rng;
+use quorumscope_tests::cluster::{Cluster, Plan};
+use quorumscope_tests::{PATIENCE, eventually};
+
+use crate::load::{Limit, Load, Operation, Target, Wire};
+use crate::{Options, report};
+
+/// The keys of the state, and the bytes of each value: 200 MB.
+const STATE: (usize, usize) = (3_052, 65_536);
+/// The clients that write meanwhile, and their keys.
+const LOAD: (usize, u64) = (64, 10_000);
+/// The clients look this often whether the work is over.
+const STINT: Duration = Duration::from_millis(500);
+
+pub fn measure(options: &Options) {
+    let title = "Peak resident memory in MiB with 200 MB of state, and the longest write in ms.";
+    report::table(title, "protocol | makes | longest write | sends | installs | longest write");
+    for protocol in ["raft", "paxos"] {
+        let rounds: Vec<_> = (0..options.rounds).map(|_| round(protocol, options)).collect();
+        let median = |column: usize| {
+            let mut values: Vec<_> = rounds.iter().map(|round| round[column]).collect();
+            values.sort_unstable();
+            values[values.len() / 2].to_string()
+        };
+        println!("| {protocol} | {} |", [0, 1, 2, 3, 4].map(median).join(" | "));
+    }
+}
+
+/// The columns of the table, for one new cluster.
+fn round(protocol: &str, options: &Options) -> [u64; 5] {
+    let parent = std::path::absolute(&options.folder).expect("the folder has a path");
+    let mut plan = Plan { parent, ..Plan::new(&options.binary, protocol) };
+    plan.overrides.clear();
+    let mut cluster = Cluster::launch(plan);
+    let mut rng = Rng::new(1, 1);
+    for number in 0..STATE.0 {
+        let value: String = (0..STATE.1).map(|_| char::from(b'a' + rng.below(26) as u8)).collect();
+        cluster.set(&format!("large{number}"), &value);
+    }
+    snapshot(&cluster);
+
+    reset_peaks(&mut cluster);
+    let making_ms = under_load(&cluster, || snapshot(&cluster));
+    let makes = cluster.nodes().into_iter().map(|node| peak_mib(&mut cluster, node)).max().unwrap_or_default();
+
+    let follower = cluster.others(cluster.leader())[0];
+    cluster.kill(&[follower]);
+    // The log keeps some entries before a snapshot.
+    (0..4).for_each(|_| _ = under_load(&cluster, || ()));
+    let missed = snapshot(&cluster);
+    reset_peaks(&mut cluster);
+    cluster.start(follower);
+    let catch_up = || eventually("the follower catches up", || cluster.has_applied(follower, missed).then_some(0));
+    let sending_ms = under_load(&cluster, catch_up);
+    let sends = cluster.others(follower).into_iter().map(|node| peak_mib(&mut cluster, node)).max().unwrap_or_default();
+    let columns = [makes, making_ms, sends, peak_mib(&mut cluster, follower), sending_ms];
+    eprintln!("  {protocol}: {columns:?}");
+    columns
+}
+
+/// Waits until each running node has a snapshot of a new write. Returns the index of that write.
+fn snapshot(cluster: &Cluster) -> u64 {
+    let index = cluster.set("mark", "");
+    for node in cluster.awake() {
+        eventually("the node makes a snapshot", || {
+            let covers = || cluster.status(node)?["snapshot_index"].as_u64().filter(|made| *made >= index);
+            covers().or_else(|| cluster.connect(node, PATIENCE).ask("POST /raft/snapshot", "").ok().and(covers()))
+        });
+    }
+    index
+}
+
+/// Writes until `work` ends. Returns the longest write in ms.
+fn under_load<T: Send>(cluster: &Cluster, work: impl FnOnce() -> T + Send) -> u64 {
+    let (port, wire) = (cluster.site.port + cluster.leader(), Wire::Rest(cluster.token.clone()));
+    let mut load = Load::connect(&Target { port, wire, ranges: Vec::new() }, Operation::Write, LOAD.0, LOAD.1);
+    std::thread::scope(|scope| {
+        let (work, mut longest_us) = (scope.spawn(work), 0);
+        loop {
+            let outcome = load.run(Limit::Time(STINT));
+            longest_us = outcome.latencies_us.iter().copied().fold(longest_us, u32::max);
+            if work.is_finished() {
+                return u64::from(longest_us / 1_000);
+            }
+        }
+    })
+}
+
+fn reset_peaks(cluster: &mut Cluster) {
+    for node in cluster.awake() {
+        fs::write(format!("/proc/{}/clear_refs", cluster.process(node).id()), "5").expect("Linux resets the mark");
+    }
+}
+
+fn peak_mib(cluster: &mut Cluster, node: u16) -> u64 {
+    let status = fs::read_to_string(format!("/proc/{}/status", cluster.process(node).id())).unwrap_or_default();
+    let kib = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next()?.parse().ok());
+    kib.map(|kib: u64| kib / 1_024).expect("the node still runs")
+}
