@@ -23,6 +23,7 @@ mod run;
 mod serve;
 mod show;
 mod story;
+mod test;
 mod trace;
 
 use std::process::ExitCode;
@@ -61,11 +62,14 @@ struct Arguments {
 enum Command {
     #[command(hide = true)]
     Reference,
+    #[command(hide = true)]
+    BecomeNode(test::BecomeNode),
     Serve(serve::Serve),
     Relay(relay::Arguments),
     Run(run::Arguments),
     Explore(explore::Arguments),
     Exhaust(exhaust::Arguments),
+    Test(test::Arguments),
     Open(story::open::Arguments),
     Watch(story::watch::Arguments),
     Trace(trace::Arguments),
@@ -90,6 +94,8 @@ fn main() -> ExitCode {
         Command::Run(arguments) => run::run(arguments),
         Command::Explore(arguments) => explore::run(arguments),
         Command::Exhaust(arguments) => exhaust::run(arguments),
+        Command::Test(arguments) => test::run(arguments),
+        Command::BecomeNode(arguments) => test::become_node(arguments),
         Command::Open(arguments) => story::open::run(arguments),
         Command::Watch(arguments) => story::watch::run(arguments),
         Command::Trace(arguments) => trace::run(arguments),

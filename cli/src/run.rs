@@ -104,7 +104,7 @@ impl From<&ExpectationResult> for ExpectationReport {
 }
 
 /// Reads a seed.
-fn seed(text: &str) -> Result<u64, &'static str> {
+pub fn seed(text: &str) -> Result<u64, &'static str> {
     text.parse().ok().filter(|seed| *seed < 1 << 53).ok_or("a seed is a whole number from 0 and below 2^53")
 }
 

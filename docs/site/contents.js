@@ -19,9 +19,19 @@ function named(...names) {
 
 const sections = {
   "How it works": named("index", ...["raft", "paxos", "pbft", "hotstuff", "hybrid"].map((name) => `explained/${name}`)),
-  "Learn and teach": [...named("teaching", "picture", "comparing", "map", "misconceptions"), generated.glossary()],
+  "Learn and teach": [...named("teaching", "own-raft", "picture", "comparing", "map", "misconceptions"), generated.glossary()],
   Lessons: generated.lessons(),
-  "Test and debug": named("logs", "systems", "debugging", "watching", "command-line", "exploring", "exhaustive", "rules"),
+  "Test and debug": named(
+    "logs",
+    "systems",
+    "debugging",
+    "watching",
+    "command-line",
+    "test-command",
+    "exploring",
+    "exhaustive",
+    "rules",
+  ),
   "Run a cluster": named(
     "operating",
     "tabs",

@@ -32,6 +32,7 @@ pub mod adversary;
 pub mod check;
 pub mod exhaust;
 pub mod explore;
+pub mod guest;
 pub mod keys;
 pub mod protocols;
 pub mod scenario;

@@ -28,9 +28,10 @@ use crate::failure::Failure;
 use crate::number::whole;
 use crate::report as output;
 use report::{Failed, for_people, make_report};
-pub(crate) use search::settings;
 use search::{Plans, Search, command, understand};
+pub(crate) use search::{seeds, settings};
 use shard::{Merge, Shard};
+pub(crate) use sweep::progress;
 use sweep::{Swept, sweep};
 
 /// More threads than any machine has cores for.

@@ -185,7 +185,7 @@ pub(crate) fn settings(name: &str) -> Result<raft::Profile, String> {
 }
 
 /// Reads `A..B`.
-fn seeds(text: &str) -> Result<Range<u64>, String> {
+pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
     let refuse = || format!("--seeds {text}: write a range as 0..100, with the seed after the last at its end");
     let (first, end) = text.split_once("..").ok_or_else(refuse)?;
     let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());

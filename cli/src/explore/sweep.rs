@@ -81,7 +81,7 @@ fn gather(results: &mpsc::Receiver<Message>, bar: &ProgressBar) -> Result<Swept,
 }
 
 /// A bar on standard error. It is hidden if that is no terminal.
-pub(super) fn progress(seeds: u64) -> ProgressBar {
+pub(crate) fn progress(seeds: u64) -> ProgressBar {
     let style = ProgressStyle::with_template("{bar:40} {pos}/{len} seeds, {per_sec}, {eta} left {msg}");
     ProgressBar::new(seeds).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
 }

@@ -12,6 +12,7 @@ mod cluster;
 mod figures;
 mod install;
 mod machines;
+mod own_nodes;
 mod sought;
 mod stories;
 #[path = "../../../tests/sweep.rs"]

@@ -3,9 +3,11 @@
 //! These are pure functions of a scenario. The command line and the page each own their loop over seeds. Read
 //! `one_seed`, then `shrink`. `hunt` chooses faults that are likely to expose a disabled rule.
 
+mod halves;
 pub mod hunt;
 mod one_seed;
 mod shrink;
 
+pub(crate) use halves::Halves;
 pub use one_seed::{Finding, Outcome, UNPLAYABLE, explore, violation_of};
 pub use shrink::{Shrinking, Shrunk, shrink};

@@ -7,6 +7,7 @@
 
 use quorumscope_core::types::Time;
 
+use super::Halves;
 use super::one_seed::{explore, violation_of};
 use crate::check::property;
 use crate::scenario::Scenario;
@@ -52,7 +53,7 @@ enum Attempt {
     /// End the run at the violation.
     Tail,
     /// Drop adjacent steps.
-    Steps { start: usize, length: usize },
+    Steps(Halves),
     /// Drop two steps.
     Pair(usize, usize),
     /// Drop this client.
@@ -102,14 +103,17 @@ impl Shrinking {
             _ if self.runs >= MAX_RUNS => Attempt::Done,
             Attempt::Tail => {
                 self.cut_tail();
-                Attempt::Steps { start: 0, length: self.best.steps.len() }
+                Attempt::Steps(Halves::of(self.best.steps.len()))
             }
-            Attempt::Steps { length: 0, .. } => Attempt::Pair(0, 1),
-            Attempt::Steps { start, length } if start >= steps => Attempt::Steps { start: 0, length: length / 2 },
-            Attempt::Steps { start, length } => {
-                let dropped = self.takes(&|candidate| _ = candidate.steps.drain(start..steps.min(start + length)));
-                Attempt::Steps { start: if dropped { start } else { start + length }, length }
-            }
+            Attempt::Steps(mut halves) => match halves.next(steps) {
+                Some(part) => {
+                    if !self.takes(&|candidate| _ = candidate.steps.drain(part.clone())) {
+                        halves.keep();
+                    }
+                    Attempt::Steps(halves)
+                }
+                None => Attempt::Pair(0, 1),
+            },
             Attempt::Pair(first, _) if first >= steps => Attempt::Client(0),
             Attempt::Pair(first, second) if second >= steps => Attempt::Pair(first + 1, first + 2),
             Attempt::Pair(first, second) => {

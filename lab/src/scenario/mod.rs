@@ -49,13 +49,15 @@ pub use document::{
     MessageTarget, Pattern, ProtocolName, Scenario, Selector, Selectors, Step, StepCommand, Targets, Trigger, Wait,
     When,
 };
+pub(crate) use draw::cuts_and_pauses;
 pub use error::{ScenarioError, nearest, unknown};
 pub use facts::{LINEARIZABILITY_BUDGET, UNDECIDED};
 pub use file::MAX_DOCUMENT_BYTES;
+pub(crate) use file::{read_document, value};
 pub use judge::ExpectationResult;
 pub use properties::slug;
 pub use run::{Run, RunError};
-pub use units::read_span;
+pub use units::{print_span, read_span};
 pub use vocabulary::{properties_of, property, protocol, rule};
 
 use crate::keys::Scheme;

@@ -51,7 +51,7 @@ pub use coverage::Coverage;
 pub use fault::CommandError;
 pub(crate) use fault::MAX_RATE_PPM;
 pub use given::{InvalidStart, MAX_GIVEN};
-pub(crate) use network::choose_copy;
+pub(crate) use network::{Fate, Links, choose_copy};
 pub use quorumscope_core::sim::{HANGS, TRUE_RATE_PPM};
 pub use setup::{Between, ClientSetup, MachineSetup, Network, NodeSetup, Setup, SetupError, Workload};
 pub(crate) use subject::{Replica, Routing, Subject};

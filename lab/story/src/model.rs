@@ -42,6 +42,9 @@ pub struct Story {
     pub arrows: Vec<Arrow>,
     /// Values that change, in order: a model's variables, a member's term or lag.
     pub values: Vec<Value>,
+    /// The lines that the members wrote to stderr, in order. Only a journal has them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stderr: Vec<Mark>,
     /// The results of checks.
     pub checks: Vec<Check>,
     /// The facts that the input lacks, one sentence each.
@@ -326,6 +329,9 @@ pub struct Arrow {
     pub sent: At,
     /// When it arrived; `None` if the input does not tell.
     pub received: Option<At>,
+    /// Whether the input tells that it never arrives.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_lost: bool,
     /// Its label: `vote`, `MsgApp`.
     pub text: String,
     /// The lines that show it.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::rc::Rc;
 
-use quorumscope_story::{At, Axis, LaneId, LineId, Span, SpanKind, Story, Value};
+use quorumscope_story::{Arrow, At, Axis, Check, LaneId, LineId, Mark, Span, SpanKind, Story, Value};
 
 /// Overlapping faults and operations of one lane get this many tracks. Further ones share the last.
 pub const MAX_TRACKS: u8 = 4;
@@ -42,6 +42,8 @@ pub struct Lookups {
     pub tracks: Vec<Option<u8>>,
     /// The spans that quote a line of a violation.
     pub violating: Vec<usize>,
+    /// The arrows that quote a line of a violation, in order.
+    pub violating_arrows: Vec<usize>,
     /// The positions in `story.values` of each variable, by owner and name.
     variables: BTreeMap<Option<LaneId>, BTreeMap<String, Vec<usize>>>,
 }
@@ -125,6 +127,7 @@ impl Index {
         let mut stops = vec![story.begin, if story.axis == Axis::Step { story.begin } else { story.end }];
         stops.extend(events.iter().map(|(at, _)| *at));
         stops.extend(story.spans.iter().map(|span| span.from).chain(story.values.iter().map(|value| value.at)));
+        stops.extend(story.stderr.iter().map(|line| line.at));
         stops.sort();
         stops.dedup();
 
@@ -136,9 +139,10 @@ impl Index {
         let failed = story.checks.iter().filter(|check| check.holds == Some(false));
         let mut lines: Vec<LineId> = failed.flat_map(|check| check.lines.iter().copied()).collect();
         lines.sort();
-        let violates = |span: &Span| span.lines.iter().any(|line| lines.binary_search(line).is_ok());
-        let violating = story.spans.iter().enumerate().filter(|(_, span)| violates(span)).map(|(n, _)| n).collect();
-        Self(Rc::new(Lookups { story, events, stops, lanes, tracks, violating, variables }))
+        let violates = |quoted: &[LineId]| quoted.iter().any(|line| lines.binary_search(line).is_ok());
+        let violating = (0..story.spans.len()).filter(|n| violates(&story.spans[*n].lines)).collect();
+        let violating_arrows = (0..story.arrows.len()).filter(|n| violates(&story.arrows[*n].lines)).collect();
+        Self(Rc::new(Lookups { story, events, stops, lanes, tracks, violating, violating_arrows, variables }))
     }
 }
 
@@ -181,6 +185,18 @@ impl Lookups {
             .filter(|span| at < span.until || (at == span.until && (at == self.story.end || !is_role(span.kind))));
         let (roles, others): (Vec<_>, Vec<_>) = holding.partition(|span| is_role(span.kind));
         roles.last().into_iter().chain(others.iter().take(MAX_TRACKS.into())).copied().collect()
+    }
+
+    /// The messages that show a violation.
+    pub fn arrows_of<'a>(&'a self, check: &'a Check) -> impl Iterator<Item = &'a Arrow> {
+        let arrows = self.violating_arrows.iter().map(|n| &self.story.arrows[*n]);
+        arrows.filter(|arrow| arrow.lines.iter().any(|line| check.lines.contains(line)))
+    }
+
+    /// What a member has written to stderr up to a point, the latest line first.
+    pub fn stderr_at(&self, lane: LaneId, at: At) -> impl Iterator<Item = &Mark> {
+        let written = &self.story.stderr[..self.story.stderr.partition_point(|line| line.at <= at)];
+        written.iter().rev().filter(move |line| line.lane == Some(lane))
     }
 
     /// The variables of a lane at a point, each with whether the last stop changed it.

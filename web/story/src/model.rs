@@ -412,8 +412,10 @@ impl View {
                 let Some((check, at)) = story.checks.get(n).and_then(|check| Some((check, check.at?))) else { return };
                 let spans = self.index.violating.iter().map(|n| &story.spans[*n]);
                 let spans = spans.filter(|span| span.lines.iter().any(|line| check.lines.contains(line)));
-                let (from, until) =
-                    spans.fold((at, at), |(from, until), span| (from.min(span.from), until.max(span.until)));
+                let arrows =
+                    self.index.arrows_of(check).map(|arrow| (arrow.sent, arrow.received.unwrap_or(arrow.sent)));
+                let shown = spans.map(|span| (span.from, span.until)).chain(arrows);
+                let (from, until) = shown.fold((at, at), |all, one| (all.0.min(one.0), all.1.max(one.1)));
                 (at, from, until, if from == until { CONTEXT_US } else { 0.0 })
             }
         };

@@ -14,6 +14,8 @@ pub const MAX_SHAPES: usize = 1200;
 const BAR_PX: f64 = 2.0;
 /// The least distance between two flags.
 const FLAG_PX: f64 = 9.0;
+/// A lost message ends this far before its receiver. It leans twice as far, so that the cursor does not hide it.
+const LOST_PX: f64 = 7.0;
 /// The width of a letter in a label, a little above the average.
 const LETTER_PX: f64 = 6.6;
 /// A shorter part of a label says nothing.
@@ -85,6 +87,10 @@ pub struct Stroke {
     pub from: (f64, f64),
     pub to: (f64, f64),
     pub received: bool,
+    /// It never arrives, so it ends on its way.
+    pub is_lost: bool,
+    /// It shows a violation.
+    pub violates: bool,
     pub title: String,
 }
 
@@ -119,6 +125,8 @@ impl Scene {
 }
 
 /// The lanes that get a row: faults, then clients, then members.
+///
+/// In a story with messages the members come before the clients, and the clients of a violation before the others.
 pub fn shown_lanes(index: &Index, scale: Scale) -> Vec<LaneId> {
     let story = &index.story;
     let kind = |lane: &LaneId| story.lanes[lane.0 as usize].kind;
@@ -133,7 +141,14 @@ pub fn shown_lanes(index: &Index, scale: Scale) -> Vec<LaneId> {
         lanes.sort_by_key(|lane| (weights[lane.0 as usize] < 2, kind(lane) == LaneKind::Client));
         lanes.truncate(MAX_LANES);
     }
-    lanes.sort_by_key(|lane| (kind(lane) != LaneKind::Faults, kind(lane) == LaneKind::Member, *lane));
+    let violates = |lane: &LaneId| index.violating.iter().any(|n| story.spans[*n].lane == *lane);
+    let place = |lane: &LaneId| match kind(lane) {
+        LaneKind::Faults => 0,
+        LaneKind::Member => 2,
+        LaneKind::Client if story.arrows.is_empty() => 1,
+        LaneKind::Client => 4 - u8::from(violates(lane)),
+    };
+    lanes.sort_by_key(|lane| (place(lane), *lane));
     lanes
 }
 
@@ -269,21 +284,21 @@ impl Layout<'_> {
         lines.concat()
     }
 
-    /// Of the messages between two lanes, one is drawn every few pixels.
+    /// Of the messages between two lanes, one is drawn every few pixels. Those of a violation are all drawn.
     fn strokes(&self) -> Vec<Stroke> {
         let (window, count) = (self.scale.window, self.rows.len());
-        let visible = self.index.story.arrows.iter().filter_map(|arrow| {
+        let visible = self.index.story.arrows.iter().enumerate().filter_map(|(n, arrow)| {
             let rows = (self.row(arrow.from)?, self.row(arrow.to)?);
             let is_in = window.overlaps(arrow.sent, arrow.received.unwrap_or(arrow.sent));
-            (is_in && arrow.from != arrow.to).then_some((arrow, rows))
+            (is_in && arrow.from != arrow.to).then_some((n, arrow, rows))
         });
         let pair = |rows: ((usize, &Row), (usize, &Row))| rows.0.0 * count + rows.1.0;
         let mut last = vec![None; count * count];
-        visible.clone().for_each(|(_, rows)| last[pair(rows)] = Some(f64::MIN));
+        visible.clone().for_each(|(.., rows)| last[pair(rows)] = Some(f64::MIN));
         let grain = self.grain(last.iter().flatten().count().min(MAX_SHAPES / 2), FLAG_PX / 2.0);
-        let drawn = visible.filter_map(|(arrow, rows)| {
-            let x = self.scale.clipped(arrow.sent);
-            last[pair(rows)].as_mut().filter(|last| x >= **last + grain).map(|last| *last = x)?;
+        let drawn = visible.filter_map(|(n, arrow, rows)| {
+            let (x, violates) = (self.scale.clipped(arrow.sent), self.index.violating_arrows.binary_search(&n).is_ok());
+            last[pair(rows)].as_mut().filter(|last| violates || x >= **last + grain).map(|last| *last = x)?;
             let (from, to) = (rows.0.1.middle, rows.1.1.middle);
             let inset = (to - from).signum() * 5.0;
             let (sent, received) = (arrow.sent as f64, arrow.received.unwrap_or(arrow.sent) as f64);
@@ -293,10 +308,15 @@ impl Layout<'_> {
                 let y = if inside == at { y } else { from + (to - from) * (inside - sent) / (received - sent) };
                 (self.scale.x(inside), y)
             };
-            let (from, to) = (point(sent, from + inset), point(received, to - inset));
-            Some(Stroke { from, to, received: arrow.received.is_some(), title: arrow.text.clone() })
+            let end = if arrow.is_lost { to - inset.signum() * (rows.1.1.role / 2.0 + LOST_PX) } else { to - inset };
+            let (from, mut to, title) = (point(sent, from + inset), point(received, end), arrow.text.clone());
+            to.0 += if arrow.is_lost { 2.0 * LOST_PX } else { 0.0 };
+            Some(Stroke { from, to, received: arrow.received.is_some(), is_lost: arrow.is_lost, violates, title })
         });
-        drawn.take(MAX_SHAPES).collect()
+        let (violating, mut others): (Vec<_>, Vec<_>) = drawn.partition(|stroke| stroke.violates);
+        others.truncate(MAX_SHAPES.saturating_sub(violating.len()));
+        others.extend(violating.into_iter().take(MAX_SHAPES));
+        others
     }
 }
 

@@ -59,7 +59,7 @@ fn a_large_story_gives_a_bounded_picture_that_counts_every_span_and_mark() {
     let points = || (0..60_000).map(|n: u32| (n % 30, At::from(n) * 10));
     let arrow = |(lane, sent): (u32, At)| {
         let to = LaneId((sent / 300 % 30) as u32);
-        Arrow { from: LaneId(lane), to, sent, received: Some(sent + 5), text: "".into(), lines: vec![] }
+        Arrow { from: LaneId(lane), to, sent, received: Some(sent + 5), is_lost: false, text: "".into(), lines: vec![] }
     };
     let story = Story {
         end: 600_000,
@@ -109,6 +109,22 @@ fn a_history_of_many_clients_opens_on_its_outlined_violation() {
     assert!(view.window.length() < 3e6);
     let scene = scene_of(&view);
     assert_eq!((scene.rows.len(), scene.hidden, scene.outlines.len()), (MAX_LANES, 500 - MAX_LANES, 1));
+}
+
+#[test]
+fn the_messages_of_a_violation_are_drawn_in_any_crowd() {
+    let mut story = change(100);
+    story.lanes.extend(lanes(1, LaneKind::Client));
+    let arrow = |n: u32| {
+        let (from, to, sent) = (LaneId(0), LaneId(1), At::from(n) * 1_000);
+        Arrow { from, to, sent, received: None, is_lost: true, text: "".into(), lines: vec![LineId(n)] }
+    };
+    story.arrows = (0..100_000).map(arrow).collect();
+    let (at, lines) = (Some(story.arrows[60_002].sent), [40_001, 60_001, 60_002].map(LineId).into());
+    story.checks = vec![Check { name: "".into(), holds: Some(false), text: "".into(), at, lines }];
+    let scene = scene_of(&after(story, []));
+    assert_eq!(scene.strokes.iter().filter(|stroke| stroke.violates).count(), 3);
+    assert_eq!(scene.rows.last().map(|row| row.owner), Some(Owner::Lane(LaneId(2))));
 }
 
 #[test]
@@ -229,7 +245,7 @@ fn leading_on_stops_at_the_next_change_of_leader_at_every_speed() {
 fn at_one_instant_a_vote_comes_before_the_victory() {
     let told = |lane, line| Mark { lines: vec![LineId(line)], ..mark(lane, 5, MarkKind::Election) };
     let (from, to, text) = (LaneId(0), LaneId(1), "vote".to_owned());
-    let arrows = vec![Arrow { from, to, sent: 5, received: Some(5), text, lines: vec![LineId(0)] }];
+    let arrows = vec![Arrow { from, to, sent: 5, received: Some(5), is_lost: false, text, lines: vec![LineId(0)] }];
     let order = |marks| {
         let index = Index::new(Story { marks, arrows: arrows.clone(), ..change(60) });
         index.events.iter().map(|(_, event)| *event).collect::<Vec<_>>()

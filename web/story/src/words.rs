@@ -32,7 +32,7 @@ pub const PRIVATE: &str =
 pub const KEPT: &str = "This browser keeps a copy of the files, so a reload opens them again.";
 pub const NOT_KEPT: &str = "This browser keeps no copy of the files. A reload closes this story.";
 pub const FORGET: &str = "Forget them";
-pub const FORMATS: [(&str, &str); 5] = [
+pub const FORMATS: [(&str, &str); 6] = [
     (
         "Server logs",
         "etcd, Consul, Nomad, Vault, MongoDB, ZooKeeper, ovsdb-server, Ceph monitors, NATS JetStream and RabbitMQ: \
@@ -41,6 +41,7 @@ pub const FORMATS: [(&str, &str); 5] = [
     ("Histories", "Jepsen and Porcupine, checked for linearizability"),
     ("Counterexamples", "TLC and ITF (Quint, Apalache), state by state"),
     ("Traces", "etcd-io/raft, CCF, ShiViz and OTLP/JSON"),
+    ("Journals", "runs of your own nodes, by quorumscope test"),
     ("Stories", "saved here, or by quorumscope open and watch"),
 ];
 
@@ -68,6 +69,7 @@ pub const ADD_FILES: &str = "Add files";
 pub const NEXT: &str = "Look at next: ";
 pub const ENDING_LINES: &str = "Lines that show the cause";
 pub const WINNING_LINES: &str = "Lines that show the election";
+pub const QUOTED_LINES: &str = "Lines of the input";
 pub const STILL_LEADS: &str = "Leads when the input ends.";
 pub const EARLIER: &str = "Earlier";
 pub const LATER: &str = "Later";
@@ -84,6 +86,9 @@ pub const FAST: &str = "fast";
 pub const CAUSE: &str = "cause";
 pub const SYSTEM: &str = "system";
 pub const MESSAGE: &str = "message";
+pub const CONTRADICTION: &str = "contradiction";
+pub const LOST: &str = "lost";
+pub const STDERR: &str = "stderr";
 pub const VIOLATION: &str = "violation";
 pub const ZOOM_IN: &str = "Show less time";
 pub const ZOOM_OUT: &str = "Show more time";

@@ -101,6 +101,16 @@ pub fn generate(
     scenario
 }
 
+/// Draws only the plan's partitions, one-way cuts and pauses, between two times. A step that begins a fault is
+/// followed by the step that ends it.
+pub(crate) fn cuts_and_pauses(nodes: u32, seed: u64, plan: &Plan, from: Time, calm: Time) -> Vec<Step> {
+    let (rng, nodes) = (Rng::new(seed, CONCERN), (1..=nodes).map(NodeId).collect());
+    let mut draw = Draw { rng, nodes, from, calm, until: calm, steps: Vec::new(), machine: MachineKind::Kv, plan };
+    draw.pauses();
+    draw.cuts();
+    draw.steps
+}
+
 /// Applies the plan's network, settings and clients.
 fn configure(scenario: &mut Scenario, plan: &Plan, drawn: &Kind) {
     let protocol = scenario.protocol;

@@ -19,7 +19,7 @@ mod names;
 mod ser;
 pub(super) mod setup;
 pub(super) mod steps;
-mod value;
+pub(crate) mod value;
 pub(super) mod write;
 
 use toml::Spanned;
@@ -41,15 +41,27 @@ fn is_word(variant: &str) -> bool {
 }
 
 pub(super) fn read(text: &str) -> Result<Scenario, ScenarioError> {
+    read_document(text, |document| {
+        let mut scenario = Scenario::new(ProtocolName::ALL[0], 1, 1);
+        setup::read(document, &mut scenario)?;
+        steps::read(document, &mut scenario)?;
+        Ok(scenario)
+    })
+}
+
+/// Parses TOML, hands its root to `read`, and gives each error its line.
+pub(crate) fn read_document<T>(
+    text: &str,
+    read: impl FnOnce(Value<'_>) -> value::Result<T>,
+) -> Result<T, ScenarioError> {
     if text.len() > MAX_DOCUMENT_BYTES {
         return Err(ScenarioError::new(format!("a scenario has at most {MAX_DOCUMENT_BYTES} bytes")));
     }
     let table = DeTable::parse(text).map_err(|error| syntax_error(text, &error))?;
     let tree = Spanned::new(0..0, DeValue::Table(table.into_inner()));
-    let mut scenario = Scenario::new(ProtocolName::ALL[0], 1, 1);
-    let document = Value { tree: &tree, name: "a scenario", names: &Names::of(&scenario), outer: &[] };
-    match setup::read(document, &mut scenario).and_then(|()| steps::read(document, &mut scenario)) {
-        Ok(()) => Ok(scenario),
+    let names = Names::of(&Scenario::new(ProtocolName::ALL[0], 1, 1));
+    match read(Value { tree: &tree, name: "a scenario", names: &names, outer: &[] }) {
+        Ok(read) => Ok(read),
         Err(value::Error { at: Some(at), message }) => Err(ScenarioError::at(text, &(at..at), message)),
         Err(value::Error { at: None, message }) => Err(ScenarioError::new(message)),
     }

@@ -17,16 +17,16 @@ use crate::suggest::unknown;
 /// An error message, with its byte offset in the text.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
-pub(super) struct Error {
+pub(crate) struct Error {
     pub(super) at: Option<usize>,
     pub(super) message: String,
 }
 
-pub(super) type Result<T> = core::result::Result<T, Error>;
+pub(crate) type Result<T> = core::result::Result<T, Error>;
 
 /// A value in a scenario file.
 #[derive(Clone, Copy)]
-pub(super) struct Value<'a> {
+pub(crate) struct Value<'a> {
     pub(super) tree: &'a Spanned<DeValue<'a>>,
     /// Its name in errors: its key, or a description of a table.
     pub(super) name: &'a str,
@@ -41,7 +41,7 @@ impl<'a> Value<'a> {
     }
 
     /// An error at this value. It starts with the key, unless the message has it.
-    pub(super) fn error(self, message: &str) -> Error {
+    pub(crate) fn error(self, message: &str) -> Error {
         let key = self.name;
         let has_key = message.contains(&format!("\"{key}\"")) || message.contains(&format!("unknown {key} "));
         let message = if has_key || self.toml().is_table() { message.into() } else { format!("{key}: {message}") };
@@ -72,7 +72,7 @@ impl<'a> Value<'a> {
     }
 
     /// This value as a table that has no other keys than these.
-    pub(super) fn table(self, name: &'a str, keys: &[&str]) -> Result<Self> {
+    pub(crate) fn table(self, name: &'a str, keys: &[&str]) -> Result<Self> {
         let known: Vec<&str> = self.outer.iter().chain(keys).copied().filter(|key| *key != super::INLINE).collect();
         match self.entries()?.iter().find(|entry| !known.contains(&entry.name)) {
             Some(entry) => {
@@ -91,7 +91,7 @@ impl<'a> Value<'a> {
     }
 
     /// The elements of a list. Any other value counts as a list of one.
-    pub(super) fn items(self) -> Vec<Self> {
+    pub(crate) fn items(self) -> Vec<Self> {
         self.toml()
             .as_array()
             .map_or_else(|| vec![self], |list| list.iter().map(|tree| Self { tree, ..self }).collect())
@@ -103,16 +103,16 @@ impl<'a> Value<'a> {
     }
 
     /// The tables written as `[[key]]`.
-    pub(super) fn tables(self, key: &str) -> Result<Vec<Self>> {
+    pub(crate) fn tables(self, key: &str) -> Result<Vec<Self>> {
         self.get(key).map_or(Ok(Vec::new()), |value| value.list(&format!("a list, written as [[{key}]]")))
     }
 
-    pub(super) fn get(self, key: &str) -> Option<Self> {
+    pub(crate) fn get(self, key: &str) -> Option<Self> {
         let (name, tree) = self.toml().as_table()?.get_key_value(key)?;
         Some(Self { tree, name: name.get_ref(), outer: &[], ..self })
     }
 
-    pub(super) fn need(self, key: &str) -> Result<Self> {
+    pub(crate) fn need(self, key: &str) -> Result<Self> {
         self.get(key).ok_or_else(|| self.error(&format!("{} needs \"{key}\"", self.name)))
     }
 
@@ -122,7 +122,7 @@ impl<'a> Value<'a> {
     }
 
     /// Reads an optional key.
-    pub(super) fn read<T>(self, key: &str, read: fn(Self) -> Result<T>) -> Result<Option<T>> {
+    pub(crate) fn read<T>(self, key: &str, read: fn(Self) -> Result<T>) -> Result<Option<T>> {
         self.get(key).map(read).transpose()
     }
 
@@ -131,12 +131,12 @@ impl<'a> Value<'a> {
     }
 
     /// Parses a string value.
-    pub(super) fn parse<T>(self, parse: impl FnOnce(&str) -> core::result::Result<T, String>) -> Result<T> {
+    pub(crate) fn parse<T>(self, parse: impl FnOnce(&str) -> core::result::Result<T, String>) -> Result<T> {
         parse(self.text()?).map_err(|message| self.error(&message))
     }
 
     /// The index of this text in a closed list.
-    pub(super) fn one_of(self, what: &str, known: Vec<&str>) -> Result<usize> {
+    pub(crate) fn one_of(self, what: &str, known: Vec<&str>) -> Result<usize> {
         self.parse(|word| known.iter().position(|name| *name == word).ok_or_else(|| unknown(what, word, known)))
     }
 
@@ -148,17 +148,17 @@ impl<'a> Value<'a> {
         if self.flag()? { Ok(()) } else { Err(self.error("only true has a meaning here; leave the line out instead")) }
     }
 
-    pub(super) fn integer(self, most: u64) -> Result<u64> {
+    pub(crate) fn integer(self, most: u64) -> Result<u64> {
         let number = self.toml().as_integer().ok_or_else(|| self.expected("a whole number"))?;
         let number = u64::from_str_radix(number.as_str(), number.radix()).ok().filter(|number| *number <= most);
         number.ok_or_else(|| self.error(&format!("expected a whole number from 0 to {most}")))
     }
 
-    pub(super) fn count(self) -> Result<u32> {
+    pub(crate) fn count(self) -> Result<u32> {
         self.integer(u32::MAX.into()).map(|number| number as u32)
     }
 
-    pub(super) fn duration(self) -> Result<Span> {
+    pub(crate) fn duration(self) -> Result<Span> {
         if self.toml().is_str() { self.parse(units::read_span) } else { Err(self.expected("a duration as \"150ms\"")) }
     }
 

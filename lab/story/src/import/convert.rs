@@ -101,6 +101,7 @@ pub fn convert(mut input: Reader, target: Target) -> Result<Converted, ConvertEr
         | Format::Otlp
         | Format::ShiViz
         | Format::Itf
+        | Format::Journal
         | Format::OwnScenario => None,
     });
     if let Some(document) = document.filter(|_| direct == Some(target)) {

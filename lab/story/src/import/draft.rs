@@ -102,7 +102,8 @@ impl<'a> Draft<'a> {
     }
 
     pub(crate) fn arrow(&mut self, from: (LaneId, At), to: (LaneId, Option<At>), text: &str, lines: Vec<LineId>) {
-        self.story.arrows.push(Arrow { from: from.0, to: to.0, sent: from.1, received: to.1, text: cut(text), lines });
+        let ((from, sent), (to, received)) = (from, to);
+        self.story.arrows.push(Arrow { from, to, sent, received, is_lost: false, text: cut(text), lines });
     }
 
     /// Records a value if it differs from the variable's last one.

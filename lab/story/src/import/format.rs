@@ -21,6 +21,7 @@ pub(crate) enum Format {
     ShiViz,
     Itf,
     Tlc,
+    Journal,
     CcfScenario,
     OwnTrace,
     OwnScenario,
@@ -39,6 +40,7 @@ impl Format {
             Self::ShiViz => "ShiViz log",
             Self::Itf => "ITF trace",
             Self::Tlc => "TLC counterexample",
+            Self::Journal => "journal of quorumscope test",
             Self::CcfScenario => "CCF scenario",
             Self::OwnTrace => "Quorumscope trace",
             Self::OwnScenario => "Quorumscope scenario",
@@ -69,6 +71,7 @@ impl Format {
         }
         Json.fields(text).find_map(|(key, value)| match key {
             "quorumscope_trace" => Some(Self::OwnTrace),
+            "quorumscope_journal" => Some(Self::Journal),
             "axis" | "lanes" => Some(Self::Story),
             "resourceSpans" | "resource_spans" => Some(Self::Otlp),
             "Partitions" => Some(Self::Porcupine),
@@ -111,8 +114,8 @@ impl Format {
 
 /// Whether a story comes only from traces, histories and counterexamples.
 pub(crate) fn has_no_log(story: &Story) -> bool {
-    use Format::{CcfTrace, EtcdTrace, Itf, Jepsen, Otlp, Porcupine, ShiViz, Tlc};
-    let drawn = [EtcdTrace, CcfTrace, Otlp, Jepsen, Porcupine, ShiViz, Itf, Tlc].map(Format::name);
+    use Format::{CcfTrace, EtcdTrace, Itf, Jepsen, Journal, Otlp, Porcupine, ShiViz, Tlc};
+    let drawn = [EtcdTrace, CcfTrace, Otlp, Jepsen, Porcupine, ShiViz, Itf, Tlc, Journal].map(Format::name);
     !story.formats.is_empty() && story.formats.iter().all(|format| drawn.contains(&format.as_str()))
 }
 

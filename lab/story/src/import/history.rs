@@ -27,6 +27,17 @@ impl Operation {
         lines.dedup();
         lines
     }
+
+    /// Without an answer it lasts until `end`.
+    pub(crate) fn draw(&self, draft: &mut Draft<'_>, end: At) {
+        let kind = match self.outcome {
+            Outcome::Done => SpanKind::Done,
+            Outcome::Failed => SpanKind::Failed,
+            Outcome::Unknown => SpanKind::Indefinite,
+        };
+        let times = (self.call.at, self.answer.map_or(end, |answer| answer.at));
+        draft.span(self.lane, times, kind, &self.text, self.lines());
+    }
 }
 
 /// A call or an answer.
@@ -76,15 +87,7 @@ impl<'a> History<'a> {
     /// Draws the operations and checks them. `caller` is the format's word for what calls an operation.
     pub(crate) fn draw(mut self, caller: &str) -> Draft<'a> {
         let end = self.end();
-        for operation in &self.operations {
-            let kind = match operation.outcome {
-                Outcome::Done => SpanKind::Done,
-                Outcome::Failed => SpanKind::Failed,
-                Outcome::Unknown => SpanKind::Indefinite,
-            };
-            let times = (operation.call.at, operation.answer.map_or(end, |answer| answer.at));
-            self.draft.span(operation.lane, times, kind, &operation.text, operation.lines());
-        }
+        self.operations.iter().for_each(|operation| operation.draw(&mut self.draft, end));
         match self.operations.iter().find(|operation| operation.action.is_none()) {
             Some(other) => {
                 let text = format!(

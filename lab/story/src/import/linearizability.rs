@@ -58,13 +58,18 @@ enum Finding {
 
 /// `caller` is the format's word for what calls an operation.
 pub(crate) fn check(operations: &[Operation], caller: &str) -> Check {
+    check_from(operations, caller, &INITIAL_VALUES)
+}
+
+/// The same for registers whose first value is one of these.
+pub(crate) fn check_from(operations: &[Operation], caller: &str, initial_values: &[&'static str]) -> Check {
     let mut registers: BTreeMap<&Option<String>, Vec<&Operation>> = BTreeMap::new();
     for operation in operations.iter().filter(|operation| operation.outcome != Outcome::Failed) {
         registers.entry(&operation.key).or_default().push(operation);
     }
     let seen: BTreeSet<_> = registers.values().flatten().filter_map(|operation| expected(operation)).collect();
     let mut best = None;
-    for initial in INITIAL_VALUES.into_iter().filter(|initial| *initial == NIL || seen.contains(initial)) {
+    for initial in initial_values.iter().copied().filter(|initial| *initial == NIL || seen.contains(initial)) {
         let finding = registers.values().map(|register| judge(register, initial)).min().unwrap_or(Finding::Holds);
         best = best.filter(|(best, _)| *best >= finding).or(Some((finding, initial)));
         if !matches!(finding, Finding::Fails { from_any_start: false, .. }) {

@@ -72,6 +72,7 @@ fn absorb(whole: &mut Story, mut part: Story) {
     whole.marks.extend(part.marks);
     whole.arrows.extend(part.arrows);
     whole.values.extend(part.values);
+    whole.stderr.extend(part.stderr);
     whole.checks.extend(part.checks);
     whole.missing.extend(part.missing);
     whole.problems.extend(part.problems);
@@ -98,7 +99,9 @@ pub(crate) fn sort(story: &mut Story) {
         story.leaders.sort_by_key(|leadership| leadership.term);
     }
     story.spans.sort_by_key(|span| span.from);
-    story.marks.sort_by_key(|mark| mark.at);
+    for marks in [&mut story.marks, &mut story.stderr] {
+        marks.sort_by_key(|mark| mark.at);
+    }
     story.arrows.sort_by_key(|arrow| arrow.sent);
     story.values.sort_by_key(|value| value.at);
 }
@@ -107,7 +110,7 @@ pub(crate) fn each_lane(story: &mut Story, mut visit: impl FnMut(&mut LaneId)) {
     story.leaders.iter_mut().for_each(|leadership| visit(&mut leadership.leader));
     story.leaderless.iter_mut().flat_map(|it| &mut it.facts).for_each(|fact| visit(&mut fact.lane));
     story.spans.iter_mut().for_each(|span| visit(&mut span.lane));
-    story.marks.iter_mut().filter_map(|mark| mark.lane.as_mut()).for_each(&mut visit);
+    story.marks.iter_mut().chain(&mut story.stderr).filter_map(|mark| mark.lane.as_mut()).for_each(&mut visit);
     story.arrows.iter_mut().flat_map(|arrow| [&mut arrow.from, &mut arrow.to]).for_each(&mut visit);
     story.values.iter_mut().filter_map(|value| value.lane.as_mut()).for_each(visit);
 }
@@ -119,7 +122,7 @@ pub(crate) fn each_line(story: &mut Story, mut visit: impl FnMut(&mut LineId)) {
     }
     story.leaderless.iter_mut().flat_map(|it| &mut it.facts).flat_map(|fact| &mut fact.lines).for_each(&mut visit);
     story.spans.iter_mut().flat_map(|span| &mut span.lines).for_each(&mut visit);
-    story.marks.iter_mut().flat_map(|mark| &mut mark.lines).for_each(&mut visit);
+    story.marks.iter_mut().chain(&mut story.stderr).flat_map(|mark| &mut mark.lines).for_each(&mut visit);
     story.arrows.iter_mut().flat_map(|arrow| &mut arrow.lines).for_each(&mut visit);
     story.checks.iter_mut().flat_map(|check| &mut check.lines).for_each(visit);
 }
@@ -130,7 +133,7 @@ pub(crate) fn each_time(story: &mut Story, mut visit: impl FnMut(&mut At)) {
     story.leaders.iter_mut().flat_map(|it| it.until.iter_mut().chain([&mut it.from])).for_each(&mut visit);
     story.leaderless.iter_mut().for_each(|leaderless| visit(&mut leaderless.since));
     story.spans.iter_mut().flat_map(|span| [&mut span.from, &mut span.until]).for_each(&mut visit);
-    story.marks.iter_mut().for_each(|mark| visit(&mut mark.at));
+    story.marks.iter_mut().chain(&mut story.stderr).for_each(|mark| visit(&mut mark.at));
     story.arrows.iter_mut().flat_map(|it| it.received.iter_mut().chain([&mut it.sent])).for_each(&mut visit);
     story.values.iter_mut().for_each(|value| visit(&mut value.at));
     story.checks.iter_mut().filter_map(|check| check.at.as_mut()).for_each(visit);

@@ -2,7 +2,7 @@
 //!
 //! [`Reader`] takes the bytes of files and gives one [`Story`](crate::Story). [`convert()`] writes them in
 //! another format, and [`what_if()`] writes a moment of a story as a scenario. The module does no I/O and builds for
-//! wasm. Of the laboratory it links only the linearizability checker.
+//! wasm. Of the laboratory it links only the linearizability checker and the types of a journal.
 //!
 //! Each format has one file. `docs/formats.md` says what each one reads and checks.
 
@@ -17,6 +17,7 @@ mod guess;
 mod history;
 mod itf;
 mod jepsen;
+pub mod journal;
 mod linearizability;
 pub(crate) mod merge;
 mod otlp;

@@ -10,7 +10,7 @@ use flate2::write::MultiGzDecoder;
 
 use super::format::Format;
 use super::guess::guess;
-use super::{behaviour, ccf_trace, etcd_trace, itf, jepsen, merge, otlp, porcupine, saved, shiviz, tlc};
+use super::{behaviour, ccf_trace, etcd_trace, itf, jepsen, journal, merge, otlp, porcupine, saved, shiviz, tlc};
 
 /// How much text of traces, histories and saved stories is held, over all files. A story takes a few times the memory
 /// of its text, and a page in a browser has about 2 GiB. Server logs are streamed and have no bound.
@@ -256,6 +256,7 @@ fn read(documents: &[Document], history_start: Option<At>) -> Vec<Result<Story, 
         Format::Porcupine => each(porcupine::read),
         Format::Itf => each(|document| behaviour::draw(document, &itf::read(document))),
         Format::Tlc => each(|document| behaviour::draw(document, &tlc::read(&document.text))),
+        Format::Journal => each(journal::open),
         Format::CcfScenario => elsewhere("quorumscope trace convert --to scenario` and then `quorumscope run"),
         Format::OwnTrace => elsewhere("quorumscope trace show"),
         Format::OwnScenario => elsewhere("quorumscope run"),

@@ -284,7 +284,15 @@ fn votes(cluster: &Cluster, quotes: &mut Quotes) -> Vec<Arrow> {
     let arrow = |((term, voter, candidate), [cast, got]): (_, [Option<&Event>; 2])| {
         let sent = cast.map(|cast| cast.at).or(stood.get(&(candidate, term)).copied()).or(got.map(|got| got.at))?;
         let (received, lines) = (got.map(|got| got.at.max(sent)), quotes.all(cast.into_iter().chain(got)));
-        Some(Arrow { from: lane(voter), to: lane(candidate), sent, received, text: "vote".to_owned(), lines })
+        Some(Arrow {
+            from: lane(voter),
+            to: lane(candidate),
+            sent,
+            received,
+            is_lost: false,
+            text: "vote".to_owned(),
+            lines,
+        })
     };
     let mut arrows: Vec<Arrow> = votes.into_iter().filter_map(arrow).collect();
     arrows.sort_by_key(|arrow| arrow.sent);

@@ -33,6 +33,13 @@ pub fn text(story: &Story) -> String {
     render::text(&blocks(story))
 }
 
+/// One finding for a terminal: two paragraphs and the lines that show it.
+pub(crate) fn finding(head: &str, text: &str, lines: &[String]) -> String {
+    let mut blocks = vec![Block::Paragraph(head.to_owned()), Block::Paragraph(text.to_owned())];
+    blocks.extend((!lines.is_empty()).then(|| Block::Quote(lines.to_vec())));
+    render::text(&blocks)
+}
+
 fn blocks(story: &Story) -> Vec<Block> {
     let mut out = vec![Block::Paragraph(groups::named(story, &answer(story)))];
     if !story.lanes.is_empty() {

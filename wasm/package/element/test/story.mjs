@@ -188,6 +188,23 @@ inTab("a history opens on its violation, with the operations outlined", async (p
   assert.equal(await page.locator(".outline").count(), 0);
 }, WIDE);
 
+inTab("a journal opens on the two messages that contradict each other, with the nodes' stderr", async (page) => {
+  await open(page, [sample("journal-lost-entry.jsonl")]);
+  assert.match(await page.locator(".finding.broken.selected").textContent(), /leader completeness/);
+  const messages = page.getByTestId("contradiction").getByRole("button");
+  assert.equal(await page.getByTestId("lanes").locator(".sent.violates").count(), 2);
+  assert.ok((await page.getByTestId("lanes").locator(".sent.lost").count()) > 0);
+  assert.match(await messages.last().textContent(), /append_entries term=\d+ .*leader_commit=\d+.* \((arrives|lost)/);
+  assert.equal(await cursor(page), await messages.last().locator(".when").textContent());
+  const stderr = async () => (await page.getByTestId("stderr").allTextContents()).join();
+  const [, term] = /term=(\d+)/.exec(await messages.last().textContent());
+  assert.ok((await stderr()).includes(`term ${term}: leads`));
+  await messages.first().press("Enter");
+  await page.getByTestId("cursor").getByText(await messages.first().locator(".when").textContent()).waitFor();
+  assert.ok(!(await stderr()).includes(`term ${term}: leads`));
+  assert.deepEqual(await axe(page), []);
+}, WIDE);
+
 inTab("a counterexample goes state by state, with the changed variables marked", async (page) => {
   await open(page, [sample("tlc-two-leaders.json")]);
   await page.keyboard.press("Home");

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorumscope_story::{Check, Fact, Leadership, LineId, Story, report};
+use quorumscope_story::{Arrow, Check, Fact, Leadership, LineId, Story, report};
 use yew::prelude::*;
 
 use super::{Choice, MAX_LISTED, On, chooser, emits, hue, listed, quotes};
@@ -117,7 +117,31 @@ fn check(props: &Props, position: usize, check: &Check) -> Html {
     if check.at.is_none() && check.lines.is_empty() {
         return html! { <li class={classes!("finding", class)}><div>{ summary }</div></li> };
     }
-    finding(props, Finding::Check(position), class, summary, || quotes(&props.index.story, &check.lines))
+    finding(props, Finding::Check(position), class, summary, || evidence(props, check))
+}
+
+/// The messages and the lines that show a violation. Each message moves the cursor to its sending.
+fn evidence(props: &Props, check: &Check) -> Html {
+    let index = &props.index;
+    let message = |arrow: &Arrow| {
+        html! {
+            <li><button onclick={emits(&props.on, Action::Seek(arrow.sent))}>
+                <span class="when">{ words::instant(&index.story, arrow.sent) }</span>
+                <span>{ words::message(&arrow.text, index.name(arrow.from), index.name(arrow.to)) }</span>
+            </button></li>
+        }
+    };
+    let all: Vec<_> = index.arrows_of(check).take(MAX_LISTED).map(message).collect();
+    let lines = quotes(&index.story, &check.lines);
+    if all.is_empty() {
+        return lines;
+    }
+    html! {
+        <>
+            <ol class="happenings" data-testid="contradiction">{ for all }</ol>
+            <details><summary>{ words::QUOTED_LINES }</summary>{ lines }</details>
+        </>
+    }
 }
 
 /// The answer to "Why is there no leader?". Each fact opens to the lines that show it.

@@ -3,7 +3,7 @@
 use quorumscope_story::{At, LaneId, LaneKind, LineId};
 use yew::prelude::*;
 
-use super::{On, emits, hue, quotes};
+use super::{MAX_LISTED, On, emits, hue, quotes};
 use crate::index::{Event, Index};
 use crate::model::{Action, View};
 use crate::scene::shown_lanes;
@@ -14,6 +14,8 @@ const MAX_VARIABLES: usize = 60;
 /// How many events the list shows before the current one, and in all.
 const EVENTS_BEFORE: usize = 2;
 const EVENTS: usize = 14;
+/// How many of its last lines on stderr a member shows.
+const STDERR_LINES: usize = 3;
 
 pub fn now(view: &View, on: &On) -> Html {
     let states: Vec<_> =
@@ -51,9 +53,27 @@ fn state(view: &View, lane: LaneId) -> Option<Html> {
                     if !known.is_empty() { <span class="quiet">{ known.join(" · ") }</span> }
                 </div>
                 { variables.unwrap_or_default() }
+                { stderr(view, lane) }
             </div>
         </li>
     })
+}
+
+/// A member's last lines up to the cursor, and more if it wrote them at the cursor.
+fn stderr(view: &View, lane: LaneId) -> Html {
+    let written = view.index.stderr_at(lane, view.cursor).take(MAX_LISTED).enumerate();
+    let shown = written.take_while(|(n, line)| *n < STDERR_LINES || line.at == view.cursor);
+    let mut lines: Vec<_> = shown
+        .map(|(_, line)| {
+            html! {
+                <li class={classes!((line.at == view.cursor).then_some("fresh"))}>
+                    <span class="when">{ words::instant(view.story(), line.at) }</span><span title={line.text.clone()}>{ &line.text }</span>
+                </li>
+            }
+        })
+        .collect();
+    lines.reverse();
+    html! { if !lines.is_empty() { <ol class="stderr" aria-label={words::STDERR} data-testid="stderr">{ for lines }</ol> } }
 }
 
 fn variables(view: &View, lane: Option<LaneId>) -> Option<Html> {

@@ -30,6 +30,9 @@ pub fn lanes(index: &Index, scene: &Scene, scale: Scale, width: f64) -> Html {
             <defs>
                 <pattern id="hatching" width="6" height="6" patternUnits="userSpaceOnUse" patternTransform="rotate(45)"><path d="M3 0v6" /></pattern>
                 <marker id="tip" viewBox="0 0 8 8" refX="7" refY="4" markerWidth="6" markerHeight="6" orient="auto"><path d="M0 0l8 4-8 4z" /></marker>
+                <marker id="bad-tip" viewBox="0 0 8 8" refX="6" refY="4" markerWidth="3.5" markerHeight="3.5" orient="auto"><path d="M0 0l8 4-8 4z" /></marker>
+                <marker id="bad-cross" viewBox="0 0 8 8" refX="4" refY="4" markerWidth="4" markerHeight="4"><path d="M1 1l6 6m0-6-6 6" /></marker>
+                <marker id="cross" viewBox="0 0 8 8" refX="4" refY="4" markerWidth="8" markerHeight="8" markerUnits="userSpaceOnUse"><path d="M1 1l6 6m0-6-6 6" /></marker>
             </defs>
             <path class="rule" d={grid} />
             <g>{ for scene.rows.iter().map(|one| row(index, one, scale)) }</g>
@@ -154,7 +157,8 @@ fn flag(flag: &Flag) -> Html {
 
 fn stroke(stroke: &Stroke) -> Html {
     let path = format!("M{} {}L{} {}", px(stroke.from.0), px(stroke.from.1), px(stroke.to.0), px(stroke.to.1));
-    html! { <path class={classes!("sent", (!stroke.received).then_some("unanswered"))} d={path}>{ tooltip(&stroke.title, 1) }</path> }
+    let fate = if stroke.is_lost { Some("lost") } else { (!stroke.received).then_some("unanswered") };
+    html! { <path class={classes!("sent", fate, stroke.violates.then_some("violates"))} d={path}>{ tooltip(&stroke.title, 1) }</path> }
 }
 
 /// Explains the kinds of shapes that the scene has.
@@ -177,6 +181,8 @@ pub fn legend(scene: &Scene) -> Html {
                 entry(html! { <g class={classes!("flag", class)} transform="translate(10 7)"><path d={path} /></g> }, words::mark(kind))
             }) }
             if !scene.strokes.is_empty() { { entry(html! { <path class="sent" d="M1 7h16" /> }, words::MESSAGE) } }
+            if scene.strokes.iter().any(|stroke| stroke.is_lost) { { entry(html! { <path class="sent lost" d="M1 7h12" /> }, words::LOST) } }
+            if scene.strokes.iter().any(|stroke| stroke.violates) { { entry(html! { <path class="sent violates" d="M1 7h14" /> }, words::CONTRADICTION) } }
             if !scene.outlines.is_empty() { { entry(html! { <rect class="outline" x="2" y="2" width="14" height="10" rx="3" /> }, words::VIOLATION) } }
             if scene.hidden > 0 { <li><b>{ words::hidden(scene.hidden) }</b></li> }
         </ul>

@@ -3,6 +3,7 @@
 mod ccf;
 mod door;
 mod histories;
+mod journal;
 mod models;
 mod shiviz;
 mod traces;

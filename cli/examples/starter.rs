@@ -1,0 +1,126 @@
+//! The start of a Raft node. It has the messages, a timer and a store, and no consensus yet.
+//!
+//! `docs/own-raft.md` says how to build it and what to add. One task owns the node, so no lock is needed.
+
+use std::collections::HashMap;
+use std::hash::{BuildHasher as _, RandomState};
+use std::time::Duration;
+use std::{io, thread};
+
+use serde_json::{Value, json};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep_until};
+
+// Error codes that clients understand. Each says that the request has no effect. So does 11, for "no leader".
+const NO_SUCH_KEY: u64 = 20;
+const OTHER_VALUE: u64 = 22;
+
+struct Node {
+    name: String,
+    peers: Vec<String>,
+    store: HashMap<Value, Value>,
+    deadline: Option<Instant>,
+}
+
+impl Node {
+    fn new(name: String, peers: Vec<String>) -> Self {
+        let mut node = Self { name, peers, store: HashMap::new(), deadline: None };
+        node.set_timer(random_millis(300, 600));
+        node
+    }
+
+    /// Runs once after each `set_timer`. Begin an election here, or send the leader's heartbeats.
+    fn on_timer(&mut self) {
+        // The picture of a run shows the lines on stderr.
+        eprintln!("the timer has fired, and {:?} have heard nothing", self.peers);
+    }
+
+    /// Gets what another node has sent.
+    fn on_message(&mut self, peer: &str, body: &Value) {
+        eprintln!("{peer} sent {}", body["type"]);
+    }
+
+    /// Gets a read, a write or a cas. Answering from the own store is right only for a single node.
+    fn on_request(&mut self, client: &str, request: &Value) {
+        let result = self.execute(request);
+        self.answer(client, request, result);
+    }
+
+    /// Applies a request to the store, and returns the answer.
+    fn execute(&mut self, request: &Value) -> Value {
+        let key = request["key"].clone();
+        match (request["type"].as_str(), self.store.get(&key)) {
+            (Some("write"), _) => {
+                self.store.insert(key, request["value"].clone());
+                json!({ "type": "write_ok" })
+            }
+            (_, None) => json!({ "type": "error", "code": NO_SUCH_KEY }),
+            (Some("read"), Some(value)) => json!({ "type": "read_ok", "value": value }),
+            (_, Some(value)) if *value != request["from"] => json!({ "type": "error", "code": OTHER_VALUE }),
+            (_, Some(_)) => {
+                self.store.insert(key, request["to"].clone());
+                json!({ "type": "cas_ok" })
+            }
+        }
+    }
+
+    /// Replaces the timer.
+    fn set_timer(&mut self, after: Duration) {
+        self.deadline = Some(Instant::now() + after);
+    }
+
+    fn send(&self, dest: &str, body: Value) {
+        println!("{}", json!({ "src": self.name, "dest": dest, "body": body }));
+    }
+
+    fn answer(&self, client: &str, request: &Value, mut body: Value) {
+        body["in_reply_to"] = request["msg_id"].clone();
+        self.send(client, body);
+    }
+}
+
+/// Each `RandomState` hashes in another way, which is random enough for a timeout.
+fn random_millis(least: u64, below: u64) -> Duration {
+    Duration::from_millis(least + RandomState::new().hash_one(()) % (below - least))
+}
+
+/// The sender and the body of each message on stdin.
+fn messages() -> mpsc::Receiver<(String, Value)> {
+    let (sender, receiver) = mpsc::channel(64);
+    thread::spawn(move || {
+        io::stdin().lines().map_while(Result::ok).try_for_each(|line| {
+            let mut message: Value = serde_json::from_str(&line).expect("each line is JSON");
+            sender.blocking_send((text(&message["src"]), message["body"].take()))
+        })
+    });
+    receiver
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().expect("a name is a string").to_owned()
+}
+
+#[tokio::main]
+async fn main() {
+    let mut messages = messages();
+    let Some((client, init)) = messages.recv().await else { return };
+    let all = init["node_ids"].as_array().expect("the first message is init");
+    let mut node =
+        Node::new(text(&init["node_id"]), all.iter().filter(|id| **id != init["node_id"]).map(text).collect());
+    node.answer(&client, &init, json!({ "type": "init_ok" }));
+    loop {
+        tokio::select! {
+            () = sleep_until(node.deadline.unwrap_or_else(Instant::now)), if node.deadline.is_some() => {
+                node.deadline = None;
+                node.on_timer();
+            }
+            message = messages.recv() => {
+                let Some((src, body)) = message else { return };
+                match body["type"].as_str() {
+                    Some("read" | "write" | "cas") => node.on_request(&src, &body),
+                    _ => node.on_message(&src, &body),
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,190 @@
+//! `quorumscope test`: runs the user's own program as a cluster, and finds, repeats and shrinks a failure.
+//!
+//! `runner` starts the nodes of one run, in virtual time (`supervisor`) or in `real_time`. `sweep` runs the seeds on
+//! all cores, and `report` prints.
+
+mod real_time;
+mod report;
+mod runner;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod supervisor;
+mod sweep;
+
+use std::fs;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use indicatif::ProgressBar;
+use quorumscope_core::types::{Span, Time};
+use quorumscope_lab::guest::{self, Faults, MAX_NODES, MAX_UNTIL, Scenario, Trial};
+use quorumscope_lab::scenario::{print_span, read_span};
+use quorumscope_story::journal::Failure as Finding;
+
+use crate::failure::Failure;
+use crate::number::whole;
+use crate::run::{read_text, seed};
+use report::{Failed, Report, Shrunk};
+pub use runner::{BecomeNode, become_node};
+use runner::{Checked, Runner};
+
+const EXAMPLES: &str = "The program speaks Maelstrom's JSON lines and serves the lin-kv workload. It runs with your
+rights: this is no sandbox.
+
+Examples:
+  quorumscope test -- python3 node.py
+  quorumscope test --faults none --seed 1 -- ./my-node
+  quorumscope test --scenario quorumscope-test/seed-7.toml -- ./my-node";
+
+/// Test your own Raft or Paxos: run it under faults, and find, repeat and shrink a failure
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Arguments {
+    /// Number of nodes
+    #[arg(long, value_name = "N", default_value = "3", value_parser = whole::<u32>(1..=MAX_NODES.into()))]
+    nodes: u32,
+    /// Run this seed alone
+    #[arg(long, value_name = "N", value_parser = seed, conflicts_with = "seeds")]
+    seed: Option<u64>,
+    /// Run the seeds from A to just before B
+    #[arg(long, value_name = "A..B", default_value = "0..100", value_parser = crate::explore::seeds)]
+    seeds: Range<u64>,
+    /// When requests and faults end. Then the run heals, writes once and reads every key
+    #[arg(long, value_name = "DURATION", default_value = "40s", value_parser = until)]
+    until: Time,
+    /// none; light: links are cut; heavy: nodes also pause, and messages are lost or late
+    #[arg(long, value_name = "FAULTS", default_value = "heavy", value_parser = faults)]
+    faults: Faults,
+    /// Run the requests and faults of this file
+    #[arg(long, value_name = "FILE")]
+    #[arg(conflicts_with_all = ["nodes", "seed", "seeds", "until", "faults", "keep_going", "shrink"])]
+    scenario: Option<PathBuf>,
+    /// Run all seeds, even after one has failed
+    #[arg(long)]
+    keep_going: bool,
+    /// How long to shrink the first failure; 0s does not shrink
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = read_span)]
+    shrink: Span,
+    /// Use the wall clock. Such a run cannot be repeated or shrunk
+    #[arg(long, conflicts_with = "shrink")]
+    real_time: bool,
+    /// Number of runs at once [default: one for each core]
+    #[arg(long, value_name = "J", value_parser = whole::<usize>(1..=1_024))]
+    jobs: Option<usize>,
+    /// Folder for the journal and the shrunken scenario
+    #[arg(long, value_name = "DIR", default_value = "quorumscope-test")]
+    out: PathBuf,
+    /// Print one JSON object
+    #[arg(long)]
+    json: bool,
+    /// The program of one node, and its arguments
+    #[arg(value_name = "COMMAND", required = true, trailing_var_arg = true)]
+    command: Vec<String>,
+}
+
+fn until(text: &str) -> Result<Time, String> {
+    let until = Time(read_span(text)?.0);
+    if until <= MAX_UNTIL { Ok(until) } else { Err(format!("a run lasts at most {}", print_span(Span(MAX_UNTIL.0)))) }
+}
+
+fn faults(text: &str) -> Result<Faults, &'static str> {
+    Faults::ALL.into_iter().find(|faults| faults.name() == text).ok_or("write none, light or heavy")
+}
+
+/// Runs the command.
+pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
+    let file = arguments.scenario.as_deref().map(read_scenario).transpose()?;
+    let alone = file.as_ref().map(|file| file.seed).or(arguments.seed);
+    let seeds = alone.map_or(arguments.seeds.clone(), |seed| seed..seed + 1);
+    let runner = Runner::new(&arguments.command, arguments.real_time);
+    let run_seed = |seed| match &file {
+        Some(file) => runner.run(file, Faults::None),
+        None => runner.run(&Scenario::drawn(arguments.nodes, seed, arguments.until), arguments.faults),
+    };
+    let jobs = arguments.jobs.unwrap_or_else(|| thread::available_parallelism().map_or(1, usize::from));
+    let swept = sweep::sweep(&runner, seeds, jobs, arguments.keep_going, &run_seed)?;
+    let mut report = Report::new(&swept, runner.is_virtual());
+    if let Some(checked) = &swept.kept {
+        let seed = checked.ran.scenario.seed;
+        let name = if file.is_some() { "scenario".into() } else { format!("seed-{seed}") };
+        let journal = write(arguments, &format!("{name}.jsonl"), &checked.ran.journal.to_string())?;
+        if let Some(finding) = &checked.verdict.failure {
+            if !arguments.json {
+                // The failure comes first, and the user reads it during the shrink.
+                crate::report::print(&finding.to_string())?;
+            }
+            runner.settle(0);
+            let repeats = runner.is_virtual() && run_seed(seed)?.ran.digest() == checked.ran.digest();
+            let shrinks = repeats && file.is_none() && arguments.shrink > Span(0);
+            let shrunk = shrinks.then(|| shrink(arguments, &runner, checked, finding, &name)).transpose()?.flatten();
+            let command = command(arguments, arguments.scenario.as_deref(), seed);
+            report.first_failure = Some(Failed::new(checked, finding, repeats, command, shrunk));
+        }
+        report.journal = Some(journal.display().to_string());
+    }
+    if arguments.json { crate::report::print_json(&report) } else { crate::report::print(&report.for_people()) }?;
+    Ok(crate::report::exit_code(swept.seeds_failed > 0, swept.seeds_undecided > 0))
+}
+
+fn read_scenario(path: &Path) -> Result<Scenario, Failure> {
+    Scenario::from_toml(&read_text(path)?).map_err(|error| Failure::input(error.in_file(&path.display().to_string())))
+}
+
+/// Shrinks a failed run and writes its scenario. Returns `None` if that scenario does not fail twice in the same way.
+fn shrink(
+    arguments: &Arguments,
+    runner: &Runner,
+    checked: &Checked,
+    finding: &Finding,
+    name: &str,
+) -> Result<Option<Shrunk>, Failure> {
+    let (began, bar) = (Instant::now(), ProgressBar::new_spinner());
+    let fails = |scenario: &Scenario| {
+        let Checked { ran, verdict } = runner.run(scenario, Faults::None).ok()?;
+        verdict.failure.filter(|found| found.check == finding.check).map(|found| (found.at, ran))
+    };
+    let mut last_digest = checked.ran.digest();
+    let scenario = guest::shrink(&checked.ran.scenario, finding.at, |candidate| {
+        if began.elapsed() >= Duration::from_micros(arguments.shrink.0) {
+            return Trial::Stop;
+        }
+        bar.tick();
+        let Some((at, ran)) = fails(candidate) else { return Trial::Passes };
+        bar.set_message(format!("shrinking: {} requests, {} faults", candidate.requests(), candidate.faults()));
+        last_digest = ran.digest();
+        Trial::Fails(at)
+    });
+    let repeats = fails(&scenario).is_some_and(|(_, ran)| ran.digest() == last_digest);
+    bar.finish_and_clear();
+    if !repeats {
+        return Ok(None);
+    }
+    let file = write(arguments, &format!("{name}.toml"), &scenario.to_toml())?;
+    Ok(Some(Shrunk::new(&scenario, &file, command(arguments, Some(&file), scenario.seed))))
+}
+
+fn write(arguments: &Arguments, name: &str, text: &str) -> Result<PathBuf, Failure> {
+    let path = arguments.out.join(name);
+    let written = fs::create_dir_all(&arguments.out).and_then(|()| fs::write(&path, text));
+    written.map_err(|error| Failure::writing(&path, &error))?;
+    Ok(path)
+}
+
+/// The command that runs this scenario, or else this seed.
+fn command(arguments: &Arguments, scenario: Option<&Path>, seed: u64) -> String {
+    let Arguments { nodes, until, faults, .. } = arguments;
+    let options = match scenario {
+        Some(file) => format!("--scenario {}", report::quoted(&file.to_string_lossy())),
+        None => {
+            format!("--nodes {nodes} --until {} --faults {} --seed {seed}", print_span(Span(until.0)), faults.name())
+        }
+    };
+    let program: Vec<_> = arguments.command.iter().map(|word| report::quoted(word)).collect();
+    format!(
+        "quorumscope test {options}{} -- {}",
+        if arguments.real_time { " --real-time" } else { "" },
+        program.join(" ")
+    )
+}

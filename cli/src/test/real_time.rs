@@ -1,0 +1,105 @@
+//! A node in real time: pipes and the wall clock. It works on every system, and no run repeats.
+
+use std::io::{self, Read, Write as _};
+use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{self, Receiver, Sender};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use quorumscope_core::types::{Span, Time};
+use quorumscope_lab::guest::{Guest, Input, Output, Trouble};
+use rustix::process::{Pid, Signal, kill_process_group};
+
+/// How often the run looks for a node's output.
+const POLL: Span = Span::from_millis(1);
+
+/// How long a node has for its last output, once it has exited or its stdin has ended.
+const LAST_WORDS: Duration = Duration::from_secs(1);
+
+/// A stream waits in at most so many chunks of so many bytes. Then the node's writes block.
+const CHUNKS: (usize, usize) = (64, 64 << 10);
+
+/// The keeper leads the node's process group, and kills it when its own stdin ends. So the node ends with this command,
+/// even after SIGKILL. The kernel sends SIGHUP and SIGCONT to a paused group that has lost its parent.
+const KEEPER: &str = "trap '' HUP; read -r line; kill -s KILL 0";
+
+/// One node in real time.
+pub struct RealTime {
+    keeper: Child,
+    node: Child,
+    /// Time 0 of the run.
+    began: Instant,
+    stdin: Option<Sender<String>>,
+    stdout: Receiver<Vec<u8>>,
+    stderr: Receiver<Vec<u8>>,
+}
+
+impl RealTime {
+    /// Starts the program.
+    pub fn start(command: &[String], began: Instant) -> io::Result<Self> {
+        let (program, arguments) = command.split_first().ok_or(io::ErrorKind::NotFound)?;
+        let mut keeper = Command::new("/bin/sh");
+        keeper.args(["-c", KEEPER]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+        let keeper = keeper.process_group(0).spawn()?;
+        let mut node = Command::new(program);
+        node.args(arguments).process_group(keeper.id().cast_signed());
+        let mut node = node.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+        let (Some(mut pipe), Some(stdout), Some(stderr)) = (node.stdin.take(), node.stdout.take(), node.stderr.take())
+        else {
+            return Err(io::Error::other("the node has no pipes"));
+        };
+        let (stdin, lines) = mpsc::channel::<String>();
+        thread::Builder::new().spawn(move || lines.iter().try_for_each(|line| pipe.write_all(line.as_bytes())))?;
+        Ok(Self { keeper, node, began, stdin: Some(stdin), stdout: chunks(stdout)?, stderr: chunks(stderr)? })
+    }
+
+    fn signal(&self, signal: Signal) {
+        // A group that is gone needs no signal.
+        let _ = kill_process_group(Pid::from_child(&self.keeper), signal);
+    }
+}
+
+impl Guest for RealTime {
+    fn step(&mut self, now: Time, input: Input<'_>) -> Output {
+        thread::sleep(Duration::from_micros(now.0).saturating_sub(self.began.elapsed()));
+        match (input, &self.stdin) {
+            (Input::Line(line), Some(stdin)) => _ = stdin.send(format!("{line}\n")),
+            (Input::End, _) => self.stdin = None,
+            (Input::Line(_) | Input::Nothing, _) => {}
+        }
+        let trouble = self.node.try_wait().ok().flatten().map(|status| match status.code() {
+            Some(code) => Trouble::Exited(code),
+            None => Trouble::Killed(status.signal().unwrap_or(0)),
+        });
+        let patience = if trouble.is_some() || self.stdin.is_none() { LAST_WORDS } else { Duration::ZERO };
+        let take = |stream: &Receiver<Vec<u8>>| {
+            std::iter::from_fn(|| stream.recv_timeout(patience).ok()).take(CHUNKS.0).collect::<Vec<_>>().concat()
+        };
+        Output { stdout: take(&self.stdout), stderr: take(&self.stderr), next: Some(now + POLL), trouble }
+    }
+
+    fn set_paused(&mut self, paused: bool) {
+        self.signal(if paused { Signal::STOP } else { Signal::CONT });
+    }
+}
+
+impl Drop for RealTime {
+    fn drop(&mut self) {
+        self.signal(Signal::KILL);
+        // The node may have left its group.
+        let _ = (self.node.kill(), self.node.wait(), self.keeper.wait());
+    }
+}
+
+/// Reads a pipe on a thread of its own.
+fn chunks(mut pipe: impl Read + Send + 'static) -> io::Result<Receiver<Vec<u8>>> {
+    let (sender, receiver) = mpsc::sync_channel(CHUNKS.0);
+    thread::Builder::new().spawn(move || {
+        let mut buffer = vec![0; CHUNKS.1];
+        while let Ok(length @ 1..) = pipe.read(&mut buffer)
+            && sender.send(buffer[..length].to_vec()).is_ok()
+        {}
+    })?;
+    Ok(receiver)
+}

@@ -1,0 +1,161 @@
+//! What `quorumscope test` prints after the failure itself. The JSON shape is a contract: fields are never renamed.
+
+use std::borrow::Cow;
+use std::path::Path;
+
+use quorumscope_lab::guest::Scenario;
+use quorumscope_story::journal::Failure as Finding;
+use serde::Serialize;
+
+use super::runner::Checked;
+use super::sweep::Swept;
+use crate::report::millis;
+
+#[derive(Serialize)]
+pub struct Report {
+    /// `virtual` or `real`.
+    time: &'static str,
+    runs: u64,
+    seeds_failed: u64,
+    /// How many runs broke nothing, but left the check of linearizability without a verdict.
+    seeds_undecided: u64,
+    /// The checks that held in a run without a failure.
+    checks: Vec<String>,
+    /// The time that passed in all runs together.
+    simulated_ms: f64,
+    /// The digest of the first failure, or of the only run. Real time has none.
+    digest: Option<String>,
+    /// The file with the journal of that run.
+    pub journal: Option<String>,
+    pub first_failure: Option<Failed>,
+}
+
+#[derive(Serialize)]
+pub struct Failed {
+    seed: u64,
+    check: String,
+    at_ms: f64,
+    report: String,
+    #[serde(flatten)]
+    size: Size,
+    /// Whether a second run had the same digest.
+    repeats: bool,
+    command: String,
+    shrunk: Option<Shrunk>,
+}
+
+#[derive(Serialize)]
+pub struct Shrunk {
+    file: String,
+    #[serde(flatten)]
+    size: Size,
+    command: String,
+}
+
+#[derive(Serialize)]
+struct Size {
+    requests: usize,
+    faults: usize,
+}
+
+impl Report {
+    pub fn new(swept: &Swept, is_virtual: bool) -> Self {
+        Self {
+            time: if is_virtual { "virtual" } else { "real" },
+            runs: swept.runs,
+            seeds_failed: swept.seeds_failed,
+            seeds_undecided: swept.seeds_undecided,
+            checks: swept.held.iter().cloned().collect(),
+            simulated_ms: millis(swept.simulated),
+            digest: swept.kept.as_ref().filter(|_| is_virtual).map(|kept| kept.ran.digest().to_string()),
+            journal: None,
+            first_failure: None,
+        }
+    }
+
+    pub fn for_people(&self) -> String {
+        let Self { time, runs, seeds_failed, seeds_undecided, .. } = self;
+        let (runs, seconds) = (counted(*runs, "run"), self.simulated_ms / 1_000.0);
+        let mut lines = vec![match &self.first_failure {
+            Some(failed) => format!("\n{seeds_failed} of {runs} failed. The report above is of seed {}.", failed.seed),
+            None => format!("No check failed in {runs} ({seconds:.0} s of {time} time)."),
+        }];
+        if self.first_failure.is_none() && !self.checks.is_empty() {
+            lines.push(format!("Checked: {}.", self.checks.join(", ")));
+        }
+        if *seeds_undecided > 0 {
+            lines.push(format!(
+                "The check of linearizability ran out of budget in {}.",
+                counted(*seeds_undecided, "run")
+            ));
+        }
+        lines.extend(self.first_failure.iter().map(|failed| self.repetition(failed)));
+        lines.extend(self.journal.iter().map(|file| format!("to see:  quorumscope open {} --page", quoted(file))));
+        if let Some(failed) = &self.first_failure {
+            lines.extend(failed.shrunk.iter().map(|shrunk| format!("shrunk:  {}", shrunk.command)));
+            lines.push(format!("again:   {}", failed.command));
+        }
+        lines.join("\n") + "\n"
+    }
+
+    fn repetition(&self, failed: &Failed) -> String {
+        let Some(digest) = &self.digest else {
+            return "This run was in real time, so the same command gives another run.".into();
+        };
+        if !failed.repeats {
+            return "A second run differed from the first, so the same command may give another run. The program \
+                    depends on something besides its input, such as a file."
+                .into();
+        }
+        let shrunk = failed.shrunk.as_ref().map(|shrunk| {
+            let (before, after) = (failed.size.in_words(), shrunk.size.in_words());
+            let rest =
+                if shrunk.size.requests == 0 { ", besides the write and the reads that end each run" } else { "" };
+            format!("\nIt had {before}. The same check fails with {after}{rest}.")
+        });
+        format!("A second run had the same digest, {digest}.{}", shrunk.unwrap_or_default())
+    }
+}
+
+impl Failed {
+    pub fn new(checked: &Checked, finding: &Finding, repeats: bool, command: String, shrunk: Option<Shrunk>) -> Self {
+        let (scenario, report) = (&checked.ran.scenario, finding.to_string());
+        let Finding { check, at, .. } = finding.clone();
+        Self {
+            seed: scenario.seed,
+            check,
+            at_ms: millis(at),
+            report,
+            size: Size::of(scenario),
+            repeats,
+            command,
+            shrunk,
+        }
+    }
+}
+
+impl Shrunk {
+    pub fn new(scenario: &Scenario, file: &Path, command: String) -> Self {
+        Self { file: file.display().to_string(), size: Size::of(scenario), command }
+    }
+}
+
+impl Size {
+    fn of(scenario: &Scenario) -> Self {
+        Self { requests: scenario.requests(), faults: scenario.faults() }
+    }
+
+    fn in_words(&self) -> String {
+        format!("{} and {}", counted(self.requests as u64, "request"), counted(self.faults as u64, "fault"))
+    }
+}
+
+fn counted(count: u64, one: &str) -> String {
+    format!("{count} {one}{}", if count == 1 { "" } else { "s" })
+}
+
+/// A word as a shell reads it.
+pub fn quoted(word: &str) -> Cow<'_, str> {
+    // Only a NUL cannot be quoted, and no argument holds one.
+    shlex::try_quote(word).unwrap_or(Cow::Borrowed(word))
+}

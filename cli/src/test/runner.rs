@@ -1,0 +1,125 @@
+//! Starts the nodes of one run, plays it, and checks its journal.
+
+use std::io;
+use std::process::ExitCode;
+use std::time::Instant;
+
+use quorumscope_core::rng::Rng;
+use quorumscope_lab::guest::journal::Header;
+use quorumscope_lab::guest::{self, Faults, Guest, Ran, Scenario};
+use quorumscope_story::journal::{self, Verdict};
+
+use super::real_time::RealTime;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+use super::supervisor;
+use crate::failure::Failure;
+
+/// The random bytes of node 0 have this stream, and those of the other nodes the following ones.
+const CONCERN: u64 = 0x_B17E_0000;
+
+/// Runs the user's program.
+pub struct Runner {
+    command: Vec<String>,
+    is_virtual: bool,
+}
+
+/// A run with its verdict.
+pub struct Checked {
+    pub ran: Ran,
+    pub verdict: Verdict,
+}
+
+/// The hidden command through which the supervisor starts a node.
+#[derive(Debug, clap::Args)]
+pub struct BecomeNode {
+    command: Vec<String>,
+}
+
+impl Runner {
+    /// Chooses virtual time if the system allows it, and says so if it does not.
+    pub fn new(command: &[String], wants_real_time: bool) -> Self {
+        let warn = |reason: &io::Error| {
+            eprintln!("quorumscope: {reason}, so the nodes run in real time, and a run cannot be repeated or shrunk");
+        };
+        Self {
+            command: command.to_vec(),
+            is_virtual: !wants_real_time && supervisor::probe().inspect_err(warn).is_ok(),
+        }
+    }
+
+    pub fn is_virtual(&self) -> bool {
+        self.is_virtual
+    }
+
+    /// Prepares the calling thread for runs. Each thread that runs at the same time needs another number.
+    pub fn settle(&self, number: usize) {
+        if self.is_virtual {
+            supervisor::pin(number);
+        }
+    }
+
+    /// Runs a scenario with further faults drawn on top.
+    pub fn run(&self, scenario: &Scenario, faults: Faults) -> Result<Checked, Failure> {
+        let ran = if self.is_virtual {
+            let rng = |node| Rng::new(scenario.seed, CONCERN + u64::from(node));
+            self.play(scenario, faults, |node| supervisor::Supervised::start(&self.command, rng(node)))?
+        } else {
+            let began = Instant::now();
+            self.play(scenario, faults, |_| RealTime::start(&self.command, began))?
+        };
+        Ok(Checked { verdict: journal::verdict(&ran.journal), ran })
+    }
+
+    fn play<G: Guest>(
+        &self,
+        scenario: &Scenario,
+        faults: Faults,
+        start: impl Fn(u32) -> io::Result<G>,
+    ) -> Result<Ran, Failure> {
+        let Scenario { nodes, seed, .. } = *scenario;
+        let guests = (0..nodes).map(start).collect::<io::Result<_>>().map_err(|error| {
+            let (program, error) = (self.command.first().map_or("", String::as_str), error.to_string());
+            let advice = "name an executable file with its path, as ./node, or an interpreter, as python3 node.py";
+            Failure::input(format!("cannot start {program}: {}; {advice}", error.trim_start_matches("quorumscope: ")))
+        })?;
+        let header = Header { nodes, seed, command: self.command.clone(), is_virtual: self.is_virtual };
+        guest::run(header, scenario, faults, guests).map_err(|why| Failure::with_code(4, format!("seed {seed}: {why}")))
+    }
+}
+
+/// Runs the hidden command.
+pub fn become_node(arguments: &BecomeNode) -> Result<ExitCode, Failure> {
+    let Err(error) = supervisor::become_node(&arguments.command);
+    Err(Failure::input(error.to_string()))
+}
+
+/// Other systems have no supervisor.
+#[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+mod supervisor {
+    use std::convert::Infallible;
+    use std::io;
+
+    use super::{RealTime, Rng};
+
+    pub struct Supervised;
+
+    impl Supervised {
+        pub fn start(_: &[String], _: Rng) -> io::Result<RealTime> {
+            Err(absent())
+        }
+    }
+
+    pub fn probe() -> io::Result<()> {
+        Err(absent())
+    }
+
+    pub fn become_node(_: &[String]) -> io::Result<Infallible> {
+        Err(absent())
+    }
+
+    pub fn pin(_: usize) {}
+
+    fn absent() -> io::Error {
+        io::Error::other("virtual time needs Linux on x86-64")
+    }
+}

@@ -1,0 +1,87 @@
+//! Virtual time for an unchanged program, on Linux x86-64.
+//!
+//! The program runs under ptrace. A seccomp filter stops each system call that reads a clock, waits, or asks for random
+//! bytes, and `calls` answers it. Only one thread runs at a time, until it would block. A step ends when all threads of
+//! all its processes wait. Read `launch` for the start of a node, then `tree` for its threads.
+//!
+//! This is no sandbox: every other system call reaches the kernel. Threads are never preempted, so races between them
+//! stay hidden.
+
+mod calls;
+mod launch;
+mod memory;
+mod tree;
+mod wait;
+mod watchdog;
+
+use std::collections::VecDeque;
+use std::io::{self, Write as _};
+use std::process::ChildStdin;
+
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::Time;
+use quorumscope_lab::guest::{Guest, Input, Output, Trouble};
+
+pub use launch::{become_node, pin, probe};
+use tree::Tree;
+use watchdog::Watchdog;
+
+/// One node in virtual time. Only the thread that started it may use it: ptrace binds a tracee to a thread.
+pub struct Supervised {
+    tree: Tree,
+    watchdog: Watchdog,
+    stdin: Option<ChildStdin>,
+    /// Input for which the pipe had no room yet.
+    unsent: VecDeque<u8>,
+}
+
+impl Supervised {
+    /// Starts the program and holds it before its first instruction. `rng` gives all its random bytes.
+    pub fn start(command: &[String], rng: Rng) -> io::Result<Self> {
+        let launch::Launched { root, stdin, stdout, stderr } = launch::launch(command)?;
+        let mut tree = Tree::new(root, rng);
+        let watchdog = Watchdog::start(root, tree.pulse.clone(), stdout, stderr)?;
+        if !tree.run_to_exec() {
+            let (_, reason) = watchdog.take();
+            return Err(io::Error::other(String::from_utf8_lossy(&reason).trim()));
+        }
+        Ok(Self { tree, watchdog, stdin: Some(stdin), unsent: VecDeque::new() })
+    }
+
+    /// Moves input into the pipe. Returns whether any fitted.
+    fn feed(&mut self) -> bool {
+        let Some(stdin) = self.stdin.as_mut().filter(|_| !self.unsent.is_empty()) else { return false };
+        let written = stdin.write(self.unsent.make_contiguous()).unwrap_or(0);
+        self.unsent.drain(..written);
+        written > 0
+    }
+
+    fn run_until_idle(&mut self, now: Time) -> Result<Option<Time>, Trouble> {
+        self.feed();
+        loop {
+            let next = self.tree.run_until_idle(now)?;
+            if !self.feed() {
+                return Ok(next);
+            }
+        }
+    }
+}
+
+impl Guest for Supervised {
+    fn step(&mut self, now: Time, input: Input<'_>) -> Output {
+        match input {
+            Input::Nothing => {}
+            Input::Line(line) => {
+                self.unsent.extend(line.as_bytes());
+                self.unsent.push_back(b'\n');
+            }
+            Input::End => self.stdin = None,
+        }
+        let (next, trouble) = match self.run_until_idle(now) {
+            Ok(next) => (next, None),
+            Err(trouble) => (None, Some(trouble)),
+        };
+        let (stdout, stderr) = self.watchdog.take();
+        Output { stdout, stderr, next, trouble: self.watchdog.verdict().or(trouble) }
+    }
+}

@@ -1,0 +1,320 @@
+//! The processes and threads of one node, and which thread runs next.
+//!
+//! Threads take turns in the order in which they stopped. So the order depends on the program and its input alone.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io;
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+
+use nix::errno::Errno;
+use nix::libc;
+use nix::sys::ptrace;
+use nix::sys::signal::{Signal, kill, killpg};
+use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use nix::unistd::Pid;
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::Time;
+use quorumscope_lab::guest::Trouble;
+use rustix::process::{PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
+
+use super::calls::{Timer, Turn};
+use super::memory::Memory;
+use super::wait::{Thread, Wait, is_any_ready};
+use super::watchdog::Pulse;
+
+/// The most stops in one step. The start of an interpreter takes a few thousand.
+const MAX_STOPS: u64 = 500_000;
+
+/// The earliest start of a node's wall clock, in November 2023.
+const WALL_NS: u64 = 1_700_000_000_000_000_000;
+
+/// The kernel gives no process an id from here on.
+const PID_LIMIT: i32 = 1 << 22;
+
+/// All that runs of one node.
+pub struct Tree {
+    /// The first process. Its id is also that of the process group.
+    root: Pid,
+    pub threads: VecDeque<Thread>,
+    pub processes: BTreeMap<Pid, Process>,
+    /// Processes that have ended, each with its parent.
+    ended: Vec<(Pid, Pid)>,
+    /// New threads whose first stop came before their parent's.
+    early: Vec<Pid>,
+    pub timers: Vec<Timer>,
+    /// The time of the run. Each reading of a clock moves it a little.
+    pub now_ns: u64,
+    /// The wall clock at the start. With equal clocks, nodes that seed from the time would split every vote.
+    pub wall_ns: u64,
+    pub rng: Rng,
+    pub pulse: Arc<Pulse>,
+    stops: u64,
+}
+
+/// One process of a node.
+pub struct Process {
+    parent: Option<Pid>,
+    /// What `getpid` tells it. Programs seed their random numbers with that.
+    pub alias: i32,
+    handle: Option<OwnedFd>,
+}
+
+impl Tree {
+    pub fn new(root: Pid, mut rng: Rng) -> Self {
+        let mut tree = Self {
+            root,
+            threads: VecDeque::new(),
+            processes: BTreeMap::new(),
+            ended: Vec::new(),
+            early: Vec::new(),
+            timers: Vec::new(),
+            now_ns: 0,
+            wall_ns: WALL_NS + rng.below(1_000_000_000_000),
+            rng,
+            pulse: Arc::default(),
+            stops: 0,
+        };
+        tree.add_process(root, None);
+        tree
+    }
+
+    /// Lets the launcher run until it has become the program. Returns false if it ended instead.
+    pub fn run_to_exec(&mut self) -> bool {
+        loop {
+            let signal = match waitpid(self.root, Some(WaitPidFlag::__WALL)) {
+                Ok(WaitStatus::PtraceEvent(_, _, libc::PTRACE_EVENT_EXEC)) => break,
+                Ok(WaitStatus::PtraceEvent(..)) => None,
+                Ok(WaitStatus::Stopped(_, Signal::SIGSEGV)) if self.answer_rdtsc(self.root) == Ok(true) => None,
+                Ok(WaitStatus::Stopped(_, signal)) => Some(signal),
+                _ => return false,
+            };
+            let _ = ptrace::cont(self.root, signal);
+        }
+        self.now_ns = 0;
+        let _ = self.prepare_program(self.root);
+        self.add_thread(self.root, self.root);
+        true
+    }
+
+    /// Tries to read the program's memory and to copy one of its descriptors.
+    pub fn probe(&self) -> io::Result<()> {
+        let forbidden = |call| move |error| io::Error::other(format!("{call} is forbidden ({error})"));
+        Memory(self.root).word(ptrace::getregs(self.root)?.rsp).map_err(forbidden("process_vm_readv"))?;
+        self.copy_descriptor(self.root, 0).map(drop).map_err(forbidden("pidfd_getfd"))
+    }
+
+    /// Runs threads until all wait. Returns the earliest deadline.
+    pub fn run_until_idle(&mut self, now: Time) -> Result<Option<Time>, Trouble> {
+        (self.now_ns, self.stops) = (self.now_ns.max(now.0 * 1_000), 0);
+        while let Some(thread) = self.next_thread() {
+            let ran = self.run(thread);
+            self.pulse.rest();
+            ran?;
+        }
+        let deadlines = self.threads.iter().filter_map(|thread| thread.deadline_ns);
+        let earliest = deadlines.chain(self.timers.iter().map(|timer| timer.deadline_ns)).min();
+        Ok(earliest.map(|deadline_ns| Time(deadline_ns.div_ceil(1_000))))
+    }
+
+    /// Takes the next thread that can run. It has to run at once, before another takes what it waited for.
+    fn next_thread(&mut self) -> Option<Thread> {
+        if let Some(place) = self.threads.iter().position(|thread| matches!(thread.wait, Wait::Nothing)) {
+            return self.threads.remove(place);
+        }
+        self.fire_timers();
+        let is_late = |thread: &Thread| thread.deadline_ns.is_some_and(|deadline| deadline <= self.now_ns);
+        let (place, is_ready) = self.threads.iter().enumerate().find_map(|(place, thread)| {
+            let is_ready = self.is_ready(thread.process, &thread.wait);
+            (is_ready || is_late(thread)).then_some((place, is_ready))
+        })?;
+        let mut thread = self.threads.remove(place)?;
+        if is_ready {
+            thread.wake()
+        } else {
+            thread.time_out()
+        }
+        Some(thread)
+    }
+
+    /// Whether the kernel would end this wait at once.
+    pub fn is_ready(&self, process: Pid, wait: &Wait) -> bool {
+        match wait {
+            Wait::Nothing => true,
+            Wait::Sleep | Wait::Futex { .. } | Wait::Vfork(_) => false,
+            Wait::Descriptors { copies, .. } => is_any_ready(copies),
+            Wait::Child(wanted) => {
+                let is_meant = |child: &Pid, parent| parent == Some(process) && wanted.is_none_or(|id| id == *child);
+                // A child that has ended exists until its parent has waited for it.
+                self.ended.iter().any(|(child, parent)| is_meant(child, Some(*parent)) && kill(*child, None).is_ok())
+                    || !self.processes.iter().any(|(child, known)| is_meant(child, known.parent))
+            }
+        }
+    }
+
+    /// Runs one thread until it waits or ends.
+    fn run(&mut self, mut thread: Thread) -> Result<(), Trouble> {
+        let mut signal = None;
+        loop {
+            self.stops += 1;
+            if self.stops > MAX_STOPS {
+                return Err(Trouble::NeverWaits(MAX_STOPS));
+            }
+            self.pulse.beat(thread.id);
+            // This fails only for a thread that was killed, and the wait reports that.
+            let _ = ptrace::cont(thread.id, signal.take());
+            let turn = match self.next_stop(&thread)? {
+                None => return Ok(()),
+                Some(WaitStatus::PtraceEvent(_, _, event)) => self.on_event(&mut thread, event)?,
+                Some(WaitStatus::Stopped(_, sent)) => {
+                    let is_handled = sent == Signal::SIGSEGV && self.answer_rdtsc(thread.id).unwrap_or(false);
+                    signal = Some(sent).filter(|_| !is_handled);
+                    Turn::GoesOn
+                }
+                Some(_) => Turn::GoesOn,
+            };
+            if turn == Turn::Ends {
+                self.threads.push_back(thread);
+                return Ok(());
+            }
+        }
+    }
+
+    /// Waits until the running thread stops, or returns `None` when it has ended.
+    fn next_stop(&mut self, thread: &Thread) -> Result<Option<WaitStatus>, Trouble> {
+        loop {
+            let status = self.wait().map_err(|error| Trouble::Unsupported(format!("cannot be traced ({error})")))?;
+            let (id, end) = match status {
+                WaitStatus::Exited(id, code) => (id, Trouble::Exited(code)),
+                WaitStatus::Signaled(id, signal, _) => (id, Trouble::Killed(signal as i32)),
+                // After an exec, the thread has the id of its process.
+                WaitStatus::PtraceEvent(_, _, libc::PTRACE_EVENT_EXEC) => return Ok(Some(status)),
+                _ if status.pid() == Some(thread.id) => return Ok(Some(status)),
+                _ => {
+                    self.early.extend(status.pid());
+                    continue;
+                }
+            };
+            if id == self.root {
+                return Err(end);
+            }
+            self.on_end(id);
+            if id == thread.process || (id == thread.id && thread.is_leaving) {
+                return Ok(None);
+            }
+        }
+    }
+
+    fn wait(&self) -> nix::Result<WaitStatus> {
+        waitpid(Pid::from_raw(-self.root.as_raw()), Some(WaitPidFlag::__WALL))
+    }
+
+    fn on_event(&mut self, thread: &mut Thread, event: i32) -> Result<Turn, Trouble> {
+        match event {
+            libc::PTRACE_EVENT_SECCOMP => return self.on_call(thread),
+            libc::PTRACE_EVENT_EXEC => {
+                thread.id = thread.process;
+                self.threads.retain(|other| other.process != thread.process);
+                self.end_vfork(thread.process);
+                // It fails only for a process that was killed.
+                let _ = self.prepare_program(thread.id);
+            }
+            libc::PTRACE_EVENT_CLONE | libc::PTRACE_EVENT_FORK | libc::PTRACE_EVENT_VFORK => {
+                let Ok(child) = ptrace::getevent(thread.id) else { return Ok(Turn::GoesOn) };
+                let child = Pid::from_raw(child as i32);
+                if self.early.extract_if(.., |id| *id == child).count() == 0 {
+                    let _ = waitpid(child, Some(WaitPidFlag::__WALL));
+                }
+                let is_thread = event == libc::PTRACE_EVENT_CLONE;
+                if !is_thread {
+                    self.add_process(child, Some(thread.process));
+                }
+                self.add_thread(child, if is_thread { thread.process } else { child });
+                if event == libc::PTRACE_EVENT_VFORK {
+                    thread.wait = Wait::Vfork(child);
+                    return Ok(Turn::Ends);
+                }
+            }
+            _ => {}
+        }
+        Ok(Turn::GoesOn)
+    }
+
+    fn add_thread(&mut self, id: Pid, process: Pid) {
+        self.threads.extend(ptrace::getregs(id).map(|registers| Thread::new(id, process, registers)));
+    }
+
+    fn add_process(&mut self, id: Pid, parent: Option<Pid>) {
+        let alias = PID_LIMIT + self.rng.below(1 << 28) as i32;
+        let handle =
+            rustix::process::Pid::from_raw(id.as_raw()).and_then(|id| pidfd_open(id, PidfdFlags::empty()).ok());
+        self.processes.insert(id, Process { parent, alias, handle });
+    }
+
+    fn on_end(&mut self, id: Pid) {
+        self.threads.retain(|thread| thread.id != id);
+        if let Some(process) = self.processes.remove(&id) {
+            self.ended.retain(|(child, _)| kill(*child, None).is_ok());
+            self.ended.extend(process.parent.map(|parent| (id, parent)));
+            self.end_vfork(id);
+        }
+        // The kernel clears a word of a thread that ends, and wakes those who join it. It does not know our waiters.
+        for thread in &mut self.threads {
+            if matches!(thread.wait, Wait::Futex { address, value } if thread.memory().read(address) != Ok(value)) {
+                thread.answer(0);
+                thread.wake();
+            }
+        }
+    }
+
+    fn end_vfork(&mut self, child: Pid) {
+        let parents = self.threads.iter_mut().filter(|thread| matches!(thread.wait, Wait::Vfork(id) if id == child));
+        parents.for_each(Thread::wake);
+    }
+
+    /// A descriptor of our own for the same open file.
+    pub fn copy_descriptor(&self, process: Pid, descriptor: i32) -> nix::Result<OwnedFd> {
+        let handle = self.processes.get(&process).and_then(|process| process.handle.as_ref()).ok_or(Errno::ENOSYS)?;
+        pidfd_getfd(handle, descriptor, PidfdGetfdFlags::empty()).map_err(|error| Errno::from_raw(error.raw_os_error()))
+    }
+
+    /// Edits the auxiliary vector of a new program. Without the vDSO, each reading of a clock is a system call.
+    fn prepare_program(&mut self, id: Pid) -> nix::Result<()> {
+        let (memory, stack) = (Memory(id), ptrace::getregs(id)?.rsp);
+        // The stack holds the count of arguments, the arguments, the environment and the vector. Each list ends with 0.
+        let mut address = stack + 8 * (memory.word(stack)? + 2);
+        while memory.word(address)? != 0 {
+            address += 8;
+        }
+        for entry in (address + 8..).step_by(16) {
+            match memory.word(entry)? {
+                libc::AT_NULL => break,
+                libc::AT_SYSINFO_EHDR => memory.write(entry, &libc::AT_IGNORE.to_ne_bytes())?,
+                libc::AT_RANDOM => _ = self.fill_random(memory, memory.word(entry + 8)?, 16)?,
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Carries out `rdtsc` or `rdtscp`, if the thread has faulted at one. The counter runs at 1 GHz.
+    fn answer_rdtsc(&mut self, id: Pid) -> nix::Result<bool> {
+        let mut registers = ptrace::getregs(id)?;
+        match Memory(id).read(registers.rip)? {
+            [0x0F, 0x31, _] => registers.rip += 2,
+            [0x0F, 0x01, 0xF9] => (registers.rip, registers.rcx) = (registers.rip + 3, 0),
+            _ => return Ok(false),
+        }
+        self.now_ns += 1;
+        let count = self.now_ns + self.wall_ns - WALL_NS;
+        (registers.rax, registers.rdx) = (count & 0xFFFF_FFFF, count >> 32);
+        ptrace::setregs(id, registers).map(|()| true)
+    }
+}
+
+impl Drop for Tree {
+    fn drop(&mut self) {
+        let _ = killpg(self.root, Signal::SIGKILL);
+        while self.wait() != Err(Errno::ECHILD) {}
+    }
+}

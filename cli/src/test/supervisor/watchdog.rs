@@ -1,0 +1,154 @@
+//! Watches a node while the supervisor waits for its running thread.
+//!
+//! It empties the node's pipes, so that a long write ends. It kills a node that floods, loops, or blocks in a call that
+//! the filter does not stop. A loop is measured in CPU time, so a busy machine does not make a node fail.
+
+use std::fs;
+use std::io::{self, PipeReader, Read as _};
+use std::os::fd::OwnedFd;
+use std::process::{ChildStderr, ChildStdout};
+use std::sync::atomic::{AtomicI32, AtomicU64, Ordering::Relaxed};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::Duration;
+
+use nix::sys::signal::{Signal, killpg};
+use nix::unistd::Pid;
+use quorumscope_lab::guest::{FLOOD_BYTES, Trouble};
+
+const TICKS_A_SECOND: u64 = 100;
+
+/// The CPU time that a thread may use between two stops.
+const LOOP_SECONDS: u64 = 5;
+
+/// How long a thread may sleep in the kernel.
+const BLOCKED_SECONDS: u64 = 10;
+
+/// What a pipe holds. A writer that fills it waits for the next tick.
+const PIPE_BYTES: usize = 256 << 10;
+
+/// What the supervisor tells its watchdog.
+#[derive(Default)]
+pub struct Pulse {
+    beats: AtomicU64,
+    /// The running thread, or 0.
+    running: AtomicI32,
+}
+
+impl Pulse {
+    /// This thread is about to run.
+    pub fn beat(&self, thread: Pid) {
+        self.beats.fetch_add(1, Relaxed);
+        self.running.store(thread.as_raw(), Relaxed);
+    }
+
+    /// No thread runs.
+    pub fn rest(&self) {
+        self.running.store(0, Relaxed);
+    }
+}
+
+/// The watchdog's thread ends when this is dropped.
+pub struct Watchdog {
+    shared: Arc<Mutex<Shared>>,
+    _alive: mpsc::Sender<()>,
+}
+
+struct Shared {
+    /// Stdout and stderr, each with what has been read from it.
+    pipes: [(PipeReader, Vec<u8>); 2],
+    verdict: Option<Trouble>,
+}
+
+impl Watchdog {
+    pub fn start(group: Pid, pulse: Arc<Pulse>, stdout: ChildStdout, stderr: ChildStderr) -> io::Result<Self> {
+        let pipes = [OwnedFd::from(stdout), OwnedFd::from(stderr)].map(|pipe| (PipeReader::from(pipe), Vec::new()));
+        for (pipe, _) in &pipes {
+            rustix::io::ioctl_fionbio(pipe, true)?;
+            // A smaller pipe is only slower.
+            let _ = rustix::pipe::fcntl_setpipe_size(pipe, PIPE_BYTES);
+        }
+        let shared = Arc::new(Mutex::new(Shared { pipes, verdict: None }));
+        let (alive, dropped) = mpsc::channel();
+        let watched = shared.clone();
+        thread::Builder::new().spawn(move || {
+            let mut stall = Stall::default();
+            while dropped.recv_timeout(Duration::from_millis(1_000 / TICKS_A_SECOND)) == Err(RecvTimeoutError::Timeout)
+            {
+                let mut shared = lock(&watched);
+                shared.drain();
+                shared.verdict = shared.verdict.take().or_else(|| stall.tick(&pulse));
+                if shared.verdict.is_some() {
+                    let _ = killpg(group, Signal::SIGKILL);
+                    return;
+                }
+            }
+        })?;
+        Ok(Self { shared, _alive: alive })
+    }
+
+    /// What the node has written to stdout and stderr since the last call.
+    pub fn take(&self) -> (Vec<u8>, Vec<u8>) {
+        let mut shared = lock(&self.shared);
+        shared.drain();
+        shared.pipes.each_mut().map(|(_, bytes)| std::mem::take(bytes)).into()
+    }
+
+    /// Why the watchdog has killed the node, if it has.
+    pub fn verdict(&self) -> Option<Trouble> {
+        lock(&self.shared).verdict.clone()
+    }
+}
+
+impl Shared {
+    fn drain(&mut self) {
+        for (pipe, bytes) in &mut self.pipes {
+            // An empty pipe ends the read with an error, and what was read stays.
+            let _ = pipe.take((FLOOD_BYTES + 1 - bytes.len()) as u64).read_to_end(bytes);
+            if bytes.len() > FLOOD_BYTES {
+                self.verdict = Some(Trouble::Floods);
+            }
+        }
+    }
+}
+
+fn lock(shared: &Mutex<Shared>) -> MutexGuard<'_, Shared> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// How long the running thread has not stopped.
+#[derive(Default)]
+struct Stall {
+    beats: u64,
+    ticks: u64,
+    /// The thread's CPU time after the first second, in hundredths of a second.
+    first_cpu: Option<u64>,
+    seconds_asleep: u64,
+}
+
+impl Stall {
+    fn tick(&mut self, pulse: &Pulse) -> Option<Trouble> {
+        let (beats, thread) = (pulse.beats.load(Relaxed), pulse.running.load(Relaxed));
+        if beats != self.beats || thread == 0 {
+            *self = Self { beats, ..Self::default() };
+        }
+        self.ticks += 1;
+        if !self.ticks.is_multiple_of(TICKS_A_SECOND) {
+            return None;
+        }
+        // After the name come the state and, as the 12th and 13th field, the CPU time. See proc_pid_stat(5).
+        let stat = fs::read_to_string(format!("/proc/{thread}/task/{thread}/stat")).ok()?;
+        let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
+        let cpu: u64 = fields.get(11..13)?.iter().filter_map(|field| field.parse::<u64>().ok()).sum();
+        if cpu.saturating_sub(*self.first_cpu.get_or_insert(cpu)) >= LOOP_SECONDS * 100 {
+            return Some(Trouble::Loops(LOOP_SECONDS));
+        }
+        self.seconds_asleep += u64::from(fields.first() == Some(&"S"));
+        (self.seconds_asleep >= BLOCKED_SECONDS).then(|| {
+            let call = fs::read_to_string(format!("/proc/{thread}/syscall")).unwrap_or_default();
+            let number = call.split_whitespace().next().unwrap_or("?");
+            Trouble::Unsupported(format!("blocked for {BLOCKED_SECONDS} s in system call {number}"))
+        })
+    }
+}

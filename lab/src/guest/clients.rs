@@ -1,0 +1,59 @@
+//! The clients of the `lin-kv` workload: who waits for which answer, and what is left to ask after the faults.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use super::journal::{Answer, Client, Operation};
+use super::scenario::{Action, Scenario};
+use super::wire::INIT_ID;
+
+/// Maelstrom's error for a key that does not exist.
+const NO_SUCH_KEY: u64 = 20;
+
+/// Each client waits for one request at a time. A request takes the first client that is free.
+#[derive(Default)]
+pub(super) struct Clients {
+    waiting: Vec<Option<(u64, Operation)>>,
+    requests: u64,
+}
+
+impl Clients {
+    /// Gives a request its client and its `msg_id`.
+    pub(super) fn begin(&mut self, operation: Operation) -> (Client, u64) {
+        self.requests += 1;
+        let id = INIT_ID + self.requests;
+        let free = self.waiting.iter().position(Option::is_none).unwrap_or_else(|| {
+            self.waiting.push(None);
+            self.waiting.len() - 1
+        });
+        self.waiting[free] = Some((id, operation));
+        (Client(free as u32), id)
+    }
+
+    /// Ends a request, if its client still waits for it.
+    pub(super) fn end(&mut self, client: Client, id: u64) -> Option<Operation> {
+        let request = self.waiting.get_mut(client.0 as usize)?.take_if(|(awaited, _)| *awaited == id);
+        request.map(|(_, operation)| operation)
+    }
+}
+
+/// The requests after the faults: a write to a new key shows progress, and a read of each key shows lost writes.
+pub(super) fn closing_requests(scenario: &Scenario) -> VecDeque<Operation> {
+    let changed = scenario.steps.iter().filter_map(|step| match step.action {
+        Action::Request(_, Operation::Write { key, .. } | Operation::Cas { key, .. }) => Some(key),
+        Action::Request(_, Operation::Read { .. }) | Action::Cut(..) | Action::Pause(..) | Action::Mishap(_) => None,
+    });
+    let mut keys: BTreeSet<u64> = changed.collect();
+    let key = keys.last().map_or(0, |last| last + 1);
+    keys.insert(key);
+    let reads = keys.into_iter().map(|key| Operation::Read { key });
+    [Operation::Write { key, value: 0 }].into_iter().chain(reads).collect()
+}
+
+/// Whether the cluster served the request. A read of a key that does not exist counts.
+pub(super) fn is_success(operation: Operation, answer: &Answer) -> bool {
+    match answer {
+        Answer::Value(_) | Answer::Ok => true,
+        Answer::Error { code, .. } => *code == NO_SUCH_KEY && matches!(operation, Operation::Read { .. }),
+        Answer::Timeout => false,
+    }
+}

@@ -1,0 +1,140 @@
+//! Which requests and faults does a seed give?
+//!
+//! The requests are known before the run. Cuts and pauses are drawn at the first success, because their length follows
+//! the time that the nodes needed for it. Their victims are chosen when they begin, because most aim at the leader.
+
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{Span, Time};
+
+use super::journal::{Node, Operation};
+use super::scenario::{Action, Scenario, Step};
+use crate::scenario::profile::Plan;
+use crate::scenario::{self as laboratory, Groups, Selector, StepCommand, cuts_and_pauses};
+
+/// The requests have their own random stream.
+const CONCERN: u64 = 0x_6E57;
+
+/// The number of keys.
+const KEYS: usize = 10;
+
+/// The pause between two requests: 15 requests a second.
+const THINK: (Span, Span) = (Span(1), Span(133_333));
+
+/// The range of a run's latency.
+const LATENCY_MS: (u64, u64) = (1, 20);
+
+/// The range in which the time to the first success counts as the time of an election.
+const PACE: (Span, Span) = (Span::from_millis(200), Span::from_secs(3));
+
+/// The intensity of a run's faults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Faults {
+    /// Every message arrives, in order.
+    None,
+    /// Links are cut, both ways and one way.
+    Light,
+    /// Links are cut, nodes pause, and messages are lost or late.
+    Heavy,
+}
+
+impl Faults {
+    /// All intensities.
+    pub const ALL: [Self; 3] = [Self::None, Self::Light, Self::Heavy];
+
+    /// Its name on the command line.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::None => "none",
+            Self::Light => "light",
+            Self::Heavy => "heavy",
+        }
+    }
+}
+
+impl Scenario {
+    /// The requests of a seed, without faults. Each written value is unique.
+    #[must_use]
+    pub fn drawn(nodes: u32, seed: u64, until: Time) -> Self {
+        let mut rng = Rng::new(seed, CONCERN);
+        let latency = Span::from_millis(LATENCY_MS.0 + rng.below(LATENCY_MS.1 - LATENCY_MS.0 + 1));
+        let mut steps = Vec::new();
+        let mut last_written = [0; KEYS];
+        let mut at = Time(0) + rng.span(THINK);
+        while at < until {
+            let (key, value) = (rng.below(KEYS as u64), steps.len() as u64 + 1);
+            let last = &mut last_written[key as usize];
+            let operation = match rng.below(5) {
+                0 | 1 => Operation::Read { key },
+                2 | 3 => Operation::Write { key, value },
+                _ => Operation::Cas { key, from: *last, to: value },
+            };
+            if !matches!(operation, Operation::Read { .. }) {
+                *last = value;
+            }
+            steps.push(Step { at, action: Action::Request(Node(rng.below(nodes.into()) as u32), operation) });
+            at = at + rng.span(THINK);
+        }
+        Self { nodes, seed, until, latency, steps }
+    }
+}
+
+/// A cut or a pause whose victims are still open.
+#[derive(Clone, Debug)]
+pub(super) struct Aimed {
+    step: laboratory::Step,
+    lasts: Span,
+}
+
+/// Draws the cuts and pauses of a run that had its first success at this time.
+pub(super) fn aimed(scenario: &Scenario, faults: Faults, first_success: Time) -> Vec<(Time, Aimed)> {
+    let pace = first_success.0.clamp(PACE.0.0, PACE.1.0);
+    let cuts = ((scenario.until - first_success).0 / (pace * 3)) as u32;
+    if faults == Faults::None || scenario.nodes == 1 {
+        return Vec::new();
+    }
+    let plan = Plan {
+        partitions: cuts - cuts / 3,
+        one_way_cuts: cuts / 3,
+        pauses: if faults == Faults::Heavy { cuts / 3 } else { 0 },
+        cut_time: (Span(pace / 2), Span(pace * 3)),
+        at_leader_percent: 70,
+        ..Plan::default()
+    };
+    let steps = cuts_and_pauses(scenario.nodes, scenario.seed, &plan, first_success + Span(1), scenario.until);
+    let pairs = steps.as_chunks().0.iter();
+    pairs.map(|[begin, end]| (begin.at, Aimed { step: begin.clone(), lasts: end.at - begin.at })).collect()
+}
+
+impl Aimed {
+    /// Chooses the victims.
+    pub(super) fn resolve(&self, nodes: u32, leader: Node) -> Option<Action> {
+        let named = |selectors: &[Selector]| -> Vec<Node> {
+            let bound = self.step.bind.iter().map(|(_, selector)| selector);
+            let node = |selector: &Selector| match selector {
+                Selector::Node(node) => Some(Node(node.0 - 1)),
+                Selector::Foremost => Some(leader),
+                _ => None,
+            };
+            bound.chain(selectors).filter_map(node).collect()
+        };
+        let cut = |is_cut: &dyn Fn(&Node, &Node) -> bool| {
+            let links = (0..nodes).flat_map(|from| (0..nodes).map(move |to| (Node(from), Node(to))));
+            Action::Cut(links.filter(|(from, to)| is_cut(from, to)).collect(), self.lasts)
+        };
+        match self.step.command.as_ref()? {
+            StepCommand::Partition(Groups::Listed(groups)) => {
+                let side = named(groups.first()?);
+                Some(cut(&|from, to| side.contains(from) != side.contains(to)))
+            }
+            StepCommand::Cut(links) => {
+                let (side, is_mute) = (named(&[]), links.to == [Selector::Rest]);
+                Some(cut(&|from, to| side.contains(from) == is_mute && side.contains(to) != is_mute))
+            }
+            StepCommand::Pause(_) if named(&[]) == [leader] => Some(Action::Pause(vec![leader], self.lasts)),
+            // Nodes that resume together find their timers expired together, and campaign in the same term.
+            StepCommand::Pause(_) => Some(Action::Pause((0..nodes).map(Node).collect(), self.lasts)),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! The TOML form of a [`Scenario`]. The laboratory's reader checks each key and gives each error its line.
+
+use quorumscope_core::types::{Span, Time};
+
+use super::journal::{Node, Operation};
+use super::scenario::{Action, MAX_NODES, MAX_UNTIL, Mishap, Scenario, Step};
+use crate::scenario::value::{Result, Value};
+use crate::scenario::{ScenarioError, print_span, read_document};
+
+/// The only workload. Its key tells this file from a scenario of the laboratory.
+const WORKLOAD: &str = "lin-kv";
+
+/// The keys of which a step has exactly one.
+const ACTIONS: [&str; 7] = ["read", "write", "cas", "cut", "pause", "lose", "delay"];
+
+/// JavaScript holds larger numbers inexactly.
+const MAX_NUMBER: u64 = (1 << 53) - 1;
+
+impl Scenario {
+    /// Reads a file.
+    ///
+    /// # Errors
+    /// One line with the location, the problem and its fix.
+    pub fn from_toml(text: &str) -> core::result::Result<Self, ScenarioError> {
+        read_document(text, read_scenario)
+    }
+
+    /// Writes the file.
+    #[must_use]
+    pub fn to_toml(&self) -> String {
+        let Self { nodes, seed, until, latency, steps } = self;
+        let (until, latency) = (print_span(Span(until.0)), print_span(*latency));
+        let mut text = format!("workload = \"{WORKLOAD}\"\nnodes = {nodes}\nseed = {seed}\n");
+        text += &format!("until = \"{until}\"\nlatency = \"{latency}\"\n");
+        for step in steps {
+            text += &format!("\n[[step]]\nat = \"{}\"\n{}\n", print_span(Span(step.at.0)), write_action(&step.action));
+        }
+        text
+    }
+}
+
+fn read_scenario(document: Value<'_>) -> Result<Scenario> {
+    if document.get("protocol").is_some() {
+        return Err(document.error("this is a scenario of the laboratory: run it with quorumscope run"));
+    }
+    let document = document.table("a scenario", &["workload", "nodes", "seed", "until", "latency", "step"])?;
+    document.need("workload")?.one_of("workload", vec![WORKLOAD])?;
+    let (nodes, until, latency) = (document.need("nodes")?, document.need("until")?, document.need("latency")?);
+    let mut scenario = Scenario {
+        nodes: nodes.count()?,
+        seed: document.need("seed")?.integer(MAX_NUMBER)?,
+        until: Time(until.duration()?.0),
+        latency: latency.duration()?,
+        steps: Vec::new(),
+    };
+    if !(1..=MAX_NODES).contains(&scenario.nodes) {
+        return Err(nodes.error(&format!("a run has 1 to {MAX_NODES} nodes")));
+    }
+    if scenario.until > MAX_UNTIL {
+        return Err(until.error(&format!("a run lasts at most {}", print_span(Span(MAX_UNTIL.0)))));
+    }
+    if scenario.latency == Span(0) {
+        return Err(latency.error("a message takes at least 1us"));
+    }
+    for step in document.tables("step")? {
+        scenario.steps.push(read_step(step, &scenario)?);
+    }
+    scenario.steps.sort_by_key(|step| step.at);
+    Ok(scenario)
+}
+
+fn read_step(step: Value<'_>, scenario: &Scenario) -> Result<Step> {
+    let step = step.table("a step", &[&["at"], &ACTIONS[..]].concat())?;
+    let at = Time(step.need("at")?.duration()?.0);
+    if at >= scenario.until {
+        return Err(step.need("at")?.error("a step must come before \"until\""));
+    }
+    let actions: Vec<_> = ACTIONS.into_iter().filter_map(|name| Some((name, step.get(name)?))).collect();
+    match actions[..] {
+        [(name, action)] => Ok(Step { at, action: read_action(name, action, scenario.nodes)? }),
+        _ => Err(step.error(&format!("a step needs exactly one of {}", ACTIONS.join(", ")))),
+    }
+}
+
+fn read_action<'a>(name: &'a str, action: Value<'a>, nodes: u32) -> Result<Action> {
+    let keys: &[&str] = match name {
+        "read" => &["node", "key"],
+        "write" => &["node", "key", "value"],
+        "cas" => &["node", "key", "from", "to"],
+        "cut" => &["links", "for"],
+        "pause" => &["nodes", "for"],
+        "lose" => &["link", "skip"],
+        _ => &["link", "skip", "by"],
+    };
+    let action = action.table(name, keys)?;
+    let number = |key| action.need(key)?.integer(MAX_NUMBER);
+    let duration = |key| action.need(key)?.duration();
+    let request = |operation| Ok(Action::Request(read_node(action.need("node")?, nodes)?, operation));
+    let mishap = |delay| {
+        let skip = action.read("skip", Value::count)?.unwrap_or(0);
+        Ok(Action::Mishap(Mishap { link: read_link(action.need("link")?, nodes)?, skip, delay }))
+    };
+    match name {
+        "read" => request(Operation::Read { key: number("key")? }),
+        "write" => request(Operation::Write { key: number("key")?, value: number("value")? }),
+        "cas" => request(Operation::Cas { key: number("key")?, from: number("from")?, to: number("to")? }),
+        "cut" => {
+            let links = action.need("links")?.items().into_iter().map(|link| read_link(link, nodes));
+            Ok(Action::Cut(links.collect::<Result<_>>()?, duration("for")?))
+        }
+        "pause" => {
+            let paused = action.need("nodes")?.items().into_iter().map(|node| read_node(node, nodes));
+            Ok(Action::Pause(paused.collect::<Result<_>>()?, duration("for")?))
+        }
+        "lose" => mishap(None),
+        _ => mishap(Some(duration("by")?)),
+    }
+}
+
+fn read_node(value: Value<'_>, nodes: u32) -> Result<Node> {
+    value.parse(|name| {
+        let node = (0..nodes).map(Node).find(|node| node.to_string() == name);
+        node.ok_or_else(|| format!("there is no node \"{name}\": the nodes are n0 to {}", Node(nodes - 1)))
+    })
+}
+
+fn read_link(value: Value<'_>, nodes: u32) -> Result<(Node, Node)> {
+    let ends = value.items().into_iter().map(|end| read_node(end, nodes)).collect::<Result<Vec<_>>>()?;
+    match ends[..] {
+        [from, to] if from != to => Ok((from, to)),
+        _ => Err(value.error("a link is a sender and another node, as [\"n0\", \"n1\"]")),
+    }
+}
+
+fn write_action(action: &Action) -> String {
+    let write_link = |(from, to): &(Node, Node)| format!("[\"{from}\", \"{to}\"]");
+    match action {
+        Action::Request(node, Operation::Read { key }) => format!("read = {{ node = \"{node}\", key = {key} }}"),
+        Action::Request(node, Operation::Write { key, value }) => {
+            format!("write = {{ node = \"{node}\", key = {key}, value = {value} }}")
+        }
+        Action::Request(node, Operation::Cas { key, from, to }) => {
+            format!("cas = {{ node = \"{node}\", key = {key}, from = {from}, to = {to} }}")
+        }
+        Action::Cut(links, lasts) => {
+            let links: Vec<_> = links.iter().map(write_link).collect();
+            format!("cut = {{ links = [{}], for = \"{}\" }}", links.join(", "), print_span(*lasts))
+        }
+        Action::Pause(nodes, lasts) => {
+            let nodes: Vec<_> = nodes.iter().map(|node| format!("\"{node}\"")).collect();
+            format!("pause = {{ nodes = [{}], for = \"{}\" }}", nodes.join(", "), print_span(*lasts))
+        }
+        Action::Mishap(Mishap { link, skip, delay }) => {
+            let (link, skip) = (write_link(link), if *skip > 0 { format!(", skip = {skip}") } else { String::new() });
+            match delay {
+                Some(by) => format!("delay = {{ link = {link}{skip}, by = \"{}\" }}", print_span(*by)),
+                None => format!("lose = {{ link = {link}{skip} }}"),
+            }
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! What becomes of a message between two nodes?
+//!
+//! The laboratory's links decide about cuts and losses. Each drawn loss and delay is recorded as a step, so that a
+//! scenario repeats it without drawing.
+
+use std::collections::BTreeMap;
+
+use quorumscope_core::record::Endpoint;
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{NodeId, Span, Time};
+
+use super::draw::Faults;
+use super::journal::{Fate, Node};
+use super::scenario::{Action, Mishap, Scenario, Step};
+use crate::sim::{self, Links};
+
+/// The random streams of losses and of delays.
+const CONCERNS: (u64, u64) = (0x_1057, 0x_1A7E);
+
+/// Under heavy faults, this many of a million messages are lost.
+const LOSS_PPM: u32 = 30_000;
+
+/// Under heavy faults, this many of a million messages are late.
+const LATE_PPM: u32 = 70_000;
+
+/// How late such a message is.
+const DELAY_MS: u64 = 1_500;
+
+type Link = (Node, Node);
+
+/// The links between the nodes. Its times are those of the scenario.
+pub(super) struct Network {
+    links: Links<()>,
+    latency: Span,
+    /// Draws the delays, if the run has any.
+    delays: Option<Rng>,
+    /// How many faults cut each link now.
+    cuts: BTreeMap<Link, u32>,
+    /// The scenario's losses and delays that have met no message yet, in the order of their times.
+    planned: Vec<(Time, Mishap)>,
+    /// When each link was last used, and by how many messages at that instant.
+    used: BTreeMap<Link, (Time, u32)>,
+    /// The losses and delays that were drawn.
+    pub(super) drawn: Vec<Step>,
+}
+
+impl Network {
+    pub(super) fn new(scenario: &Scenario, faults: Faults) -> Self {
+        let (latency, is_heavy) = (scenario.latency, faults == Faults::Heavy);
+        let drop_ppm = if is_heavy { LOSS_PPM } else { 0 };
+        let conditions = sim::Network { latency: (latency, latency), drop_ppm, ..sim::Network::default() };
+        let mishap =
+            |step: &Step| if let Action::Mishap(mishap) = step.action { Some((step.at, mishap)) } else { None };
+        Self {
+            links: Links::new(conditions, Vec::new(), Rng::new(scenario.seed, CONCERNS.0)),
+            latency,
+            delays: is_heavy.then(|| Rng::new(scenario.seed, CONCERNS.1)),
+            cuts: BTreeMap::new(),
+            planned: scenario.steps.iter().filter_map(mishap).collect(),
+            used: BTreeMap::new(),
+            drawn: Vec::new(),
+        }
+    }
+
+    /// Begins or ends one fault that cuts these links. Returns all links that are cut now.
+    pub(super) fn set_cut(&mut self, links: &[Link], is_cut: bool) -> Vec<Link> {
+        for link in links {
+            let faults = self.cuts.entry(*link).or_default();
+            *faults = if is_cut { *faults + 1 } else { faults.saturating_sub(1) };
+        }
+        self.cuts.retain(|_, faults| *faults > 0);
+        self.links.cut = self.cuts.keys().map(|(from, to)| (endpoint(*from), endpoint(*to))).collect();
+        self.links.apply_cuts();
+        self.cuts.keys().copied().collect()
+    }
+
+    /// How long a message takes, or why it never arrives. `now` is `None` before the faults begin and after they end.
+    pub(super) fn send(&mut self, now: Option<Time>, link: Link) -> Result<Span, Fate> {
+        let Some(now) = now.filter(|_| link.0 != link.1) else { return Ok(self.latency) };
+        let skip = self.count(now, link);
+        let planned = self.take_planned(now, link);
+        let drawn = match self.links.decide(endpoint(link.0), endpoint(link.1)) {
+            sim::Fate::Cut => return Err(Fate::Cut),
+            sim::Fate::Lost => Some(Mishap { link, skip, delay: None }),
+            sim::Fate::Arrives(..) => self.draw_delay().map(|by| Mishap { link, skip, delay: Some(by) }),
+        };
+        self.drawn.extend(drawn.map(|mishap| Step { at: now, action: Action::Mishap(mishap) }));
+        match planned.or(drawn) {
+            None => Ok(self.latency),
+            Some(mishap) => mishap.delay.map(|by| Span(self.latency.0 + by.0)).ok_or(Fate::Lost),
+        }
+    }
+
+    /// Counts a message. Returns how many took the same link at this instant before it.
+    fn count(&mut self, now: Time, link: Link) -> u32 {
+        let before = self.used.get(&link).filter(|(at, _)| *at == now).map_or(0, |(_, count)| *count);
+        self.used.insert(link, (now, before + 1));
+        before
+    }
+
+    fn take_planned(&mut self, now: Time, link: Link) -> Option<Mishap> {
+        let due = self.planned.partition_point(|(at, _)| *at <= now);
+        let meant = self.planned.extract_if(..due, |(_, mishap)| {
+            let is_meant = mishap.link == link && mishap.skip == 0;
+            mishap.skip = mishap.skip.saturating_sub(u32::from(mishap.link == link));
+            is_meant
+        });
+        meant.last().map(|(_, mishap)| mishap)
+    }
+
+    fn draw_delay(&mut self) -> Option<Span> {
+        let rng = self.delays.as_mut()?;
+        rng.chance_ppm(LATE_PPM).then(|| Span::from_millis(1 + rng.below(DELAY_MS)))
+    }
+}
+
+fn endpoint(node: Node) -> Endpoint {
+    Endpoint::Node(NodeId(node.0 + 1))
+}

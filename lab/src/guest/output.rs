@@ -1,0 +1,129 @@
+//! Splits what a node writes into lines, bounds it, and says in words what went wrong with the node.
+
+use quorumscope_core::types::{Span, Time};
+
+use super::journal::Node;
+use super::wire::shortened;
+use super::{FLOOD_BYTES, Trouble};
+
+/// The most lines that a node may write to stdout in one second. A leader of eight followers needs a few hundred.
+const FLOOD_LINES: usize = 20_000;
+
+/// The most bytes of one line of stderr that the journal keeps.
+const LOG_LINE_BYTES: usize = 4_096;
+
+/// The most bytes of one node's stderr that the journal keeps. Each line also counts [`ENTRY_BYTES`].
+const LOG_BYTES: usize = 16 << 20;
+
+/// About what an entry of the journal takes beside its text.
+pub(super) const ENTRY_BYTES: usize = 100;
+
+/// The stdout and stderr of one node.
+#[derive(Default)]
+pub(super) struct Streams {
+    /// The bytes after the last line feed of stdout.
+    unfinished: Vec<u8>,
+    /// The start of the current second, and the lines and bytes on stdout since then.
+    second: (Time, usize, usize),
+    /// The bytes after the last line feed of stderr.
+    unfinished_log: Vec<u8>,
+    log_bytes: usize,
+    last_log: Option<String>,
+}
+
+impl Streams {
+    /// The lines that these bytes of stdout complete, or `None` for a flood.
+    pub(super) fn lines(&mut self, now: Time, bytes: &[u8]) -> Option<Vec<String>> {
+        if now - self.second.0 >= Span::from_secs(1) {
+            self.second = (now, 0, self.unfinished.len());
+        }
+        let mut lines = Vec::new();
+        for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
+            self.unfinished.extend_from_slice(piece);
+            self.second.2 += piece.len();
+            if self.second.1 >= FLOOD_LINES || self.second.2 > FLOOD_BYTES {
+                return None;
+            }
+            if piece.ends_with(b"\n") {
+                self.second.1 += 1;
+                lines.push(take_line(&mut self.unfinished));
+            }
+        }
+        Some(lines)
+    }
+
+    /// The lines that these bytes of stderr complete. After the node's last step, the rest counts as a line.
+    pub(super) fn log(&mut self, bytes: &[u8], is_last: bool) -> Vec<String> {
+        let mut lines = Vec::new();
+        for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
+            let room = LOG_LINE_BYTES - self.unfinished_log.len();
+            self.unfinished_log.extend_from_slice(&piece[..piece.len().min(room)]);
+            if piece.ends_with(b"\n") {
+                self.end_log_line(&mut lines);
+            }
+        }
+        if is_last && !self.unfinished_log.is_empty() {
+            self.end_log_line(&mut lines);
+        }
+        lines
+    }
+
+    fn end_log_line(&mut self, lines: &mut Vec<String>) {
+        let line = take_line(&mut self.unfinished_log);
+        if self.log_bytes <= LOG_BYTES {
+            self.log_bytes += line.len() + ENTRY_BYTES;
+            let is_full = self.log_bytes > LOG_BYTES;
+            lines.push(if is_full {
+                "(The journal keeps no more of this node's stderr.)".into()
+            } else {
+                line.clone()
+            });
+        }
+        if !line.is_empty() {
+            self.last_log = Some(line);
+        }
+    }
+
+    /// Says why a node can take no further step.
+    pub(super) fn trouble(&self, node: Node, trouble: &Trouble) -> String {
+        let what = match trouble {
+            Trouble::Exited(code) => format!("exited with code {code}. A node must run until its stdin ends"),
+            Trouble::Killed(signal) => format!("was ended by signal {signal}. A node must run until its stdin ends"),
+            Trouble::Loops(seconds) => {
+                format!("computed for {seconds} s without waiting for anything. Look for a loop that never ends")
+            }
+            Trouble::NeverWaits(calls) => {
+                format!("made {calls} system calls without waiting for anything. Look for a loop that never ends")
+            }
+            Trouble::Floods => format!(
+                "wrote more than {FLOOD_LINES} messages or {} MiB within a second. Look for a loop that never stops writing",
+                FLOOD_BYTES >> 20
+            ),
+            Trouble::Unsupported(what) => format!("{what}. Virtual time cannot follow that: add --real-time"),
+        };
+        format!("{node} {what}.{}", self.last_words())
+    }
+
+    /// Says why a node has not answered `init`. `at_exit` is what it wrote after its stdin ended.
+    pub(super) fn silence(&self, node: Node, seconds: u64, at_exit: &[u8]) -> String {
+        let first_line = |bytes| shortened(String::from_utf8_lossy(bytes).lines().next().unwrap_or_default());
+        if !self.unfinished.is_empty() {
+            let line = first_line(&self.unfinished);
+            format!("{node} began a line and did not end it. End each message with a line feed. The line: {line}")
+        } else if !at_exit.is_empty() {
+            let line = first_line(at_exit);
+            format!("{node} wrote its output only when its stdin ended. Flush stdout after each line. The line: {line}")
+        } else {
+            let advice = "Read stdin line by line, answer, and flush stdout";
+            format!("{node} did not answer init with init_ok within {seconds} s. {advice}.{}", self.last_words())
+        }
+    }
+
+    fn last_words(&self) -> String {
+        self.last_log.as_ref().map(|line| format!(" Its last line on stderr: {}", shortened(line))).unwrap_or_default()
+    }
+}
+
+fn take_line(bytes: &mut Vec<u8>) -> String {
+    String::from_utf8_lossy(&core::mem::take(bytes)).trim_end().to_owned()
+}

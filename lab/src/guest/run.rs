@@ -1,0 +1,471 @@
+//! The loop of one run: one queue of events in the order of their times.
+//!
+//! A run has three parts. All nodes answer `init`. The scenario's requests and faults follow. Then the faults end, and
+//! one client repeats the closing requests until each has succeeded or its patience ends.
+
+use std::collections::VecDeque;
+use std::hash::Hasher as _;
+
+use quorumscope_core::sim::Queue;
+use quorumscope_core::types::{Digest, Span, Time};
+use serde_json::Value;
+use siphasher::sip::SipHasher13;
+
+use super::clients::{Clients, closing_requests, is_success};
+use super::draw::{self, Aimed, Faults};
+use super::journal::{Answer, Client, Event, Fate, Fault, Header, Journal, Message, Node, Operation};
+use super::network::Network;
+use super::output::{ENTRY_BYTES, Streams};
+use super::scenario::{Action, Scenario, Step};
+use super::wire::{self, Dest, INIT_ID};
+use super::{Guest, Input, Trouble};
+
+/// How many seconds a node has for `init_ok`, as in Maelstrom.
+const INIT_SECONDS: u64 = 10;
+
+/// How long a client waits for an answer, as in Maelstrom.
+const CLIENT_TIMEOUT: Span = Span::from_secs(1);
+
+/// How long the closing requests may take: many elections, even with timeouts of several seconds.
+const PATIENCE: Span = Span::from_secs(60);
+
+/// The pause before each closing request.
+const CLOSING_PAUSE: Span = Span::from_millis(50);
+
+/// The most bytes of messages in a journal. Each core holds one.
+const JOURNAL_BYTES: usize = 256 << 20;
+
+/// A finished run.
+#[derive(Clone, Debug)]
+pub struct Ran {
+    /// What happened.
+    pub journal: Journal,
+    /// The requests and all faults that were drawn. With [`Faults::None`] it gives the same run again.
+    pub scenario: Scenario,
+}
+
+/// A run that ended without fault of the nodes, and without a verdict.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct CannotJudge(String);
+
+/// Runs a scenario on one guest for each node, and draws further faults on top of its steps.
+///
+/// A node that breaks the protocol ends the run, and the journal says how.
+///
+/// # Errors
+/// A node does what virtual time cannot follow, or the journal outgrows its bound.
+pub fn run<G: Guest>(header: Header, scenario: &Scenario, faults: Faults, guests: Vec<G>) -> Result<Ran, CannotJudge> {
+    let mut run = Run {
+        members: guests.into_iter().map(Member::new).collect(),
+        network: Network::new(scenario, faults),
+        clients: Clients::default(),
+        queue: Queue::default(),
+        journal: Journal::new(header),
+        scenario: scenario.clone(),
+        faults: Some(faults),
+        phase: Phase::Starting,
+        now: Time(0),
+        leader: (None, Node(0)),
+        bytes: 0,
+    };
+    match run.play() {
+        Ok(()) | Err(Stop::Done) => {}
+        Err(Stop::Misbehaviour(node, text)) => run.record(Event::Misbehaviour { node, text }),
+        Err(Stop::CannotJudge(text)) => return Err(CannotJudge(text)),
+    }
+    run.record(Event::End);
+    run.scenario.steps.append(&mut run.network.drawn);
+    run.scenario.steps.sort_by_key(|step| step.at);
+    Ok(Ran { journal: run.journal, scenario: run.scenario })
+}
+
+impl Ran {
+    /// A hash of every message, request and fault with its time. It leaves out stderr, where programs print addresses
+    /// and the ids of threads.
+    #[must_use]
+    pub fn digest(&self) -> Digest {
+        let mut hasher = SipHasher13::new();
+        for entry in &self.journal.entries {
+            match &entry.event {
+                Event::Stderr { .. } => {}
+                Event::Misbehaviour { node, .. } => hasher.write(format!("{} {node}", entry.at).as_bytes()),
+                _ => hasher.write(entry.to_string().as_bytes()),
+            }
+        }
+        Digest(hasher.finish())
+    }
+}
+
+struct Run<G> {
+    members: Vec<Member<G>>,
+    network: Network,
+    clients: Clients,
+    queue: Queue<Due>,
+    journal: Journal,
+    scenario: Scenario,
+    /// The intensity of the cuts and pauses, until they are drawn.
+    faults: Option<Faults>,
+    phase: Phase,
+    now: Time,
+    /// The sender of entries with the highest term. Without such messages, the last node that served a client.
+    leader: (Option<u64>, Node),
+    /// The size of the journal's messages.
+    bytes: usize,
+}
+
+/// One node.
+struct Member<G> {
+    guest: G,
+    streams: Streams,
+    has_started: bool,
+    deadline: Option<Time>,
+    /// How many faults pause it now.
+    pauses: u32,
+    /// What has arrived during its pause.
+    held: Vec<Delivery>,
+}
+
+/// A line for a node.
+struct Delivery {
+    line: String,
+    /// Its place in the journal, if it is a message of a node.
+    entry: Option<usize>,
+}
+
+enum Phase {
+    Starting,
+    /// The scenario runs. Its times count from `origin`.
+    Playing {
+        origin: Time,
+    },
+    /// The faults are over. `awaited` is the id of the last closing request.
+    Closing {
+        left: VecDeque<Operation>,
+        awaited: u64,
+    },
+}
+
+enum Due {
+    InitTimeout,
+    Deadline(Node),
+    Arrival(Node, Delivery),
+    Begin(Action),
+    Aimed(Box<Aimed>),
+    Finish(Action),
+    ClientTimeout(Client, u64),
+    Heal,
+    ClosingRequest,
+    End,
+}
+
+/// Why a run ends.
+enum Stop {
+    Done,
+    Misbehaviour(Node, String),
+    CannotJudge(String),
+}
+
+impl<G> Member<G> {
+    fn new(guest: G) -> Self {
+        Self { guest, streams: Streams::default(), has_started: false, deadline: None, pauses: 0, held: Vec::new() }
+    }
+}
+
+impl<G: Guest> Run<G> {
+    fn play(&mut self) -> Result<(), Stop> {
+        for node in self.nodes() {
+            let line = wire::envelope(0, "c0", node, &wire::init(node, self.scenario.nodes));
+            self.queue.push(self.now, Due::Arrival(node, Delivery { line, entry: None }));
+        }
+        self.queue.push(self.now + Span::from_secs(INIT_SECONDS), Due::InitTimeout);
+        while let Some((at, due)) = self.queue.pop() {
+            self.now = at;
+            self.on_due(due)?;
+        }
+        Ok(())
+    }
+
+    fn on_due(&mut self, due: Due) -> Result<(), Stop> {
+        match due {
+            Due::InitTimeout => self.on_init_timeout(),
+            Due::Deadline(node) => self.on_deadline(node),
+            Due::Arrival(node, delivery) => self.deliver(node, delivery),
+            Due::Begin(action) => self.begin(action),
+            Due::Aimed(aimed) => self.aim(&aimed),
+            Due::Finish(action) => self.finish(&action),
+            Due::ClientTimeout(client, id) => match self.clients.end(client, id) {
+                Some(operation) => self.conclude(client, id, operation, None, Answer::Timeout),
+                None => Ok(()),
+            },
+            Due::Heal => self.heal(),
+            Due::ClosingRequest => self.ask_closing_request(),
+            Due::End => Err(Stop::Done),
+        }
+    }
+
+    fn on_init_timeout(&mut self) -> Result<(), Stop> {
+        let Some(node) = self.nodes().find(|node| !self.member(*node).has_started) else { return Ok(()) };
+        let (now, member) = (self.now, self.member(node));
+        let at_exit = member.guest.step(now, Input::End).stdout;
+        Err(Stop::Misbehaviour(node, member.streams.silence(node, INIT_SECONDS, &at_exit)))
+    }
+
+    fn on_deadline(&mut self, node: Node) -> Result<(), Stop> {
+        let (now, member) = (self.now, self.member(node));
+        let is_due = member.pauses == 0 && member.deadline.take_if(|deadline| *deadline <= now).is_some();
+        if is_due { self.step(node, Input::Nothing) } else { Ok(()) }
+    }
+
+    fn deliver(&mut self, node: Node, delivery: Delivery) -> Result<(), Stop> {
+        if self.member(node).pauses > 0 {
+            self.member(node).held.push(delivery);
+            return Ok(());
+        }
+        if let Some(entry) = delivery.entry {
+            self.journal.settle(entry, Fate::Delivered(self.now));
+        }
+        self.step(node, Input::Line(&delivery.line))
+    }
+
+    /// Lets a node take a step, and routes what it wrote.
+    fn step(&mut self, node: Node, input: Input<'_>) -> Result<(), Stop> {
+        let (now, member) = (self.now, self.member(node));
+        let output = member.guest.step(now, input);
+        let log = member.streams.log(&output.stderr, output.trouble.is_some());
+        let lines = member.streams.lines(now, &output.stdout);
+        let next = output.next.map(|next| next.max(now + Span(1)));
+        if core::mem::replace(&mut member.deadline, next) != next
+            && let Some(next) = next
+        {
+            self.queue.push(next, Due::Deadline(node));
+        }
+        for text in log {
+            self.record(Event::Stderr { node, text });
+        }
+        let trouble = if lines.is_some() { output.trouble } else { Some(Trouble::Floods) };
+        for line in lines.unwrap_or_default() {
+            self.on_line(node, &line)?;
+        }
+        let Some(trouble) = trouble else { return Ok(()) };
+        let text = self.member(node).streams.trouble(node, &trouble);
+        Err(if matches!(trouble, Trouble::Unsupported(_)) {
+            Stop::CannotJudge(text)
+        } else {
+            Stop::Misbehaviour(node, text)
+        })
+    }
+
+    fn on_line(&mut self, node: Node, text: &str) -> Result<(), Stop> {
+        let blame =
+            |what: String| Stop::Misbehaviour(node, format!("{node} {what}. The line: {}", wire::shortened(text)));
+        let line = wire::read(text, self.scenario.nodes).map_err(blame)?;
+        let client = match line.dest {
+            Dest::Node(to) => return self.send(node, to, &line.src, &line.body),
+            Dest::Client(client) => client,
+        };
+        let Some(id) = line.body["in_reply_to"].as_u64() else {
+            return Err(blame("answered a client without in_reply_to. Copy the request's msg_id into it".into()));
+        };
+        if !self.member(node).has_started {
+            if id != INIT_ID || line.body["type"] != "init_ok" {
+                return Err(blame(format!("must first answer init with the type init_ok and in_reply_to {INIT_ID}")));
+            }
+            self.on_init_ok(node);
+            return Ok(());
+        }
+        // An answer after the client's timeout is no error.
+        let Some(operation) = self.clients.end(client, id) else { return Ok(()) };
+        let answer = wire::answer(&line.body, operation).map_err(blame)?;
+        self.conclude(client, id, operation, Some(node), answer)
+    }
+
+    /// The last `init_ok` starts the scenario.
+    fn on_init_ok(&mut self, node: Node) {
+        self.member(node).has_started = true;
+        if self.members.iter().all(|member| member.has_started) {
+            self.phase = Phase::Playing { origin: self.now };
+            // Steps are urgent, so a fault has the same place in its instant whether it was drawn or read.
+            for step in &self.scenario.steps {
+                self.queue.push_urgent(self.now + Span(step.at.0), Due::Begin(step.action.clone()));
+            }
+            self.queue.push_urgent(self.now + Span(self.scenario.until.0), Due::Heal);
+        }
+    }
+
+    fn send(&mut self, from: Node, to: Node, src: &str, body: &Value) -> Result<(), Stop> {
+        let term = wire::leader_term(body);
+        if term > self.leader.0 {
+            self.leader = (term, from);
+        }
+        let body = body.to_string();
+        self.bytes += body.len() + src.len() + ENTRY_BYTES;
+        if self.bytes > JOURNAL_BYTES {
+            let (most, seconds) = (JOURNAL_BYTES >> 20, self.now.0 / 1_000_000);
+            let text =
+                format!("the nodes sent {most} MiB within {seconds} s, which is the most for a run: shorten --until");
+            return Err(Stop::CannotJudge(text));
+        }
+        let entry = self.journal.entries.len();
+        let fate = match self.network.send(self.scenario_time(), (from, to)) {
+            Ok(takes) => {
+                let delivery = Delivery { line: wire::envelope(entry, src, to, &body), entry: Some(entry) };
+                self.queue.push(self.now + takes, Due::Arrival(to, delivery));
+                Fate::InFlight
+            }
+            Err(fate) => fate,
+        };
+        self.record(Event::Message(Message { from, to, body, fate, is_copy: false }));
+        Ok(())
+    }
+
+    fn ask(&mut self, node: Node, operation: Operation) -> Result<(), Stop> {
+        let (client, id) = self.clients.begin(operation);
+        if let Phase::Closing { awaited, .. } = &mut self.phase {
+            *awaited = id;
+        }
+        let line = wire::envelope(self.journal.entries.len(), &client.to_string(), node, &wire::request(id, operation));
+        self.record(Event::Request { client, id, node, operation });
+        self.queue.push(self.now + CLIENT_TIMEOUT, Due::ClientTimeout(client, id));
+        self.deliver(node, Delivery { line, entry: None })
+    }
+
+    /// Records the outcome of a request, and what follows from it.
+    fn conclude(
+        &mut self,
+        client: Client,
+        id: u64,
+        operation: Operation,
+        node: Option<Node>,
+        answer: Answer,
+    ) -> Result<(), Stop> {
+        let served_by = node.filter(|_| is_success(operation, &answer));
+        self.record(Event::Outcome { client, id, node, answer });
+        if let Some(node) = served_by {
+            self.on_success(node);
+        }
+        if let Phase::Closing { left, awaited } = &mut self.phase
+            && *awaited == id
+        {
+            left.pop_front_if(|_| served_by.is_some());
+            self.queue.push(self.now + CLOSING_PAUSE, Due::ClosingRequest);
+        }
+        Ok(())
+    }
+
+    fn on_success(&mut self, node: Node) {
+        if self.leader.0.is_none() {
+            self.leader.1 = node;
+        }
+        let Some((now, faults)) = self.scenario_time().zip(self.faults.take()) else { return };
+        for (at, aimed) in draw::aimed(&self.scenario, faults, now) {
+            self.queue.push_urgent(self.now + (at - now), Due::Aimed(Box::new(aimed)));
+        }
+    }
+
+    /// Gives a drawn fault its victims, records it as a step, and begins it.
+    fn aim(&mut self, aimed: &Aimed) -> Result<(), Stop> {
+        let action = aimed.resolve(self.scenario.nodes, self.leader.1);
+        let Some((at, action)) = self.scenario_time().zip(action) else { return Ok(()) };
+        self.scenario.steps.push(Step { at, action: action.clone() });
+        self.begin(action)
+    }
+
+    fn begin(&mut self, action: Action) -> Result<(), Stop> {
+        let lasts = match &action {
+            Action::Request(node, operation) => return self.ask(*node, *operation),
+            // The network has these from the start.
+            Action::Mishap(_) => return Ok(()),
+            Action::Cut(links, lasts) => {
+                let cut = self.network.set_cut(links, true);
+                self.record(Event::Fault(Fault::Cut(cut)));
+                lasts
+            }
+            Action::Pause(nodes, lasts) => {
+                for node in nodes {
+                    self.pause(*node);
+                }
+                lasts
+            }
+        };
+        self.queue.push(self.now + *lasts, Due::Finish(action));
+        Ok(())
+    }
+
+    fn finish(&mut self, action: &Action) -> Result<(), Stop> {
+        match action {
+            _ if self.scenario_time().is_none() => {}
+            Action::Request(..) | Action::Mishap(_) => {}
+            Action::Cut(links, _) => {
+                let cut = self.network.set_cut(links, false);
+                self.record(Event::Fault(Fault::Cut(cut)));
+            }
+            Action::Pause(nodes, _) => {
+                for node in nodes {
+                    self.member(*node).pauses -= 1;
+                    if self.member(*node).pauses == 0 {
+                        self.record(Event::Fault(Fault::Resume(*node)));
+                        self.resume(*node)?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn pause(&mut self, node: Node) {
+        let member = self.member(node);
+        member.pauses += 1;
+        if member.pauses == 1 {
+            member.guest.set_paused(true);
+            self.record(Event::Fault(Fault::Pause(node)));
+        }
+    }
+
+    /// The node's timers fire first. Then it reads what has arrived meanwhile.
+    fn resume(&mut self, node: Node) -> Result<(), Stop> {
+        self.member(node).guest.set_paused(false);
+        self.on_deadline(node)?;
+        core::mem::take(&mut self.member(node).held).into_iter().try_for_each(|delivery| self.deliver(node, delivery))
+    }
+
+    fn heal(&mut self) -> Result<(), Stop> {
+        self.phase = Phase::Closing { left: closing_requests(&self.scenario), awaited: INIT_ID };
+        self.record(Event::Heal);
+        self.queue.push(self.now + CLOSING_PAUSE, Due::ClosingRequest);
+        self.queue.push(self.now + PATIENCE, Due::End);
+        for node in self.nodes() {
+            if core::mem::take(&mut self.member(node).pauses) > 0 {
+                self.resume(node)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Asks the nodes in turn, because a follower need not forward a request.
+    fn ask_closing_request(&mut self) -> Result<(), Stop> {
+        let Phase::Closing { left, awaited } = &self.phase else { return Ok(()) };
+        let node = Node((awaited % u64::from(self.scenario.nodes)) as u32);
+        self.ask(node, *left.front().ok_or(Stop::Done)?)
+    }
+
+    /// The time on the scenario's clock, while the scenario runs.
+    fn scenario_time(&self) -> Option<Time> {
+        match self.phase {
+            Phase::Playing { origin } => Some(Time((self.now - origin).0)),
+            Phase::Starting | Phase::Closing { .. } => None,
+        }
+    }
+
+    fn nodes(&self) -> impl Iterator<Item = Node> + use<G> {
+        (0..self.scenario.nodes).map(Node)
+    }
+
+    fn member(&mut self, node: Node) -> &mut Member<G> {
+        &mut self.members[node.0 as usize]
+    }
+
+    fn record(&mut self, event: Event) {
+        self.journal.push(self.now, event);
+    }
+}

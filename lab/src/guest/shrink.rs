@@ -1,0 +1,91 @@
+//! Shortens a scenario while the run still fails in the same way.
+//!
+//! The caller runs and judges each candidate, and decides when the search has cost enough.
+
+use quorumscope_core::types::{Span, Time};
+
+use super::scenario::{Action, Scenario, Step};
+use crate::explore::Halves;
+
+/// The result of one candidate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trial {
+    /// It fails the same check, at this time.
+    Fails(Time),
+    /// It passes, or it fails another check.
+    Passes,
+    /// The caller ends the search.
+    Stop,
+}
+
+/// Shortens a scenario that fails at `failed_at`. The result is that scenario or a candidate that failed.
+///
+/// Each round drops what follows the failure, and then parts of the steps, from halves down to single ones.
+pub fn shrink(scenario: &Scenario, failed_at: Time, trial: impl FnMut(&Scenario) -> Trial) -> Scenario {
+    let mut search = Search { best: scenario.clone(), failed_at, trial };
+    while search.round() == Some(true) {}
+    search.best
+}
+
+struct Search<F> {
+    best: Scenario,
+    failed_at: Time,
+    trial: F,
+}
+
+impl<F: FnMut(&Scenario) -> Trial> Search<F> {
+    /// Whether the round dropped a step. `None` if the caller ends the search.
+    fn round(&mut self) -> Option<bool> {
+        let before = self.best.steps.len();
+        self.cut_tail()?;
+        let mut halves = Halves::of(self.best.steps.len());
+        while let Some(part) = halves.next(self.best.steps.len()) {
+            // Steps of one kind go together: a failure often needs no loss at all, or only a few requests.
+            let mut places: Vec<usize> = (0..self.best.steps.len()).collect();
+            places.sort_by_key(|place| kind(&self.best.steps[*place]));
+            let dropped = &mut places[part];
+            dropped.sort_unstable();
+            let mut candidate = self.best.clone();
+            for place in dropped.iter().rev() {
+                candidate.steps.remove(*place);
+            }
+            if self.takes(candidate)? {
+                self.cut_tail()?;
+            } else {
+                halves.keep();
+            }
+        }
+        Some(self.best.steps.len() < before)
+    }
+
+    fn cut_tail(&mut self) -> Option<()> {
+        let until = self.failed_at + Span(1);
+        if until < self.best.until {
+            let mut candidate = self.best.clone();
+            candidate.end_at(until);
+            self.takes(candidate)?;
+        }
+        Some(())
+    }
+
+    /// Accepts a candidate if it still fails.
+    fn takes(&mut self, candidate: Scenario) -> Option<bool> {
+        match (self.trial)(&candidate) {
+            Trial::Fails(at) => {
+                (self.best, self.failed_at) = (candidate, at);
+                Some(true)
+            }
+            Trial::Passes => Some(false),
+            Trial::Stop => None,
+        }
+    }
+}
+
+fn kind(step: &Step) -> u8 {
+    match step.action {
+        Action::Request(..) => 0,
+        Action::Mishap(mishap) => 1 + u8::from(mishap.delay.is_some()),
+        Action::Pause(..) => 3,
+        Action::Cut(..) => 4,
+    }
+}

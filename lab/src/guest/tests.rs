@@ -1,0 +1,64 @@
+//! Does a run record all that it draws, and does a shrink keep what a failure needs?
+
+use quorumscope_core::types::{Span, Time};
+use serde_json::{Value, json};
+
+use super::journal::{Event, Header};
+use super::{Action, Faults, Guest, Input, Output, Ran, Scenario, Trial, run, shrink};
+
+/// Accepts every request, and tells `n0` of it three times.
+struct Chatty;
+
+impl Guest for Chatty {
+    fn step(&mut self, _: Time, input: Input<'_>) -> Output {
+        let Input::Line(line) = input else { return Output::default() };
+        let Ok(Value::Object(line)) = serde_json::from_str(line) else { panic!("no message: {line}") };
+        let (me, body) = (&line["dest"], &line["body"]);
+        let Some(kind) = body["type"].as_str() else { return Output::default() };
+        let answer = json!({ "type": format!("{kind}_ok"), "in_reply_to": body["msg_id"] });
+        let answer = json!({ "src": me, "dest": line["src"], "body": answer });
+        let news = format!("{}\n", json!({ "src": me, "dest": "n0", "body": {} })).repeat(3);
+        Output { stdout: format!("{answer}\n{news}").into(), ..Output::default() }
+    }
+}
+
+fn play(scenario: &Scenario, faults: Faults) -> Ran {
+    run(Header::default(), scenario, faults, vec![Chatty, Chatty, Chatty]).expect("it can be judged")
+}
+
+#[test]
+fn the_file_of_a_run_repeats_it_without_drawing() {
+    for seed in 0..5 {
+        let requests = Scenario::drawn(3, seed, Time(10_000_000));
+        let drawn = play(&requests, Faults::Heavy);
+        let text = drawn.scenario.to_toml();
+        assert!(["cut =", "pause =", "lose =", "delay =", "skip ="].iter().all(|key| text.contains(key)));
+        assert!(drawn.journal.entries.iter().any(|entry| entry.event == Event::Heal));
+        assert_eq!(play(&Scenario::from_toml(&text).expect("a scenario"), Faults::None).journal, drawn.journal);
+        assert_ne!(play(&requests, Faults::None).digest(), drawn.digest());
+    }
+}
+
+#[test]
+fn a_shrink_keeps_only_the_steps_that_the_failure_needs() {
+    let scenario = play(&Scenario::drawn(3, 1, Time(10_000_000)), Faults::Heavy).scenario;
+    let cut = scenario.steps.iter().rfind(|step| matches!(step.action, Action::Cut(..))).expect("a cut");
+    let needed = [scenario.steps[3].clone(), cut.clone()];
+    let shrunk = shrink(&scenario, cut.at, |candidate| {
+        if needed.iter().all(|step| candidate.steps.contains(step)) { Trial::Fails(cut.at) } else { Trial::Passes }
+    });
+    assert_eq!((shrunk.steps, shrunk.until), (needed.to_vec(), cut.at + Span(1)));
+}
+
+#[test]
+fn a_bad_step_is_refused_with_its_line() {
+    let head = "workload = \"lin-kv\"\nnodes = 3\nseed = 1\nuntil = \"1s\"\nlatency = \"1ms\"\n[[step]]\nat = \"0s\"\n";
+    for (step, error) in [
+        ("read = { node = \"n3\", key = 1 }", "the nodes are n0 to n2"),
+        ("lose = { link = [\"n1\", \"n1\"] }", "a sender and another node"),
+        ("lose = { link = [\"n1\", \"n2\"], by = \"1s\" }", "unknown key"),
+    ] {
+        let refusal = Scenario::from_toml(&format!("{head}{step}")).expect_err("it is bad");
+        assert!(refusal.line == Some(8) && refusal.message.contains(error), "{refusal}");
+    }
+}

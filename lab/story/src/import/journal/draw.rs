@@ -1,0 +1,222 @@
+//! Turns a journal's file into a story: clients, faults, messages, and the roles that the messages show.
+
+use quorumscope_lab::guest::journal::{Entry, Event, Fate, Fault, Node};
+
+use crate::import::draft::{Draft, cut};
+use crate::import::reader::Document;
+use crate::import::slices::Notation::Json;
+use crate::import::slices::bare;
+use crate::{Arrow, At, Axis, LaneId, LaneKind, Leadership, LineId, Mark, MarkKind, Span, SpanKind, Story};
+
+use super::body::{self, Kind, Said};
+use super::{checks, clients, describe, point, read};
+
+/// A line of stderr that begins with this word holds a JSON object with the node's state.
+const STATE_REPORT: &str = "quorumscope ";
+
+const ROLES_ARE_READ: &str = "Roles and terms are read from the messages, so a change shows with the node's next one.";
+const NO_RAFT: &str = "No message is an append of Raft, with term, prev_log_index and entries. So the story shows no \
+                       leader, and no log is checked.";
+
+/// A story that is being drawn. The lane of node `n` is `LaneId(n)`.
+struct Picture<'a> {
+    draft: Draft<'a>,
+    /// The time of the last entry. What has not ended lasts until then.
+    end: At,
+    nodes: Vec<State>,
+    /// The present cut: an index into the story's spans.
+    cut: Option<usize>,
+}
+
+/// What lasts at a node: indexes into the story's spans and leaders.
+#[derive(Clone, Default)]
+struct State {
+    role: Option<usize>,
+    leadership: Option<usize>,
+    pause: Option<usize>,
+}
+
+pub(crate) fn open(document: &Document) -> Result<Story, String> {
+    let mut draft = Draft::new(std::slice::from_ref(document), Axis::Elapsed);
+    let mut lines = document.text.lines().map(str::trim).filter(|line| !line.is_empty());
+    let nodes = read::header(lines.next().unwrap_or_default()).map_err(|why| format!("{} {why}.", document.name))?;
+    // A file that is cut off is the true journal of a shorter run. A gap is not.
+    let (mut entries, mut has_skipped, mut has_gap) = (Vec::<Entry>::new(), false, false);
+    for line in lines {
+        let Some(entry) = read::entry(line, nodes).filter(|it| entries.last().is_none_or(|last| last.at <= it.at))
+        else {
+            draft.skip(line);
+            has_skipped = true;
+            continue;
+        };
+        has_gap |= has_skipped;
+        let quoted = draft.quote(line);
+        if let (Event::Message(_), Some(text)) = (&entry.event, describe::abridged_line(line)) {
+            draft.story.lines[quoted.0 as usize].text = cut(&text);
+        }
+        entries.push(entry);
+    }
+    let said = body::read(&entries);
+    draft.story.checks = checks(&entries, &said, !has_gap).collect();
+    let has_leader = said.iter().any(|it| matches!(it.kind, Kind::Append(_)));
+    draft.story.missing.push(if has_leader { ROLES_ARE_READ } else { NO_RAFT }.into());
+
+    let end = entries.last().map_or(0, |last| point(last.at));
+    let mut picture = Picture { draft, end, nodes: vec![State::default(); nodes as usize], cut: None };
+    for node in (0..nodes).map(Node) {
+        picture.draft.lane(&node.to_string(), LaneKind::Member);
+        picture.change_role(node, 0, SpanKind::Unknown, None, Vec::new());
+    }
+    let mut said = said.iter().peekable();
+    for (place, entry) in entries.iter().enumerate() {
+        picture.on_entry(entry, LineId(place as u32));
+        said.next_if(|it| it.place == place).into_iter().for_each(|said| picture.on_said(said, point(entry.at)));
+    }
+    for mut operation in clients::operations(&entries) {
+        operation.lane = picture.draft.lane(&format!("c{}", operation.process), LaneKind::Client);
+        operation.draw(&mut picture.draft, end);
+    }
+    picture.draft.finish()
+}
+
+impl Picture<'_> {
+    fn on_entry(&mut self, entry: &Entry, line: LineId) {
+        let at = point(entry.at);
+        match &entry.event {
+            Event::Message(message) => self.draft.story.arrows.push(Arrow {
+                from: lane(message.from),
+                to: lane(message.to),
+                sent: at,
+                received: if let Fate::Delivered(arrival) = message.fate { Some(point(arrival).max(at)) } else { None },
+                is_lost: matches!(message.fate, Fate::Lost | Fate::Cut | Fate::Down),
+                text: cut(&describe::message(entry, message)),
+                lines: vec![line],
+            }),
+            Event::Fault(fault) => self.on_fault(fault, at, line),
+            Event::Heal => {
+                self.on_fault(&Fault::Cut(Vec::new()), at, line);
+                (0..self.nodes.len() as u32).for_each(|node| self.on_fault(&Fault::Resume(Node(node)), at, line));
+                let faults = self.draft.lane("faults", LaneKind::Faults);
+                self.draft.mark(Some(faults), at, MarkKind::Step, "All faults end.", line);
+            }
+            Event::Stderr { node, text } => {
+                let (lane, lines) = (Some(lane(*node)), vec![line]);
+                for (name, value) in Json.fields(text.strip_prefix(STATE_REPORT).unwrap_or_default()) {
+                    self.draft.value(lane, at, name, bare(value).to_owned());
+                }
+                self.draft.story.stderr.push(Mark { lane, at, kind: MarkKind::Step, text: cut(text), count: 1, lines });
+            }
+            Event::Misbehaviour { node, text } => self.draft.mark(Some(lane(*node)), at, MarkKind::Process, text, line),
+            Event::Request { .. } | Event::Outcome { .. } | Event::End => {}
+        }
+    }
+
+    fn on_fault(&mut self, fault: &Fault, at: At, line: LineId) {
+        match *fault {
+            Fault::Cut(ref links) => {
+                let text = (!links.is_empty()).then(|| cut_links(links));
+                let begun = text.map(|text| {
+                    let faults = self.draft.lane("faults", LaneKind::Faults);
+                    self.begin_fault(faults, at, &text, line)
+                });
+                let ended = std::mem::replace(&mut self.cut, begun);
+                self.end_span(ended, at);
+            }
+            Fault::Pause(node) if self.state(node).pause.is_none() => {
+                self.state(node).pause = Some(self.begin_fault(lane(node), at, "paused", line));
+            }
+            Fault::Pause(_) => {}
+            Fault::Resume(node) => {
+                let ended = self.state(node).pause.take();
+                self.end_span(ended, at);
+            }
+            Fault::Crash(node) => {
+                self.on_fault(&Fault::Resume(node), at, line);
+                self.change_role(node, at, SpanKind::Down, None, vec![line]);
+                self.draft.mark(Some(lane(node)), at, MarkKind::Process, &format!("{node} crashes."), line);
+            }
+            Fault::Restart(node) => {
+                self.change_role(node, at, SpanKind::Unknown, None, vec![line]);
+                self.draft.mark(Some(lane(node)), at, MarkKind::Process, &format!("{node} starts again."), line);
+            }
+        }
+    }
+
+    fn on_said(&mut self, said: &Said<'_>, at: At) {
+        let (node, term, line) = (said.from, Some(said.term.unsigned_abs()), LineId(said.place as u32));
+        let Some(span) = self.state(node).role.map(|role| &self.draft.story.spans[role]) else { return };
+        let before = (span.kind, span.term);
+        let after = match said.kind {
+            Kind::Append(_) => (SpanKind::Leader, term),
+            Kind::PreVoteRequest => (SpanKind::PreCandidate, span.term),
+            // A leader may repeat a request that has had no answer.
+            Kind::VoteRequest if before == (SpanKind::Leader, term) => before,
+            Kind::VoteRequest => (SpanKind::Candidate, term),
+            Kind::Refused if term <= span.term => before,
+            Kind::Vote | Kind::Accepted | Kind::Refused => (SpanKind::Follower, term),
+        };
+        if after == before {
+            return;
+        }
+        self.change_role(node, at, after.0, after.1, vec![line]);
+        let verb = match after.0 {
+            SpanKind::Leader => "leads",
+            SpanKind::Candidate => "stands for election in",
+            _ => return,
+        };
+        self.draft.mark(Some(lane(node)), at, MarkKind::Election, &format!("{node} {verb} term {}.", said.term), line);
+    }
+
+    fn change_role(&mut self, node: Node, at: At, kind: SpanKind, term: Option<u64>, lines: Vec<LineId>) {
+        let State { role, leadership, .. } = self.state(node).clone();
+        self.end_span(role, at);
+        let (Story { spans, leaders, .. }, state) = (&mut self.draft.story, &mut self.nodes[node.0 as usize]);
+        if let Some(ended) = leadership {
+            leaders[ended].until = Some(at);
+        }
+        (state.role, state.leadership) = (Some(spans.len()), (kind == SpanKind::Leader).then_some(leaders.len()));
+        if kind == SpanKind::Leader {
+            leaders.push(Leadership { term, leader: lane(node), from: at, until: None, lines, ending: None });
+        }
+        // A role quotes no line. Otherwise a violation in its first message would outline all of it.
+        spans.push(Span {
+            lane: lane(node),
+            from: at,
+            until: self.end,
+            kind,
+            term,
+            text: String::new(),
+            lines: vec![],
+        });
+    }
+
+    fn begin_fault(&mut self, lane: LaneId, at: At, text: &str, line: LineId) -> usize {
+        self.draft.span(lane, (at, self.end), SpanKind::Fault, text, vec![line]);
+        self.draft.story.spans.len() - 1
+    }
+
+    fn end_span(&mut self, span: Option<usize>, at: At) {
+        if let Some(span) = span {
+            self.draft.story.spans[span].until = at;
+        }
+    }
+
+    fn state(&mut self, node: Node) -> &mut State {
+        &mut self.nodes[node.0 as usize]
+    }
+}
+
+fn lane(node: Node) -> LaneId {
+    LaneId(node.0)
+}
+
+/// `cut n0 ↔ n1, n0 → n2`.
+fn cut_links(links: &[(Node, Node)]) -> String {
+    // More links than these do not fit a label, and the search for each reverse link is quadratic.
+    const MAX_NAMED: usize = 128;
+    let name = |&(from, to): &(Node, Node)| match links.contains(&(to, from)) {
+        true => (from < to).then(|| format!("{from} ↔ {to}")),
+        false => Some(format!("{from} → {to}")),
+    };
+    format!("cut {}", links.iter().take(MAX_NAMED).filter_map(name).collect::<Vec<_>>().join(", "))
+}

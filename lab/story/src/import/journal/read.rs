@@ -1,0 +1,132 @@
+//! Reads the lines of a journal's file.
+//!
+//! It cuts each line into its fields and leaves a message's body as text. A derived reader would parse every body, and
+//! would add to the page's download.
+
+use std::str::FromStr;
+
+use quorumscope_core::types::Time;
+use quorumscope_lab::guest::journal::{Answer, Client, Entry, Event, Fate, Fault, Message, Node, Operation, VERSION};
+
+use crate::import::draft::MAX_LANES;
+use crate::import::slices::Notation::Json;
+use crate::import::slices::bare;
+
+/// The fields of one line.
+struct Line<'a> {
+    fields: Vec<(&'a str, &'a str)>,
+    /// How many nodes the header names.
+    nodes: u32,
+}
+
+/// The number of nodes, or the rest of a sentence that begins with the file's name.
+pub(super) fn header(line: &str) -> Result<u32, &'static str> {
+    let line = Line::of(line, 0).ok_or("is a journal whose first line is cut off; run the test again")?;
+    if line.number("quorumscope_journal") != Some(VERSION) {
+        return Err("is a journal of another version; run the test again");
+    }
+    let nodes = line.number("nodes").filter(|nodes| (1..MAX_LANES as u32).contains(nodes));
+    nodes.ok_or("is a journal with a damaged first line; run the test again")
+}
+
+/// `None` if the line is cut off or damaged.
+pub(super) fn entry(line: &str, nodes: u32) -> Option<Entry> {
+    let line = Line::of(line, nodes)?;
+    let event = match line.word("event")? {
+        "message" => Event::Message(line.message()?),
+        "request" => {
+            let (client, id) = (line.client()?, line.number("id")?);
+            Event::Request { client, id, node: line.node("node")?, operation: line.operation()? }
+        }
+        "outcome" => {
+            let (client, id) = (line.client()?, line.number("id")?);
+            Event::Outcome { client, id, node: line.node("node"), answer: line.answer()? }
+        }
+        "cut" => Event::Fault(Fault::Cut(line.links()?)),
+        "pause" => Event::Fault(Fault::Pause(line.node("node")?)),
+        "resume" => Event::Fault(Fault::Resume(line.node("node")?)),
+        "crash" => Event::Fault(Fault::Crash(line.node("node")?)),
+        "restart" => Event::Fault(Fault::Restart(line.node("node")?)),
+        "heal" => Event::Heal,
+        "stderr" => Event::Stderr { node: line.node("node")?, text: line.text()? },
+        "misbehaviour" => Event::Misbehaviour { node: line.node("node")?, text: line.text()? },
+        "end" => Event::End,
+        _ => return None,
+    };
+    Some(Entry { at: Time(line.number("at")?), event })
+}
+
+impl<'a> Line<'a> {
+    fn of(line: &'a str, nodes: u32) -> Option<Self> {
+        Json.is_closed(line).then(|| Self { fields: Json.fields(line).collect(), nodes })
+    }
+
+    fn get(&self, key: &str) -> Option<&'a str> {
+        self.fields.iter().find(|(name, _)| *name == key).map(|(_, value)| *value)
+    }
+
+    fn word(&self, key: &str) -> Option<&'a str> {
+        self.get(key).map(bare)
+    }
+
+    fn number<N: FromStr>(&self, key: &str) -> Option<N> {
+        self.get(key)?.parse().ok()
+    }
+
+    fn text(&self) -> Option<String> {
+        Some(serde_json::from_str::<serde_json::Value>(self.get("text")?).ok()?.as_str()?.to_owned())
+    }
+
+    fn client(&self) -> Option<Client> {
+        self.word("client")?.strip_prefix('c')?.parse().ok().map(Client)
+    }
+
+    fn node(&self, key: &str) -> Option<Node> {
+        self.node_named(self.get(key)?)
+    }
+
+    fn node_named(&self, name: &str) -> Option<Node> {
+        bare(name).strip_prefix('n')?.parse().ok().filter(|number| *number < self.nodes).map(Node)
+    }
+
+    fn links(&self) -> Option<Vec<(Node, Node)>> {
+        let link = |pair| {
+            let mut ends = Json.items(pair).map(|name| self.node_named(name));
+            ends.next()?.zip(ends.next()?)
+        };
+        Json.items(self.get("links")?).map(link).collect()
+    }
+
+    fn message(&self) -> Option<Message> {
+        let fate = match self.word("fate")? {
+            "in_flight" => Fate::InFlight,
+            "delivered" => Fate::Delivered(Time(self.number("arrived")?)),
+            "lost" => Fate::Lost,
+            "cut" => Fate::Cut,
+            "down" => Fate::Down,
+            _ => return None,
+        };
+        let (body, is_copy) = (self.get("body")?.to_owned(), self.get("copy") == Some("true"));
+        Some(Message { from: self.node("from")?, to: self.node("to")?, body, fate, is_copy })
+    }
+
+    fn operation(&self) -> Option<Operation> {
+        let key = self.number("key")?;
+        match self.word("type")? {
+            "read" => Some(Operation::Read { key }),
+            "write" => Some(Operation::Write { key, value: self.number("value")? }),
+            "cas" => Some(Operation::Cas { key, from: self.number("from")?, to: self.number("to")? }),
+            _ => None,
+        }
+    }
+
+    fn answer(&self) -> Option<Answer> {
+        match self.word("type")? {
+            "value" => Some(Answer::Value(self.get("value")?.to_owned())),
+            "ok" => Some(Answer::Ok),
+            "error" => Some(Answer::Error { code: self.number("code")?, text: self.text()? }),
+            "timeout" => Some(Answer::Timeout),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! Checks Raft's safety properties (Raft paper, Figure 3) on the messages alone.
+//!
+//! A violation is two or three messages that cannot all be true. It is not a cause: a node that only sends a wrong
+//! `prev_log_term` looks like one that has lost an entry. A message counts when it is written, even if it is lost.
+//! Followers' logs are not in the messages, so a damaged log shows only when its node leads.
+
+use std::collections::BTreeMap;
+
+use quorumscope_lab::guest::journal::{Entry, Node};
+
+use crate::import::draft::cut;
+use crate::{Check, LineId};
+
+use super::body::{Kind, LogEntry, Said};
+use super::point;
+
+/// The first violation of one property.
+#[derive(Default)]
+struct Finding {
+    /// The places of the messages in the journal, in order. Empty while the property holds.
+    places: Vec<usize>,
+    text: String,
+}
+
+/// An entry of a leader's log, and the first message that shows it.
+struct Shown<'a> {
+    entry: LogEntry<'a>,
+    by: &'a Said<'a>,
+}
+
+/// What the leaders have shown of their logs.
+#[derive(Default)]
+struct Logs<'a> {
+    shown: Vec<Shown<'a>>,
+    /// Positions in `shown`, by the leader's term and the entry's index.
+    by_leader: BTreeMap<(i64, i64), usize>,
+    /// Positions in `shown` of the entries with a text, by the entry's term and index.
+    by_entry: BTreeMap<(i64, i64), usize>,
+    /// Each commit index that is higher than all earlier ones, with its message.
+    commits: Vec<(i64, &'a Said<'a>)>,
+    append_only: Finding,
+    matching: Finding,
+}
+
+/// The checks that the messages allow, the earliest violation first. There are none for another protocol than Raft.
+pub(super) fn checks(entries: &[Entry], said: &[Said<'_>]) -> Vec<Check> {
+    let mut findings = Vec::new();
+    if said.iter().any(|it| matches!(it.kind, Kind::Vote)) {
+        findings.push(("vote uniqueness", "No node votes for two candidates in one term.", vote_uniqueness(said)));
+    }
+    if said.iter().any(|it| matches!(it.kind, Kind::Append(_))) {
+        let (election_safety, logs) = leaders(said);
+        let completeness = logs.completeness();
+        findings.extend([
+            ("election safety", "No term has two leaders.", election_safety),
+            ("leader append-only", "No leader shows two entries at one index.", logs.append_only),
+            ("log matching", "Entries with the same index and term hold the same key and value.", logs.matching),
+            ("leader completeness", "No leader shows another entry in the place of a committed one.", completeness),
+        ]);
+    }
+    let mut checks: Vec<Check> = Vec::new();
+    for (name, holds, Finding { places, text }) in findings {
+        let at = places.last().map(|last| point(entries[*last].at));
+        let lines: Vec<_> = places.iter().map(|place| LineId(*place as u32)).collect();
+        let is_later = |other: &Check| at.is_some() && other.lines.last().is_none_or(|it| Some(it) > lines.last());
+        let position = checks.iter().position(is_later).unwrap_or(checks.len());
+        let text = if at.is_some() { text } else { holds.to_owned() };
+        checks.insert(position, Check { name: name.into(), holds: Some(at.is_none()), text, at, lines });
+    }
+    checks
+}
+
+fn vote_uniqueness(said: &[Said<'_>]) -> Finding {
+    let candidate = |vote: &Said<'_>| if matches!(vote.kind, Kind::Vote) { vote.to } else { vote.from };
+    let (mut finding, mut first_votes) = (Finding::default(), BTreeMap::new());
+    for (position, vote) in said.iter().enumerate().filter(|(_, it)| matches!(it.kind, Kind::Vote | Kind::VoteRequest))
+    {
+        let first = &said[*first_votes.entry((vote.term, i64::from(vote.from.0))).or_insert(position)];
+        if candidate(first) != candidate(vote) {
+            let whom = |node: Node| if node == vote.from { "itself, as a candidate,".into() } else { node.to_string() };
+            let (voter, term, one, other) = (vote.from, vote.term, whom(candidate(first)), whom(candidate(vote)));
+            finding.note(&[first, vote], || format!("{voter} votes for {one} and for {other} in term {term}."));
+        }
+    }
+    finding
+}
+
+/// Election safety, and the log of the first leader of each term.
+fn leaders<'a>(said: &'a [Said<'a>]) -> (Finding, Logs<'a>) {
+    let (mut finding, mut logs, mut first_appends) = (Finding::default(), Logs::default(), BTreeMap::new());
+    let surplus = commit_surplus(said);
+    for (position, by) in said.iter().enumerate() {
+        let Kind::Append(append) = &by.kind else { continue };
+        let first = &said[*first_appends.entry((by.term, 0_i64)).or_insert(position)];
+        if first.from != by.from {
+            finding.note(&[first, by], || format!("{} and {} both lead term {}.", first.from, by.from, by.term));
+            continue;
+        }
+        for entry in append.previous().into_iter().chain(append.entries()) {
+            logs.on_entry(Shown { entry, by });
+        }
+        let highest = logs.commits.last().map(|(commit, _)| *commit);
+        let commit = append.commit.map(|commit| commit.saturating_sub(surplus));
+        logs.commits.extend(commit.filter(|_| commit > highest).map(|commit| (commit, by)));
+    }
+    (finding, logs)
+}
+
+/// By how much `leader_commit` exceeds the index of the last committed entry.
+///
+/// A log that begins at 0 may come with a commit index that counts entries. The lowest values of a run tell, because
+/// they mean "no entry" and "nothing is committed".
+fn commit_surplus(said: &[Said<'_>]) -> i64 {
+    let appends = said.iter().filter_map(|it| if let Kind::Append(append) = &it.kind { Some(append) } else { None });
+    let no_entry = appends.clone().map(|append| append.prev_index).min();
+    let no_commit = appends.filter_map(|append| append.commit).min();
+    no_commit.zip(no_entry).map_or(0, |(commit, index)| commit.saturating_sub(index).max(0))
+}
+
+impl<'a> Logs<'a> {
+    fn on_entry(&mut self, new: Shown<'a>) {
+        let (LogEntry { index, term, text }, leader, next) = (new.entry, new.by, self.shown.len());
+        let in_own_log = *self.by_leader.entry((leader.term, index)).or_insert(next);
+        if let Some(old) = self.shown.get(in_own_log).filter(|old| old.entry.term != term) {
+            self.append_only.note(&[old.by, leader], || {
+                let (who, before) = (title(leader), old.entry.term);
+                format!("{who} shows an entry of term {before} at index {index}, and then one of term {term}.")
+            });
+        }
+        let in_any_log = (!text.is_empty()).then(|| *self.by_entry.entry((term, index)).or_insert(next));
+        if let Some(old) = in_any_log.and_then(|it| self.shown.get(it)).filter(|it| it.entry.differs_from(&new.entry)) {
+            self.matching.note(&[old.by, leader], || {
+                let (first, second) = (cut(old.entry.text), cut(text));
+                let (one, other) = (old.by.from, leader.from);
+                format!("The entry of term {term} at index {index} is {first} at {one}, and later {second} at {other}.")
+            });
+        }
+        if in_own_log == next || in_any_log == Some(next) {
+            self.shown.push(new);
+        }
+    }
+
+    /// Compares each entry of each leader with the first commit that covers its index.
+    fn completeness(&self) -> Finding {
+        let mut finding = Finding::default();
+        for Shown { entry: LogEntry { index, term, .. }, by: later } in &self.shown {
+            let covering = self.commits.partition_point(|(commit, _)| commit < index);
+            let Some((_, earlier)) = self.commits.get(covering).filter(|(_, by)| by.term < later.term) else {
+                continue;
+            };
+            let text = |committed: String| {
+                format!(
+                    "{} says that index {index} is committed{committed}. {} shows an entry of term {term} at that \
+                     index. A committed entry must stay in the log of every later leader.",
+                    title(earlier),
+                    title(later),
+                )
+            };
+            let committed = self.by_leader.get(&(earlier.term, *index)).map(|position| &self.shown[*position]);
+            if *term > earlier.term {
+                finding.note(&[earlier, later], || {
+                    text(format!(", so the entry there is of term {} or older", earlier.term))
+                });
+            } else if let Some(Shown { entry, by }) = committed.filter(|it| it.entry.term != *term) {
+                finding
+                    .note(&[by, earlier, later], || text(format!(", and shows an entry of term {} there", entry.term)));
+            }
+        }
+        finding
+    }
+}
+
+impl Finding {
+    /// Keeps the violation whose last message is the earliest.
+    fn note(&mut self, messages: &[&Said<'_>], text: impl FnOnce() -> String) {
+        let mut places: Vec<usize> = messages.iter().map(|message| message.place).collect();
+        places.sort();
+        places.dedup();
+        if self.places.is_empty() || places.last() < self.places.last() {
+            *self = Self { places, text: text() };
+        }
+    }
+}
+
+fn title(leader: &Said<'_>) -> String {
+    format!("{}, the leader of term {},", leader.from, leader.term)
+}

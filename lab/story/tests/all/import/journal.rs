@@ -1,0 +1,130 @@
+//! Does each check of a journal see its violation, and only that? The journals are made by hand.
+
+use quorumscope_core::types::Time;
+use quorumscope_lab::guest::journal::{Answer, Client, Event, Fate, Header, Journal, Message, Node, Operation};
+use quorumscope_story::journal::{PROTOCOL, verdict};
+use serde_json::{Value, json};
+
+use super::{alarms, check, leaders, numbers, open};
+
+fn message(from: u32, to: u32, body: &Value) -> Event {
+    Event::Message(Message { from: Node(from), to: Node(to), body: body.to_string(), fate: Fate::Lost, is_copy: false })
+}
+
+/// An append of the whole log. Each entry is a term and a key.
+fn append(from: u32, term: u64, log: &[(u64, u64)], commit: u64) -> Event {
+    let entries: Vec<_> = log.iter().map(|(term, key)| json!({ "term": term, "key": key })).collect();
+    let body = json!({
+        "type": "append", "term": term, "prev_log_index": 0, "prev_log_term": 0, "entries": entries, "leader_commit": commit,
+    });
+    message(from, 2, &body)
+}
+
+fn vote(kind: &str, candidate: u32, term: u64) -> Event {
+    message(2, candidate, &json!({ "type": kind, "term": term, "voteGranted": true }))
+}
+
+fn call(id: u64, operation: Operation, answer: Answer) -> Vec<Event> {
+    let (client, node) = (Client(0), Node(0));
+    vec![Event::Request { client, id, node, operation }, Event::Outcome { client, id, node: Some(node), answer }]
+}
+
+fn write(answer: Answer) -> Vec<Event> {
+    call(2, Operation::Write { key: 1, value: 7 }, answer)
+}
+
+fn read(value: &str) -> Vec<Event> {
+    call(3, Operation::Read { key: 1 }, Answer::Value(value.into()))
+}
+
+fn error(code: u64) -> Answer {
+    Answer::Error { code, text: String::new() }
+}
+
+/// One event each millisecond, and the end.
+fn journal(events: Vec<Event>) -> Journal {
+    let mut journal = Journal::new(Header { nodes: 3, ..Header::default() });
+    for (at, event) in (1..).zip(events.into_iter().chain([Event::End])) {
+        journal.push(Time(at * 1_000), event);
+    }
+    journal
+}
+
+/// The check that fails, which must be the same for the journal and for its file.
+#[track_caller]
+fn failed(events: Vec<Event>) -> Option<String> {
+    let journal = journal(events);
+    let in_file = open(&journal.to_string()).checks.into_iter().find(|check| check.holds == Some(false));
+    let failed = verdict(&journal).failure.map(|failure| failure.check);
+    assert_eq!(failed, in_file.map(|check| check.name));
+    failed
+}
+
+#[test]
+fn each_property_of_raft_fails_on_two_messages_and_holds_on_their_neighbours() {
+    let first = || append(0, 1, &[(1, 5)], 1);
+    for (property, one, wrong, right) in [
+        ("vote uniqueness", vote("vote_res", 0, 1), vote("vote_res", 1, 1), vote("vote_res", 1, 2)),
+        ("vote uniqueness", vote("vote_res", 0, 1), vote("vote_res", 1, 1), vote("pre_vote_res", 1, 1)),
+        ("election safety", first(), append(1, 1, &[], 0), append(1, 2, &[], 0)),
+        ("leader append-only", append(1, 2, &[(1, 5)], 0), append(1, 2, &[(2, 5)], 0), append(1, 3, &[(3, 5)], 0)),
+        ("log matching", first(), append(1, 2, &[(1, 6)], 0), append(1, 2, &[(1, 5)], 0)),
+        ("leader completeness", first(), append(1, 2, &[(2, 6)], 0), append(1, 2, &[(1, 5), (2, 6)], 0)),
+    ] {
+        let run = |last: &Event| vec![append(0, 1, &[], 0), one.clone(), last.clone()];
+        assert_eq!(failed(run(&wrong)).as_deref(), Some(property));
+        assert_eq!(failed(run(&right)), None, "{property}");
+    }
+}
+
+#[test]
+fn a_failure_quotes_the_two_messages_and_the_story_draws_them() {
+    let said = Event::Stderr { node: Node(1), text: "I \"lead\"".into() };
+    let journal = journal(vec![append(0, 1, &[], 0), append(0, 1, &[(1, 5)], 1), said, append(1, 2, &[(2, 6)], 0)]);
+    let failure = verdict(&journal).failure.expect("an entry is lost");
+    assert!(failure.to_string().starts_with("Violated: leader completeness"), "{failure}");
+    assert!(failure.evidence.len() == 2 && failure.evidence[1].contains("entries=[1 of term 2]"), "{failure}");
+    let story = open(&journal.to_string());
+    assert_eq!(numbers(&story, &check(&story, "leader completeness").lines), [3, 5]);
+    assert_eq!(leaders(&story), [(1, "n0"), (2, "n1")]);
+    assert!(story.arrows.len() == 3 && story.arrows.iter().all(|arrow| arrow.is_lost));
+    assert_eq!(story.stderr[0].text, "I \"lead\"");
+}
+
+#[test]
+fn only_a_definite_error_says_that_a_write_has_no_effect() {
+    for (answer, value, holds) in [
+        (Answer::Ok, "7", true),
+        (Answer::Ok, "null", false),
+        (Answer::Timeout, "7", true),
+        (Answer::Timeout, "null", true),
+        (error(13), "7", true),
+        (error(11), "7", false),
+    ] {
+        let failed = failed([write(answer.clone()), read(value)].concat());
+        assert_eq!(failed.as_deref(), (!holds).then_some("linearizability"), "{answer:?}, {value}");
+    }
+}
+
+#[test]
+fn a_request_must_succeed_after_the_faults_end() {
+    let run = |answer| [read("null"), vec![Event::Heal], write(answer)].concat();
+    assert_eq!(failed(run(error(11))).as_deref(), Some("progress"));
+    assert_eq!(verdict(&journal(run(Answer::Ok))).held, ["linearizability", "progress"]);
+}
+
+#[test]
+fn a_node_that_breaks_the_protocol_comes_before_other_failures() {
+    let exit = Event::Misbehaviour { node: Node(0), text: "n0 exited.".into() };
+    assert_eq!(failed([read("7"), vec![exit]].concat()).as_deref(), Some(PROTOCOL));
+}
+
+#[test]
+fn a_file_that_is_cut_off_or_has_a_gap_accuses_nobody() {
+    let text = journal([vec![append(0, 1, &[], 0)], write(Answer::Ok), read("7")].concat()).to_string();
+    assert_eq!(alarms(&open(&text)), [""; 0]);
+    let gap = text.replace(r#""type":"write""#, r#""type":"wr"#);
+    for damaged in (0..text.len()).map(|end| &text[..end]).chain([gap.as_str()]) {
+        assert!(open(damaged).checks.iter().all(|check| check.holds != Some(false)), "{damaged}");
+    }
+}
