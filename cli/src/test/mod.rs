@@ -109,12 +109,12 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     if let Some(checked) = &swept.kept {
         let seed = checked.ran.scenario.seed;
         let name = if file.is_some() { "scenario".into() } else { format!("seed-{seed}") };
+        // The failure comes first. The user reads it during the shrink, and also if no file can be written.
+        if let Some(finding) = checked.verdict.failure.as_ref().filter(|_| !arguments.json) {
+            crate::report::print(&finding.to_string())?;
+        }
         let journal = write(arguments, &format!("{name}.jsonl"), &checked.ran.journal.to_string())?;
         if let Some(finding) = &checked.verdict.failure {
-            if !arguments.json {
-                // The failure comes first, and the user reads it during the shrink.
-                crate::report::print(&finding.to_string())?;
-            }
             runner.settle(0);
             let repeats = runner.is_virtual() && run_seed(seed)?.ran.digest() == checked.ran.digest();
             let shrinks = repeats && file.is_none() && arguments.shrink > Span(0);

@@ -11,7 +11,10 @@ use crate::import::slices::Notation::Json;
 use crate::import::slices::bare;
 
 /// The ends of a type that names an answer.
-const REPLY_ENDINGS: [&str; 8] = ["res", "resp", "response", "reply", "result", "ok", "ack", "rsp"];
+const REPLY_ENDINGS: [&str; 9] = ["answer", "res", "resp", "response", "reply", "result", "ok", "ack", "rsp"];
+
+/// The types that surely name an append, and not its answer.
+const APPEND_TYPES: [&str; 4] = ["append", "appendentries", "appendentriesreq", "appendentriesrequest"];
 
 /// Parts of a type that names a round before the election (thesis §9.6).
 const PRE_VOTE_TYPES: [&str; 4] = ["pre", "poll", "probe", "straw"];
@@ -106,6 +109,7 @@ impl PreVotes {
                 Some(Kind::VoteRequest)
             }
             (false, true) => {
+                self.are_asked_for |= granted.is_none() && !fields.is_reply();
                 self.are_marked |= granted.is_some();
                 None
             }
@@ -150,7 +154,7 @@ impl<'a> Fields<'a> {
     fn is_pre_vote(&self) -> bool {
         let is_mark = |(name, value): &(String, &str)| match *value {
             "true" => ["pre", "ispre", "dryrun"].contains(&name.as_str()) || name.contains("prevot"),
-            _ => value.starts_with("\"pre") || value.starts_with("\"Pre"),
+            _ => value.get(..4).is_some_and(|start| start.eq_ignore_ascii_case("\"pre")),
         };
         let kind = self.kind();
         PRE_VOTE_TYPES.iter().any(|part| kind.contains(part)) || self.0.iter().any(is_mark)
@@ -161,12 +165,12 @@ impl<'a> Fields<'a> {
             prev_index: self.number(&["prevlogindex", "previouslogindex"])?,
             prev_term: self.number(&["prevlogterm", "previouslogterm"]),
             commit: self.number(&["leadercommit", "leadercommitindex"]),
-            entries: self.get(&["entries"])?,
+            entries: self.get(&["entries"]).filter(|entries| entries.starts_with('[') || *entries == "null")?,
         };
         // An answer may repeat its request, and a node may have one type with all fields for all its messages.
         let has_other_fields = self.get(&["success", "votegranted"]).is_some();
         let is_request = !self.is_reply() && self.get(&["success"]) != Some("true");
-        (is_request && (!has_other_fields || self.kind().contains("append"))).then_some(append)
+        (is_request && (!has_other_fields || APPEND_TYPES.contains(&self.kind().as_str()))).then_some(append)
     }
 }
 
@@ -180,7 +184,10 @@ impl<'a> Append<'a> {
                 let (_, term) = Json.fields(text).find(|(name, _)| name.eq_ignore_ascii_case("term"))?;
                 return Some(LogEntry { index, term: term.parse().ok()?, text });
             }
-            // In a pair, the term is the one number.
+            // In a pair, the term is the one number. Beside an object with a term, that number may be the index.
+            if text.to_ascii_lowercase().contains("\"term\"") {
+                return None;
+            }
             let mut numbers = Json.items(text).filter_map(|item| item.parse().ok());
             let term = numbers.next().filter(|_| numbers.next().is_none() && Json.items(text).count() == 2)?;
             Some(LogEntry { index, term, text })

@@ -86,7 +86,7 @@ fn conclude(operation: &mut Operation, answer: &Answer, here: Point) {
     }
 }
 
-/// A store that answers nothing is linearizable, so a request must succeed after the healing.
+/// A store that answers nothing is linearizable, so a read must succeed after the healing.
 fn progress(entries: &[Entry], operations: &[Operation]) -> Check {
     let healing = entries.iter().rposition(|entry| matches!(entry.event, Event::Heal));
     let asked = &operations[operations.partition_point(|it| Some(it.call.line.0 as usize) < healing)..];
@@ -102,11 +102,14 @@ fn progress(entries: &[Entry], operations: &[Operation]) -> Check {
     });
     let end = entries.last().filter(|last| matches!(last.event, Event::End));
     let has_stopped_early = entries.iter().any(|entry| matches!(entry.event, Event::Misbehaviour { .. }));
-    let text = format!("{since}, the nodes serve {served} of {requests}.");
+    let is_read = |operation: &&Operation| matches!(operation.action, Some(Action::Read(_)));
+    let refuses_reads = asked.iter().any(|it| is_read(&it)) && !asked.iter().filter(is_read).any(|it| is_served(&it));
+    let but = if served > 0 && refuses_reads { ", but no read" } else { "" };
+    let text = format!("{since}, the nodes serve {served} of {requests}{but}.");
     let mut check = Check { name: "progress".into(), holds: Some(true), text, at: None, lines: Vec::new() };
     match end {
         None => (check.holds, check.text) = (None, "The journal ends before the run does.".into()),
-        Some(_) if served > 0 => {}
+        Some(_) if served > 0 && !refuses_reads => {}
         Some(_) if asked.is_empty() || has_stopped_early => check.holds = None,
         Some(end) => {
             check.lines = asked[asked.len().saturating_sub(MAX_QUOTED)..].iter().flat_map(Operation::lines).collect();

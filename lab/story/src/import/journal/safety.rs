@@ -112,7 +112,8 @@ fn leaders<'a>(said: &'a [Said<'a>]) -> (Finding, Logs<'a>) {
 /// they mean "no entry" and "nothing is committed".
 fn commit_surplus(said: &[Said<'_>]) -> i64 {
     let appends = said.iter().filter_map(|it| if let Kind::Append(append) = &it.kind { Some(append) } else { None });
-    let no_entry = appends.clone().map(|append| append.prev_index).min();
+    // An append before the first entry may have no index at all. An index with a term is that of an entry.
+    let no_entry = appends.clone().map(|it| it.prev_index.saturating_sub((it.prev_term > Some(0)).into())).min();
     let no_commit = appends.filter_map(|append| append.commit).min();
     no_commit.zip(no_entry).map_or(0, |(commit, index)| commit.saturating_sub(index).max(0))
 }

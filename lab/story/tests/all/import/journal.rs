@@ -78,6 +78,40 @@ fn each_property_of_raft_fails_on_two_messages_and_holds_on_their_neighbours() {
 }
 
 #[test]
+fn unusual_but_correct_messages_accuse_nobody() {
+    let append = |from, term: i64, (index, of): (Value, i64), entries: Value, commit: i64| {
+        let body = json!({
+            "type": "append", "term": term, "prev_log_index": index, "prev_log_term": of, "entries": entries, "leader_commit": commit,
+        });
+        message(from, 2, &body)
+    };
+    let first = || append(0, 1, (json!(0), 0), json!([]), 0);
+    let refusal = |kind, entries| {
+        message(2, 0, &json!({ "type": kind, "term": 1, "success": false, "prev_log_index": 0, "entries": entries }))
+    };
+    let pre_vote = json!({ "type": "vote_res", "term": 1, "vote_granted": true, "phase": "PRE_VOTE" });
+    let cases = [
+        vec![first(), refusal("append_entries", json!(7)), refusal("append_entries_back", json!([]))],
+        vec![vote("vote_res", 0, 1), message(2, 1, &pre_vote)],
+        vec![message(1, 2, &json!({ "type": "pre_vote", "term": 1 })), vote("vote_res", 0, 1), vote("vote_res", 1, 1)],
+        // Pairs of an index and an entry.
+        [(0, 1, 5), (1, 2, 6)]
+            .map(|(from, term, key)| append(from, term, (json!(0), 0), json!([[1, { "term": term, "key": key }]]), 0))
+            .into(),
+        // A log that begins at 0, and a commit index that counts entries.
+        vec![
+            append(0, 1, (Value::Null, 0), json!([{ "term": 1 }]), 0),
+            append(0, 1, (json!(0), 1), json!([]), 0),
+            append(0, 1, (json!(0), 1), json!([{ "term": 1 }]), 1),
+            append(1, 2, (json!(0), 1), json!([{ "term": 2 }]), 1),
+        ],
+    ];
+    for (number, events) in cases.into_iter().enumerate() {
+        assert_eq!(failed(events), None, "case {number}");
+    }
+}
+
+#[test]
 fn a_failure_quotes_the_two_messages_and_the_story_draws_them() {
     let said = Event::Stderr { node: Node(1), text: "I \"lead\"".into() };
     let journal = journal(vec![append(0, 1, &[], 0), append(0, 1, &[(1, 5)], 1), said, append(1, 2, &[(2, 6)], 0)]);
@@ -111,6 +145,8 @@ fn a_request_must_succeed_after_the_faults_end() {
     let run = |answer| [read("null"), vec![Event::Heal], write(answer)].concat();
     assert_eq!(failed(run(error(11))).as_deref(), Some("progress"));
     assert_eq!(verdict(&journal(run(Answer::Ok))).held, ["linearizability", "progress"]);
+    let stores_nothing = [run(Answer::Ok), call(4, Operation::Read { key: 1 }, error(11))].concat();
+    assert_eq!(failed(stores_nothing).as_deref(), Some("progress"));
 }
 
 #[test]
