@@ -15,6 +15,8 @@ use crate::{Options, report};
 
 /// The keys of the state, and the bytes of each value: 200 MB.
 const STATE: (usize, usize) = (3_052, 65_536);
+/// The clients that write the state.
+const WRITERS: usize = 16;
 /// The clients that write meanwhile, and their keys.
 const LOAD: (usize, u64) = (64, 10_000);
 /// The clients look this often whether the work is over.
@@ -40,11 +42,7 @@ fn round(protocol: &str, options: &Options) -> [u64; 5] {
     let mut plan = Plan { parent, ..Plan::new(&options.binary, protocol) };
     plan.overrides.clear();
     let mut cluster = Cluster::launch(plan);
-    let mut rng = Rng::new(1, 1);
-    for number in 0..STATE.0 {
-        let value: String = (0..STATE.1).map(|_| char::from(b'a' + rng.below(26) as u8)).collect();
-        cluster.set(&format!("large{number}"), &value);
-    }
+    fill(&cluster);
     snapshot(&cluster);
 
     reset_peaks(&mut cluster);
@@ -64,6 +62,18 @@ fn round(protocol: &str, options: &Options) -> [u64; 5] {
     let columns = [makes, making_ms, sends, peak_mib(&mut cluster, follower), sending_ms];
     eprintln!("  {protocol}: {columns:?}");
     columns
+}
+
+/// Writes the state. Its values are random letters.
+fn fill(cluster: &Cluster) {
+    let write = |writer: usize| {
+        let mut rng = Rng::new(1, writer as u64);
+        for number in (writer..STATE.0).step_by(WRITERS) {
+            let value: String = (0..STATE.1).map(|_| char::from(b'a' + rng.below(26) as u8)).collect();
+            cluster.set(&format!("large{number}"), &value);
+        }
+    };
+    std::thread::scope(|scope| (0..WRITERS).for_each(|writer| drop(scope.spawn(move || write(writer)))));
 }
 
 /// Waits until each running node has a snapshot of a new write. Returns the index of that write.
