@@ -297,6 +297,11 @@ pub(crate) fn elected(setup: &Setup) -> Box<dyn Cluster> {
         let voters = (1..=NodeId::from(setup.nodes)).map(|id| (id, BasicNode::default()));
         nodes[0].initialize(voters.collect::<std::collections::BTreeMap<_, _>>()).await.expect("logs are empty");
         nodes[0].wait(Some(PATIENCE)).current_leader(1, "the first node leads").await.expect("it is elected");
+        nodes[0]
+            .wait(Some(PATIENCE))
+            .applied_index_at_least(Some(1), "it has a lease")
+            .await
+            .expect("a quorum answers");
         nodes
     });
     Box::new(Peers { runtime, nodes, machines })
