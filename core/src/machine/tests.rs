@@ -142,8 +142,9 @@ proptest! {
         let mut damaged = whole.to_vec();
         let position = at.index(damaged.len());
         damaged[position] ^= with;
-        if machine.restore(&damaged).is_ok() {
-            machine.advance(Wall(u64::MAX));
+        match machine.restore(&damaged) {
+            Ok(()) => machine.advance(Wall(u64::MAX)),
+            Err(NotAState) => prop_assert_eq!(&machine, &before, "what is refused changes nothing"),
         }
     }
 
