@@ -415,7 +415,7 @@ impl ClusterGroup {
 impl Machine for ClusterGroup {
     fn apply(&mut self, entry: EntryRef<'_>) -> Option<Applied> {
         let payload = (entry.kind == EntryKind::Command).then_some(entry.payload);
-        let answer = self.execute(entry.index, entry.log_time, payload.and_then(|payload| decode(payload)));
+        let answer = self.execute(entry.index, entry.log_time, payload.and_then(decode));
         payload.map(|_| Applied {
             index: entry.index,
             client: entry.client,
