@@ -25,7 +25,7 @@
 //! | sailing-proto 0.0 | on | on | 1 MiB an append, window of 4,096 messages, proposals of a batch flushed together, stores of ours (it has none) |
 //! | openraft 0.10 | off | has none | 512 entries an append, store and network of ours, one tokio runtime of one thread, no ticks |
 //!
-//! raft-io and omnipaxos use their log as their store. The others also write each entry to a separate store.
+//! quorumscope, raft-io and omnipaxos use their log as their store. The others also write each entry to a store.
 //!
 //! A log is compacted every 8,192 commands, at a moment when all is quiet, or by
 //! the crate itself where it wants to (quorumscope, sailing, openraft).
