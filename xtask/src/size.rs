@@ -20,7 +20,7 @@ const BUDGETS: [(&str, u64, Files); 8] = [
     ("a tab as a node", 300_000, |name| is_of_a_tab(name) || ["style.css", "theme.js"].contains(&name)),
     ("a figure before it is seen", 15_000, |name| name == "quorum-scope.js"),
     ("a running Raft figure", 285_000, runs_a_figure),
-    ("the rest of a figure", 499_000, |name| name == "quorum-scope.rest.wasm"),
+    ("the rest of a figure", 495_000, |name| name == "quorum-scope.rest.wasm"),
 ];
 
 /// A new file counts here unless it belongs to something else.
