@@ -26,8 +26,6 @@ mod text;
 mod update;
 mod watch;
 
-use revisions::Trailer;
-
 pub use history::{HISTORY_BYTES, History, Note, NoteKind, SAVED_HISTORY_BYTES, SavedHistory};
 pub use page::{List, MAX_PAGE_KEYS, PAGE_BYTES, Page};
 pub use revisions::{FORMAT_KEY, RESTORED_ABOVE, REVISIONS_FORMAT, restored};
@@ -331,11 +329,10 @@ impl StateMachine for KeyValue {
     }
 
     fn restore(&mut self, bytes: &[u8]) -> Result<(), NotAState> {
-        let trailer = Trailer::after_keys(bytes)?;
-        // All bytes are checked. So the old keys go first, and memory never holds two states.
-        *self = Self::default();
-        *self = Self::of(postcard::take_from_bytes(bytes).map_err(|_| NotAState)?.0);
-        self.take_trailer(trailer);
+        let (entries, trailer) = postcard::take_from_bytes(bytes).map_err(|_| NotAState)?;
+        let mut store = Self::of(entries);
+        store.read_trailer(trailer)?;
+        *self = store;
         Ok(())
     }
 

@@ -33,33 +33,8 @@ pub const RESTORED_ABOVE: u64 = 1 << 33;
 
 /// The end of a snapshot, after the keys. A store without revisions has none.
 #[derive(Serialize, Deserialize)]
-pub(super) enum Trailer {
+enum Trailer {
     First { origin: u64, revisions: Vec<u64>, history: Option<SavedHistory> },
-}
-
-impl Trailer {
-    /// Checks the keys of a snapshot without copying them, and reads what follows.
-    pub(super) fn after_keys(bytes: &[u8]) -> Result<Option<Self>, NotAState> {
-        let (keys, mut rest): (usize, _) = postcard::take_from_bytes(bytes).map_err(|_| NotAState)?;
-        let mut last = None;
-        for _ in 0..keys {
-            let item: (&str, &[u8], Option<Due>);
-            (item, rest) = postcard::take_from_bytes(rest).map_err(|_| NotAState)?;
-            if last.replace(item.0) >= Some(item.0) {
-                return Err(NotAState);
-            }
-        }
-        if rest.is_empty() {
-            return Ok(None);
-        }
-        let trailer = read_state(rest)?;
-        let Self::First { revisions, history, .. } = &trailer;
-        // One state has one form.
-        if revisions.len() != keys || history.is_none() && revisions.iter().all(|it| *it == 0) {
-            return Err(NotAState);
-        }
-        Ok(Some(trailer))
-    }
 }
 
 /// The digest and the bytes with which a new cluster begins from a backup, at `index` of its log.
@@ -165,10 +140,18 @@ impl KeyValue {
         put(out, &Trailer::First { origin: self.origin, revisions, history });
     }
 
-    pub(super) fn take_trailer(&mut self, trailer: Option<Trailer>) {
-        let Some(Trailer::First { origin, revisions, history }) = trailer else { return };
+    pub(super) fn read_trailer(&mut self, bytes: &[u8]) -> Result<(), NotAState> {
+        if bytes.is_empty() {
+            return Ok(());
+        }
+        let Trailer::First { origin, revisions, history } = read_state(bytes)?;
+        // One state has one form.
+        if revisions.len() != self.entries.len() || history.is_none() && revisions.iter().all(|it| *it == 0) {
+            return Err(NotAState);
+        }
         self.entries.values_mut().zip(revisions).for_each(|(stored, revision)| stored.revision = revision);
         (self.origin, self.history) = (origin, history.map(History::from));
+        Ok(())
     }
 
     fn revision_of(&self, stored: &Stored) -> u64 {
