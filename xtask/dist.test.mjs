@@ -1,12 +1,13 @@
 // node xtask/dist.test.mjs EXECUTABLE (`cargo xtask dist` calls this)
 // Copies the executable alone into an empty folder, and opens its pages in Chromium.
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { copyFileSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { startServer } from "../docs/site/test/server.js";
-import { ROOT, launch, newTab } from "../wasm/package/element/test/harness.mjs";
+import { launch, newTab } from "../wasm/package/element/test/harness.mjs";
 
 const folder = mkdtempSync(join(tmpdir(), "quorumscope-dist-"));
 process.on("exit", () => rmSync(folder, { recursive: true }));
@@ -15,7 +16,7 @@ const browser = await launch();
 after(() => browser.close());
 
 const SERVE = ["serve", "--listen", "127.0.0.1:0"];
-const OPEN = ["open", join(ROOT, "tests/samples/etcd-server-e1.log"), "--page"];
+const OPEN = ["open", "etcd-slow-disk", "--page"];
 
 /** Runs the executable with these arguments, and a check in a tab. The console must stay empty. */
 function served(name, words, check) {
@@ -29,6 +30,14 @@ function served(name, words, check) {
     await tab.close();
   });
 }
+
+test("the examples of the top-level help work", () => {
+  const run = (words) => execFileSync("./quorumscope", words, { cwd: folder, encoding: "utf8" });
+  const examples = run(["--help"]).match(/(?<=^ {2}quorumscope ).*/gm);
+  // The other tests run `serve`, on a free port.
+  for (const example of examples.filter((example) => example !== "serve")) run(example.split(" "));
+  assert.deepEqual(readdirSync(folder), ["quorumscope"]);
+});
 
 served("the laboratory comes compressed and under its policy, and elects a leader", SERVE, async (tab) => {
   const headers = await (await tab.goto("/#laboratory")).allHeaders();

@@ -6,10 +6,10 @@ use std::process::ExitCode;
 
 use clap::value_parser;
 use quorumscope_core::types::Time;
-use quorumscope_figure::{Error, Figure, Look, MAX_RECORDS, Options, Panel, Script, Theme, names, read_time};
+use quorumscope_figure::{Error, Figure, Look, MAX_RECORDS, Options, Panel, Script, Theme, read_time};
 
 use crate::failure::Failure;
-use crate::{report, run};
+use crate::{report, run, scenario};
 
 const EXAMPLES: &str = "Examples:
   quorumscope figure split-brain --logs --out split-brain.svg
@@ -69,15 +69,12 @@ pub struct Arguments {
 
 /// Draws the figure, or lists the names.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
-    let Some(name) = &arguments.scenario else {
-        report::print(&names().flat_map(|name| [name, "\n"]).collect::<String>())?;
-        return Ok(ExitCode::SUCCESS);
-    };
+    let Some(name) = &arguments.scenario else { return scenario::print_names() };
     if arguments.out.as_deref().and_then(Path::extension).is_some_and(|end| !end.eq_ignore_ascii_case("svg")) {
         return Err(Failure::input("--out takes an .svg file; rsvg-convert turns that into PNG or PDF"));
     }
     let path = Path::new(name);
-    let is_file = path.extension().is_some() || (path.exists() && !path.is_dir());
+    let is_file = scenario::is_file(path);
     let source = if is_file { run::read_text(path)? } else { name.clone() };
     let svg = draw(&source, arguments).map_err(|error| match error {
         Error::Scenario(error) if is_file => Failure::input(error.in_file(name)),

@@ -20,6 +20,7 @@ mod reference;
 mod relay;
 mod report;
 mod run;
+mod scenario;
 mod serve;
 mod show;
 mod story;
@@ -39,9 +40,10 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Examples and exit codes for `--help`.
 const AFTER_HELP: &str = "Examples:
-  quorumscope run tests/scenarios/leader-lost.toml
-  quorumscope explore --protocol raft
-  quorumscope open m1.log m2.log m3.log
+  quorumscope serve
+  quorumscope run leader-crash
+  quorumscope explore --protocol raft --seeds 0..20
+  quorumscope open etcd-slow-disk
 
 Exit codes:
   0  success

@@ -5,7 +5,8 @@ use std::path::Path;
 use quorumscope_relay::Page;
 
 /// The advice for a binary that finds no page.
-pub const GET_A_PAGE: &str = "build it with `cargo xtask page`, or use the executable of `cargo xtask dist`";
+pub const GET_A_PAGE: &str =
+    "build it with `cargo xtask page`, or install an executable that contains it with `cargo xtask install`";
 
 /// The named folder, or else the default page.
 pub fn choose(folder: Option<&Path>) -> Page {

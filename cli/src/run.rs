@@ -32,9 +32,12 @@ const NOT_JUDGED: &str = "not judged: the run ended before";
 /// Run one scenario and check its expectations
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// The scenario
-    #[arg(value_name = "SCENARIO.toml")]
-    scenario: PathBuf,
+    /// A scenario file, or the name of a built-in scenario
+    #[arg(value_name = "SCENARIO", required_unless_present = "list")]
+    scenario: Option<PathBuf>,
+    /// Print the names of the built-in scenarios
+    #[arg(long, exclusive = true)]
+    list: bool,
     /// Override the scenario's seed
     #[arg(long, value_name = "N", value_parser = seed)]
     seed: Option<u64>,
@@ -108,11 +111,6 @@ pub fn seed(text: &str) -> Result<u64, &'static str> {
     text.parse().ok().filter(|seed| *seed < 1 << 53).ok_or("a seed is a whole number from 0 and below 2^53")
 }
 
-/// Reads a scenario file, up to just beyond the size limit.
-fn read_scenario(path: &Path) -> Result<Scenario, Failure> {
-    Scenario::from_toml(&read_text(path)?).map_err(|error| Failure::input(error.in_file(&path.display().to_string())))
-}
-
 /// The text of a scenario file.
 pub fn read_text(path: &Path) -> Result<String, Failure> {
     let mut text = String::new();
@@ -146,11 +144,12 @@ pub fn run_within(most: u64, run: &mut Run, until: Time, file: &str) -> Result<(
 
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
-    let mut scenario = read_scenario(&arguments.scenario)?;
+    let Some(source) = &arguments.scenario else { return crate::scenario::print_names() };
+    let mut scenario = crate::scenario::read(source)?;
     if let Some(seed) = arguments.seed {
         scenario.seed = seed;
     }
-    let file = arguments.scenario.display().to_string();
+    let file = source.display().to_string();
     let mut run = Run::new(&scenario).map_err(|error| Failure::input(error.in_file(&file)))?;
     run_within(MAX_EVENTS, &mut run, scenario.until, &file)?;
     let records = run.take_records();

@@ -8,6 +8,7 @@ mod tabs;
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -42,6 +43,9 @@ pub struct Serve {
     /// Address to listen on; port 0 picks a free port [default: 127.0.0.1:8080, and 0.0.0.0:8080 in a class]
     #[arg(long, value_name = "ADDRESS:PORT", value_parser = listen)]
     listen: Option<SocketAddr>,
+    /// Accept connections on the listening socket that is standard input, as `./run` passes it
+    #[arg(long, hide = true)]
+    listener_on_stdin: bool,
     /// Number of native nodes
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = whole::<u32>(1..=16))]
     nodes: u32,
@@ -142,13 +146,13 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
     let (options, data) = (&arguments.tabs, arguments.data.as_deref());
     let relay_token = relay_token(options, watched.as_ref().map(|config| (config, &tokens)))?;
     let everywhere = options.class && options.relay.is_none();
-    let relay = Relay::bind(Settings {
+    let settings = Settings {
         listen: arguments.listen.unwrap_or(SocketAddr::from((if everywhere { [0; 4] } else { [127, 0, 0, 1] }, 8080))),
         page: Some(page),
         allowed_hosts: arguments.allow_host.iter().cloned().chain(options.public_name()).collect(),
         rooms: vec![RoomSettings { name: ROOM.into(), tokens: tokens.clone() }],
-    })
-    .await?;
+    };
+    let relay = if arguments.listener_on_stdin { relay_on_stdin(settings)? } else { Relay::bind(settings).await? };
     let address = reachable(relay.address());
     let watching = format!("Watching the nodes that connect to ws://{address}{PEER_PATH}.");
     let watched = watched.map(|config| (Daemon::describe(&config), config));
@@ -194,6 +198,13 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
     };
     host.stop().await;
     served
+}
+
+fn relay_on_stdin(settings: Settings) -> Result<Relay, ServeError> {
+    let socket = io::stdin().as_fd().try_clone_to_owned();
+    socket
+        .and_then(|socket| Relay::from_listener(socket.into(), settings))
+        .map_err(|error| ServeError::Input(format!("standard input is not a listening TCP socket: {error}")))
 }
 
 /// The token of the tabs' relay, unless this process may choose it. Daemons know only their own.

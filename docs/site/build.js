@@ -1,5 +1,5 @@
-// Builds the documentation site into dist/docs. docs/decisions/site.md gives the reasons for the tools.
-import { cpSync, existsSync, renameSync, rmSync } from "node:fs";
+// node build.js OUT: replaces the directory OUT with the documentation site. docs/decisions/site.md gives the reasons for the tools.
+import { cpSync, existsSync, rmSync } from "node:fs";
 import { join, posix } from "node:path";
 import Eleventy from "@11ty/eleventy";
 import highlight from "@11ty/eleventy-plugin-syntaxhighlight";
@@ -11,7 +11,8 @@ import { menu, pages } from "./contents.js";
 import { reference } from "./generated.js";
 import { list, read, root } from "./sources.js";
 
-/** The site moves to dist/docs when it is complete, because `./run` serves that folder meanwhile. */
+const [destination = "dist/docs"] = process.argv.slice(2);
+/** The site is built here, so that a failed build leaves the earlier one in place. */
 const STAGING = "target/docs.new";
 const output = join(root, STAGING);
 const images = new Map();
@@ -106,5 +107,5 @@ checked(await index.addDirectory({ path: output }));
 checked(await index.writeFiles({ outputPath: join(output, "pagefind") }));
 await pagefind.close();
 
-rmSync("dist/docs", { recursive: true, force: true });
-renameSync(output, "dist/docs");
+rmSync(destination, { recursive: true, force: true });
+cpSync(output, destination, { recursive: true });

@@ -18,7 +18,7 @@ function named(...names) {
 }
 
 const sections = {
-  "How it works": named("index", ...["raft", "paxos", "pbft", "hotstuff", "hybrid"].map((name) => `explained/${name}`)),
+  "How it works": named("index", "installing", ...["raft", "paxos", "pbft", "hotstuff", "hybrid"].map((name) => `explained/${name}`)),
   "Learn and teach": [...named("teaching", "own-raft", "picture", "comparing", "map", "misconceptions"), generated.glossary()],
   Lessons: generated.lessons(),
   "Test and debug": named(
@@ -48,7 +48,7 @@ const sections = {
   "Write documentation": named("embedding", "element", "figures", "package", "embed-matrix"),
   Protocols: named("raft", "paxos", "byzantine", "hybrid", "federation", "regions", "traps"),
   Reference: [
-    ...named("scenarios", "trace-files", "formats"),
+    ...named("scenarios", "trace-files", "formats", "library"),
     generated.catalogue(),
     generated.rules(),
     generated.javascript(),

@@ -1,7 +1,7 @@
 //! Serves the built page, from one folder or from files inside the program.
 //!
 //! `ServeDir` serves both, and refuses paths that leave them. The page may load from and connect to this relay alone.
-//! A browser revalidates every file, so it never mixes two builds.
+//! A browser revalidates every file, so a reload gets the current build.
 
 use std::path::PathBuf;
 

@@ -93,12 +93,30 @@ impl Relay {
     /// # Errors
     /// The address cannot be listened on.
     pub async fn bind(settings: Settings) -> Result<Self, RelayError> {
+        let address = settings.listen;
         let failed = |source: io::Error| match source.kind() {
-            io::ErrorKind::AddrInUse => RelayError::InUse(settings.listen),
-            _ => RelayError::Listen { address: settings.listen, source },
+            io::ErrorKind::AddrInUse => RelayError::InUse(address),
+            _ => RelayError::Listen { address, source },
         };
-        let listener = listen(settings.listen).map_err(failed)?;
-        let address = listener.local_addr().map_err(failed)?;
+        let listener = listen(address).map_err(failed)?;
+        Self::new(listener, settings).map_err(failed)
+    }
+
+    /// Like [`Relay::bind`], with a socket that already listens. `settings.listen` is ignored.
+    ///
+    /// # Errors
+    /// The socket is not a TCP socket.
+    ///
+    /// # Panics
+    /// If called outside a Tokio runtime.
+    pub fn from_listener(listener: std::net::TcpListener, settings: Settings) -> io::Result<Self> {
+        listener.local_addr()?;
+        listener.set_nonblocking(true)?;
+        Self::new(TcpListener::from_std(listener)?, settings)
+    }
+
+    fn new(listener: TcpListener, settings: Settings) -> io::Result<Self> {
+        let address = listener.local_addr()?;
         let rooms = settings.rooms.into_iter().map(|room| (room.name.clone(), Room::new(room)));
         let rooms = Arc::new(rooms.collect::<BTreeMap<_, _>>());
         let (stop, stopped) = watch::channel(false);

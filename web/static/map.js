@@ -543,7 +543,7 @@ function onPointerDown(down) {
 }
 
 async function start() {
-  const module = await WebAssembly.compileStreaming(fetch("map_engine_bg.wasm"));
+  const module = await WebAssembly.compileStreaming(fetch(new URL("map_engine_bg.wasm", import.meta.url)));
   const [lessons, sharded, lists, bytes] = JSON.parse(await call("start", [module]));
   [scenarios, rules, maxBytes] = [new Map([...lessons, ["shards", sharded]]), new Map(lists.flat()), bytes];
   ruleNames = lists.map((list) => list.map(([name]) => name));

@@ -16,7 +16,8 @@
 import { commandOf, keyOf, keysOf } from "./shell-keys.js";
 import { LINKS, MAX_NOTE, OFFERS, PAGES, TRANSPORT, WORDS, header, icon } from "./shell-parts.js";
 
-const ROOT = new URL(".", import.meta.url).href;
+/** The URL of the laboratory. `./run` serves scripts from `builds/ID/`, and pages from the root. */
+const ROOT = new URL(".", import.meta.url).href.replace(/builds\/[0-9a-f]{16}-(dev|release)\/$/, "");
 
 const top = () => document.querySelector("shell-header");
 const said = (name) => top()?.getAttribute(name);

@@ -5,7 +5,7 @@ const COPY = "Copy the files dist/quorum-scope.* to the root of your site.";
 
 const isName = (scenario = "") => /^[\w/-]*$/.test(scenario);
 const escaped = (text) => text.replace(/[&"<]/g, (letter) => `&#${letter.charCodeAt(0)};`);
-const address = (options) => `${new URL("embed.html", import.meta.url)}#${new URLSearchParams(options)}`;
+const address = (options) => `${new URL("embed.html", location.href)}#${new URLSearchParams(options)}`;
 
 function attributes(options) {
   const one = ([name, value]) => (value === "true" ? ` ${name}` : ` ${name}="${escaped(value)}"`);

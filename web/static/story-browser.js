@@ -170,7 +170,7 @@ export function focus(selector) {
 }
 
 export function openExample() {
-  open(Promise.all(EXAMPLE.map((name) => download(`example/${name}`))));
+  open(Promise.all(EXAMPLE.map((name) => download(new URL(`example/${name}`, import.meta.url).href))));
 }
 
 /** Makes the page tick every `periodMs`; 0 stops it. */

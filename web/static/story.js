@@ -3,7 +3,7 @@ import init, { start } from "./quorumscope_story.js";
 import { connect } from "./story-browser.js";
 
 try {
-  const module = await WebAssembly.compileStreaming(fetch("quorumscope_story_bg.wasm"));
+  const module = await WebAssembly.compileStreaming(fetch(new URL("quorumscope_story_bg.wasm", import.meta.url)));
   await init({ module_or_path: module });
   connect(start(document.getElementById("story")), module);
 } catch (error) {

@@ -9,9 +9,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+const ENGINE: &str = "quorumscope_engine.wasm";
+
 /// The compiled engine, before wasm-bindgen.
 pub fn engine() -> PathBuf {
-    place::target().join("wasm32-unknown-unknown/wasm-page/quorumscope_engine.wasm")
+    place::target().join("wasm32-unknown-unknown/wasm-page").join(ENGINE)
 }
 
 /// Writes the loader, the player, the engine and the standalone script into a folder.
@@ -19,7 +21,16 @@ pub fn build(out: &Path) -> Result<()> {
     place::run(&mut bundler(out)?)
 }
 
-/// Writes the same files, and `quorumscope/element` with its types.
+/// Like [`build`], for the unoptimised engine in `modules`. That engine is not split.
+pub fn build_unsplit(modules: &Path, out: &Path) -> Result<()> {
+    tools::npm()?;
+    let glue = place::root().join("target/element-dev");
+    place::empty(&glue)?;
+    tools::bindgen(&modules.join(ENGINE), "engine").web(true)?.omit_default_module_path(true).generate(&glue)?;
+    place::run(&mut bundle_script(&glue, out))
+}
+
+/// Writes the files of [`build`], and `quorumscope/element` with its types.
 pub fn package(out: &Path) -> Result<()> {
     place::run(bundler(out)?.arg("--package"))
 }
@@ -29,9 +40,13 @@ fn bundler(out: &Path) -> Result<Command> {
     let glue = place::root().join("target/element");
     fs::create_dir_all(&glue)?;
     crate::size::split(&engine(), "engine", &glue)?;
+    Ok(bundle_script(&glue, out))
+}
+
+fn bundle_script(glue: &Path, out: &Path) -> Command {
     let mut command = Command::new("node");
     command.arg(package::sources().join("element/build.mjs")).arg(glue).arg(out);
-    Ok(command)
+    command
 }
 
 /// Runs the browser tests against `dist/`.

@@ -212,8 +212,7 @@ fn site_works() -> Result<()> {
 
 /// Builds the page and the package for a step that runs alone.
 fn build_missing() -> Result<()> {
-    // An interrupted `./run` leaves a part of the pages, and a note that says so.
-    if !place::dist().join("story.html").exists() || place::dist().join(crate::run::UNFINISHED).exists() {
+    if !place::dist().join("story.html").exists() {
         page::build(page::Build::Release)?;
     }
     if !package::folder().join("package.json").exists() {

@@ -1,6 +1,6 @@
-//! How is everything built and tested?
+//! Recipes that build, test, serve and install the project.
 //!
-//! `cargo xtask page` builds the page, `cargo xtask run` serves it with live
+//! `cargo xtask page` builds the page, `./run` serves it with live
 //! nodes, `./test` runs the tests. The same program also answers to the
 //! names `wasm-pack`, `wasm-bindgen` and `wasm-bindgen-test-runner`: they are
 //! libraries of this package, so that `Cargo.lock` pins them to the
@@ -13,6 +13,7 @@ mod element;
 mod events;
 mod gate;
 mod house;
+mod install;
 mod licences;
 mod load;
 #[path = "../../tests/bench/src/median.rs"]
@@ -22,6 +23,7 @@ mod package;
 mod page;
 mod peers;
 mod place;
+#[cfg(feature = "run")]
 mod run;
 mod site;
 mod size;
@@ -30,6 +32,7 @@ mod tools;
 use anyhow::Result;
 use clap::{Parser, Subcommand};
 use std::ffi::OsString;
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 #[derive(Parser)]
@@ -46,11 +49,22 @@ enum Task {
         /// Quick to build, large and slow to run
         #[arg(long)]
         dev: bool,
+        /// Build into this directory instead. Its contents are replaced
+        #[arg(long, hide = true)]
+        out: Option<PathBuf>,
+        /// Build only the laboratory
+        #[arg(long, hide = true)]
+        laboratory: bool,
     },
     /// Build the npm package into target/package/
     Package,
     /// Build the page into dist/ and the documentation site into dist/docs/
     Docs,
+    /// Build the documentation site alone, with the existing binary
+    #[command(hide = true)]
+    DocsInto { out: PathBuf },
+    /// Install the executable, with the page and the documentation inside
+    Install(install::Install),
     /// Build a release into target/dist/: the executable with the page inside, the npm tarball, the site, checksums
     Dist,
     /// Test the npm package in site generators, frameworks, runtimes and bundlers
@@ -123,15 +137,14 @@ enum Task {
     },
     /// Run each sort of cluster against each fault, and write the results into docs/faults.md
     Faults(native::Faults),
-    /// Serve the laboratory with live native nodes, and build the other pages in the background
+    /// Build the laboratory and serve it, with native nodes behind it
+    #[cfg(feature = "run")]
+    #[command(disable_help_flag = true)]
     Run {
-        /// Arguments of `quorumscope serve`
+        /// Arguments of `./run`
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         serve: Vec<OsString>,
     },
-    /// The background build of `run`
-    #[command(hide = true)]
-    Finish,
     /// Run the quick tier of tests, `all` tests, or the steps named
     Test {
         /// `all`, or the steps to run; the quick tier without a name
@@ -155,8 +168,14 @@ fn main() -> ExitCode {
 
 fn start(task: Task) -> Result<ExitCode> {
     match task {
-        Task::Page { dev } => {
-            page::build(if dev { page::Build::Dev } else { page::Build::Release })?;
+        Task::Page { dev, out, laboratory } => {
+            let build = if dev { page::Build::Dev } else { page::Build::Release };
+            let out = out.unwrap_or_else(place::dist);
+            if laboratory {
+                page::build_laboratory(build, &out)?;
+            } else {
+                page::build_into(build, &out)?;
+            }
             Ok(ExitCode::SUCCESS)
         }
         Task::Package => {
@@ -164,6 +183,8 @@ fn start(task: Task) -> Result<ExitCode> {
             Ok(ExitCode::SUCCESS)
         }
         Task::Docs => site::build_with_page().map(|()| ExitCode::SUCCESS),
+        Task::DocsInto { out } => site::build_into(&out).map(|()| ExitCode::SUCCESS),
+        Task::Install(install) => install.run().map(|()| ExitCode::SUCCESS),
         Task::Dist => dist::build().map(|()| ExitCode::SUCCESS),
         Task::EmbedMatrix { names } => {
             package::matrix(&names)?;
@@ -193,8 +214,8 @@ fn start(task: Task) -> Result<ExitCode> {
         Task::EtcdCauses { arguments } => native::on_logs("causes.mjs", &arguments).map(|()| ExitCode::SUCCESS),
         Task::Chaos { arguments } => native::chaos(&arguments).map(|()| ExitCode::SUCCESS),
         Task::Faults(faults) => faults.run().map(|()| ExitCode::SUCCESS),
+        #[cfg(feature = "run")]
         Task::Run { serve } => run::serve(&serve),
-        Task::Finish => run::finish().map(|()| ExitCode::SUCCESS),
         Task::Test { steps } => gate::run(&steps),
     }
 }

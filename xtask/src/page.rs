@@ -1,8 +1,9 @@
 //! Builds the page into `dist/`.
 //!
 //! One wasm module serves the laboratory and its worker. Another reads and writes trace files, a third is `story.html`,
-//! a fourth `map.html`, a fifth runs the figures, and a sixth is the node of `tab.html`. The build assembles the page in a staging folder, so an
-//! interrupted build leaves the old page. Read next: `run.rs`, which serves the laboratory before the rest is built.
+//! a fourth `map.html`, a fifth runs the figures, and a sixth is the node of `tab.html`. The build assembles the page in
+//! a staging directory, so an interrupted build leaves the old page. Read next: `run/`, which serves each part as soon
+//! as it is built.
 
 use crate::{element, place, size, tools};
 use anyhow::{Context as _, Result};
@@ -29,7 +30,7 @@ const MAP: &str = "map_engine";
 const EXAMPLE: [&str; 3] = ["hashicorp-raft-1.log", "hashicorp-raft-2.log", "hashicorp-raft-3.log"];
 
 /// How much time the build may take for a smaller and faster page.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Build {
     /// Quick to build.
     Dev,
@@ -59,36 +60,57 @@ fn compile_only(build: Build, targets: &[&str]) -> Result<PathBuf> {
 
 /// Builds the whole page into `dist/`.
 pub fn build(build: Build) -> Result<()> {
+    build_into(build, &place::dist())
+}
+
+/// Replaces `out` with the whole page.
+pub fn build_into(build: Build, out: &Path) -> Result<()> {
     let modules = compile(build)?;
-    let staging = stage_laboratory(&modules, build)?;
+    let staging = stage_laboratory(&modules, build, out)?;
     copy_static(&staging, is_page)?;
-    for name in [TRACES, STORY, MAP] {
+    for name in [TAB, TRACES, STORY, MAP] {
         bind(&modules.join(name).with_extension("wasm"), name, build, &staging)?;
     }
     fs::create_dir(staging.join("example"))?;
     for name in EXAMPLE {
         fs::copy(place::root().join("tests/samples").join(name), staging.join("example").join(name))?;
     }
-    if build == Build::Release && has_node() {
-        element::build(&staging)?;
-        size::compress(&staging)?;
-    } else {
-        eprintln!("note: with --dev or without Node 20 and npm, the page is not compressed and has no figures");
+    match (has_node(), build) {
+        (false, _) => eprintln!("note: without Node 20 and npm, the page is not compressed and has no figures"),
+        (true, Build::Dev) => element::build_unsplit(&modules, &staging)?,
+        (true, Build::Release) => {
+            element::build(&staging)?;
+            size::compress(&staging)?;
+        }
     }
-    put_in_place(&staging)?;
-    eprintln!("the page is in {}", place::dist().display());
+    replace(out, &staging)?;
+    eprintln!("the page is in {}", out.display());
     Ok(())
 }
 
-/// Replaces `dist/` with the laboratory and the tab alone, uncompressed. This needs no Node.
-pub fn build_laboratory() -> Result<()> {
-    let modules = compile_only(Build::Release, &["--bin", "quorumscope-web", "--bin", TAB])?;
-    put_in_place(&stage_laboratory(&modules, Build::Release)?)
+/// Replaces `out` with the laboratory alone, uncompressed. This needs no Node.
+///
+/// An optimised build also has `tab.html`, because a class needs it from the start.
+pub fn build_laboratory(build: Build, out: &Path) -> Result<()> {
+    let with_tab = build == Build::Release;
+    let mut targets = vec!["--bin", "quorumscope-web"];
+    if with_tab {
+        targets.extend(["--bin", TAB]);
+    }
+    let modules = compile_only(build, &targets)?;
+    let staging = stage_laboratory(&modules, build, out)?;
+    if with_tab {
+        copy_static(&staging, |file| file.ends_with("tab.html"))?;
+        bind(&modules.join(TAB).with_extension("wasm"), TAB, build, &staging)?;
+    }
+    replace(out, &staging)
 }
 
-/// Writes the laboratory and the tab into an empty staging folder, and returns the folder.
-fn stage_laboratory(modules: &Path, build: Build) -> Result<PathBuf> {
-    let (web, staging) = (place::root().join("web"), place::root().join("target/page.new"));
+/// Writes the laboratory into an empty staging directory for `out`, and returns that directory.
+fn stage_laboratory(modules: &Path, build: Build, out: &Path) -> Result<PathBuf> {
+    let web = place::root().join("web");
+    // A rename does not cross file systems, and `CARGO_TARGET_DIR` may be on another one than `dist/`.
+    let staging = if out == place::dist() { place::root().join("target/page.new") } else { out.with_extension("new") };
     place::empty(&staging)?;
     copy_static(&staging, |file| !is_page(file))?;
     let mut index = fs::read_to_string(web.join("index.html"))?;
@@ -103,13 +125,11 @@ fn stage_laboratory(modules: &Path, build: Build) -> Result<PathBuf> {
         fs::copy(entry.path(), staging.join("witness").join(entry.file_name()))?;
     }
     bind(&modules.join("quorumscope-web.wasm"), PAGE, build, &staging)?;
-    bind(&modules.join(TAB).with_extension("wasm"), TAB, build, &staging)?;
     Ok(staging)
 }
 
-/// Whether this is a page that needs a later module. A class can begin before those are built.
 fn is_page(file: &Path) -> bool {
-    file.extension().is_some_and(|end| end == "html") && !file.ends_with("tab.html")
+    file.extension().is_some_and(|end| end == "html")
 }
 
 fn copy_static(to: &Path, is_wanted: fn(&Path) -> bool) -> Result<()> {
@@ -134,13 +154,13 @@ pub fn bind(module: &Path, name: &str, build: Build, folder: &Path) -> Result<()
     tools::bindgen(module, name).web(true)?.debug(dev).demangle(dev).remove_name_section(!dev).generate(folder)
 }
 
-fn put_in_place(staging: &Path) -> Result<()> {
-    let (dist, old) = (place::dist(), staging.with_extension("old"));
+fn replace(out: &Path, staging: &Path) -> Result<()> {
+    let old = staging.with_extension("old");
     place::empty(&old)?;
-    if dist.exists() {
-        fs::rename(&dist, old.join("dist"))?;
+    if out.exists() {
+        fs::rename(out, old.join("page"))?;
     }
-    fs::rename(staging, &dist).context("cannot move the page to dist/")?;
+    fs::rename(staging, out).with_context(|| format!("cannot move the page to {}", out.display()))?;
     Ok(fs::remove_dir_all(&old)?)
 }
 

@@ -5,13 +5,19 @@
 
 use crate::{page, place, tools};
 use anyhow::{Result, ensure};
+use std::path::Path;
 use std::process::Command;
 
 /// Adds the site to `dist/`. The caller has built the page and the binary.
 pub fn build() -> Result<()> {
+    build_into(&place::dist().join("docs"))
+}
+
+/// Replaces `out` with the site. The caller has built the binary.
+pub fn build_into(out: &Path) -> Result<()> {
     ensure!(page::has_node(), "the documentation site needs Node 20 or newer with npm");
     tools::npm_in("docs/site")?;
-    place::run(node().arg("docs/site/build.js"))
+    place::run(node().arg("docs/site/build.js").arg(out))
 }
 
 /// Builds the page, the binary and the site.

@@ -15,13 +15,27 @@ const CHUNK_BYTES: usize = 256 << 10;
 /// The name that stands for standard input.
 const STDIN: &str = "-";
 
+/// The name of the built-in sample: the logs of three etcd 3.4 members whose leader has a slow disk.
+const SAMPLE: &str = "etcd-slow-disk";
+
+const SAMPLE_LOGS: [(&str, &str); 3] = [
+    ("m1.log", include_str!("../../../tests/samples/faults/etcd-3.4-slow-disk/m1.log")),
+    ("m2.log", include_str!("../../../tests/samples/faults/etcd-3.4-slow-disk/m2.log")),
+    ("m3.log", include_str!("../../../tests/samples/faults/etcd-3.4-slow-disk/m3.log")),
+];
+
+/// An existing file or directory takes precedence over the sample.
+fn is_sample(path: &Path) -> bool {
+    path == Path::new(SAMPLE) && path.symlink_metadata().is_err()
+}
+
 /// Reads all inputs. Also returns a sentence for each file that could not be read.
 pub fn read(paths: &[PathBuf]) -> Result<(Reader, Vec<String>), Failure> {
     if paths.is_empty() && io::stdin().is_terminal() {
         return Err(Failure::input("name the log of each member, or their folder, or pipe a log in"));
     }
     // A wrong name is reported before a gigabyte is read.
-    for path in paths.iter().filter(|path| *path != Path::new(STDIN)) {
+    for path in paths.iter().filter(|path| *path != Path::new(STDIN) && !is_sample(path)) {
         fs::metadata(path).map_err(|error| Failure::reading(path, &error))?;
     }
     let mut input = Input { reader: Reader::default(), chunk: vec![0; CHUNK_BYTES], problems: Vec::new() };
@@ -29,6 +43,10 @@ pub fn read(paths: &[PathBuf]) -> Result<(Reader, Vec<String>), Failure> {
     for path in if paths.is_empty() { &stdin } else { paths } {
         if path == Path::new(STDIN) {
             input.feed("standard input", Ok(io::stdin().lock()));
+        } else if is_sample(path) {
+            for (name, log) in SAMPLE_LOGS {
+                input.feed(&format!("{SAMPLE}/{name}"), Ok(log.as_bytes()));
+            }
         } else if path.is_dir() {
             input.feed_folder(path);
         } else {

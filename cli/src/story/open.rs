@@ -19,7 +19,8 @@ use crate::report;
 const EXAMPLES: &str = "It reads the logs of etcd, Consul, Nomad, Vault, MongoDB, ovsdb-server, ZooKeeper, Ceph's
 monitors, NATS JetStream, RabbitMQ and Quorumscope's own nodes.
 
-Examples:
+Examples (etcd-slow-disk is a built-in sample):
+  quorumscope open etcd-slow-disk
   quorumscope open m1.log m2.log m3.log.gz
   quorumscope open logs/ --page
   journalctl -u etcd | quorumscope open

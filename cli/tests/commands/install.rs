@@ -1,8 +1,9 @@
-//! Tests of an installed binary: shell completions, and `serve` outside the repository.
+//! Tests of an installed binary: shell completions, and commands outside the repository.
 
+use std::fs;
 use std::process::Command;
 
-use super::{folder, quorumscope, refused, text};
+use super::{folder, quorumscope, refused, sweep, text};
 
 #[test]
 fn bash_completes_commands_and_options_but_no_hidden_command() {
@@ -28,5 +29,42 @@ fn a_binary_without_a_page_says_how_to_get_one() {
     let mut serve = Command::new(env!("CARGO_BIN_EXE_quorumscope"));
     let output = serve.arg("serve").current_dir(folder("no-page")).output().expect("the binary starts");
     assert_eq!(output.status.code(), Some(3));
-    assert!(text(&output.stderr).contains("cargo xtask dist"));
+    assert!(text(&output.stderr).contains("cargo xtask install"));
+}
+
+/// `serve` needs a page, so `xtask/dist.test.mjs` runs that example.
+#[test]
+fn help_examples_run_in_an_empty_directory() {
+    let help = text(&quorumscope(&["--help"]).stdout);
+    let examples = help.lines().filter_map(|line| line.strip_prefix("  quorumscope "));
+    let examples: Vec<_> = examples.filter(|example| *example != "serve").collect();
+    assert_eq!(examples.len(), 3);
+    for example in examples {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_quorumscope"));
+        command.args(example.replace("0..20", if sweep::is_whole() { "0..20" } else { "0..1" }).split(' '));
+        let output = command.current_dir(folder("help-examples")).output().expect("the binary starts");
+        assert!(output.status.success(), "{example}: {}", text(&output.stderr));
+    }
+}
+
+#[test]
+fn listed_scenarios_run_by_name() {
+    let names = text(&quorumscope(&["run", "--list"]).stdout);
+    assert!(names.lines().count() > 40);
+    for name in names.lines().step_by(sweep::stride()) {
+        let output = quorumscope(&["run", name]);
+        assert!(output.status.success(), "{name}: {}{}", text(&output.stdout), text(&output.stderr));
+    }
+    assert!(refused(&["run", "leader-crsh"]).contains("did you mean \"leader-crash\""));
+    assert!(refused(&["run", "no/such/file"]).contains("no such file"));
+}
+
+#[test]
+fn files_take_precedence_over_built_in_names() {
+    let dir = folder("shadowed-names");
+    for (command, name) in [("run", "leader-crash"), ("open", "etcd-slow-disk")] {
+        fs::write(dir.join(name), "neither a scenario nor a log").expect("the directory is writable");
+        let output = Command::new(env!("CARGO_BIN_EXE_quorumscope")).args([command, name]).current_dir(&dir).output();
+        assert_eq!(output.expect("the binary starts").status.code(), Some(2), "{command}");
+    }
 }

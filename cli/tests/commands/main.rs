@@ -308,7 +308,7 @@ fn bad_arguments_are_one_line_that_says_what_would_be_right() {
     let explore = |more: &[&str]| refused(&[&["explore"], more].concat());
     for (line, expected) in [
         (refused(&["run", "/nonexistent/x.toml"]), "there is no such file"),
-        (refused(&["run"]), "SCENARIO.toml"),
+        (refused(&["run"]), "SCENARIO"),
         (refused(&["rum"]), "run"),
         (refused(&["run", &shipped("first-election.toml"), "--seed", "x"]), "for '--seed <N>': a seed is"),
         (refused(&["run", &shipped("first-election.toml"), "--seed", "-1"]), "a seed is a whole number"),

@@ -21,7 +21,7 @@ const MATRIX = read("wasm/package/matrix/generators.mjs") + read("wasm/package/m
 
 function isTestedElsewhere(path, { section, language }) {
   const isRecipe = path === "docs/embedding.md" && (language === "md" || MATRIX.includes(`"${section}"`));
-  return isRecipe || ["docs/scenarios.md toml", "README.md rust"].includes(`${path} ${language}`);
+  return isRecipe || ["docs/scenarios.md toml", "docs/library.md rust"].includes(`${path} ${language}`);
 }
 
 /** Searches run for minutes, so they get one seed or one second. */
@@ -36,6 +36,8 @@ function quorumscope(line) {
 }
 
 function programExists(line) {
+  // `./test wasm-node wasm-browser` runs these commands.
+  if (line.startsWith("wasm-pack test ")) return read("xtask/src/gate.rs").includes(`"${line}"`);
   const tested = line.match(/^(?:\w+=\S+ )?cargo test .*-p (quorumscope-[\w-]+)/)?.[1];
   if (tested) return read("Cargo.lock").includes(`name = "${tested}"`);
   const task = line.match(/^cargo xtask (\S+)/)?.[1];

@@ -1,10 +1,10 @@
-//! Does the README show what runs?
+//! Checks that the documentation shows the example program unchanged.
 
 /// The program is run by `cargo test`, as an example of the core.
 #[test]
-fn the_readme_shows_the_program_of_three_nodes_as_it_is() {
+fn library_guide_matches_the_example() {
     let program = include_str!("../../../core/examples/three_nodes.rs");
     assert!(program.lines().count() < 80, "it is to be read at a glance");
-    let readme = include_str!("../../../README.md");
-    assert!(readme.contains(&format!("```rust\n{program}```")), "copy core/examples/three_nodes.rs into the README");
+    let guide = include_str!("../../../docs/library.md");
+    assert!(guide.contains(&format!("```rust\n{program}```")), "copy core/examples/three_nodes.rs into docs/library.md");
 }

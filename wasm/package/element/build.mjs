@@ -1,7 +1,7 @@
 // Bundles the element: `node build.mjs ENGINE OUT [--package]`. ENGINE is a folder with wasm-bindgen's engine.js and
 // engine_bg.wasm. `cargo xtask page` and `cargo xtask package` call this.
 
-import { copyFileSync, readFileSync } from "node:fs";
+import { copyFileSync, existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -42,8 +42,10 @@ function bundle(entry, file, format) {
 await bundle("loader", "quorum-scope.js", "iife");
 await bundle("figure", "quorum-scope.figure.js", "esm");
 await bundle("standalone", "quorum-scope.standalone.js", "iife");
-copyFileSync(resolve(engine, "engine.first.wasm"), resolve(out, "quorum-scope.wasm"));
-copyFileSync(resolve(engine, "engine.rest.wasm"), resolve(out, "quorum-scope.rest.wasm"));
+// An unoptimised engine is not split. The player then never requests the second part.
+const isSplit = existsSync(resolve(engine, "engine.rest.wasm"));
+copyFileSync(isSplit ? resolve(engine, "engine.first.wasm") : wasm, resolve(out, "quorum-scope.wasm"));
+if (isSplit) copyFileSync(resolve(engine, "engine.rest.wasm"), resolve(out, "quorum-scope.rest.wasm"));
 if (forPackage) {
   await bundle("module", "element.js", "esm");
   await bundle("inline", "quorum-scope.inline.js", "esm");

@@ -28,7 +28,7 @@ pub mod speed;
 mod tests;
 
 pub use draw::{Look, Panel, Theme, stylesheet};
-pub use named::{names, pages};
+pub use named::{names, pages, source_of};
 pub use player::Figure;
 pub use recording::{Event, EventKind, MAX_RECORDS};
 pub use script::{Options, Script, read_time};

@@ -78,6 +78,14 @@ pub fn names() -> impl Iterator<Item = &'static str> {
     RUNS.iter().map(name)
 }
 
+/// The TOML text of a built-in scenario, or of a lesson's page named `id/page`.
+///
+/// # Errors
+/// The name is unknown. The error suggests a similar one.
+pub fn source_of(name: &str) -> Result<String, ScenarioError> {
+    find(name).map(Named::text)
+}
+
 pub(crate) fn find(name: &str) -> Result<&'static Named, ScenarioError> {
     let (word, page) = name.split_once('/').unwrap_or((name, "0"));
     let id = ALIASES.iter().find(|(alias, _)| *alias == word).map_or(word, |(_, id)| id);

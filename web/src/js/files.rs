@@ -72,10 +72,13 @@ extern "C" {
     fn ok(this: &Response) -> bool;
     #[wasm_bindgen(method, catch, js_name = text)]
     async fn body(this: &Response) -> Result<JsValue, JsValue>;
+    #[wasm_bindgen(thread_local_v2, js_namespace = ["import", "meta"], js_name = url)]
+    static MODULE_URL: String;
 }
 
-/// The text of one of the page's own files; `None` if the server does not deliver it.
-pub async fn fetch(address: &str) -> Option<String> {
-    let response: Response = request(address).await.ok()?.unchecked_into();
+/// Fetches a text file of this build, by its path relative to this module. Returns `None` if the request fails.
+pub async fn fetch(path: &str) -> Option<String> {
+    let url = MODULE_URL.with(|base| web_sys::Url::new_with_base(path, base)).ok()?;
+    let response: Response = request(&url.href()).await.ok()?.unchecked_into();
     if response.ok() { response.body().await.ok()?.as_string() } else { None }
 }

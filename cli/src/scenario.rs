@@ -1,0 +1,34 @@
+//! Reads the scenario that a command names: a file, or a built-in scenario.
+
+use std::path::Path;
+use std::process::ExitCode;
+
+use quorumscope_lab::scenario::Scenario;
+
+use crate::failure::Failure;
+use crate::report;
+use crate::run::read_text;
+
+/// Whether an argument is a path rather than a built-in name. An existing file takes precedence over a name.
+pub fn is_file(argument: &Path) -> bool {
+    argument.extension().is_some() || (argument.exists() && !argument.is_dir())
+}
+
+/// Reads a scenario file, or the built-in scenario of that name.
+pub fn read(argument: &Path) -> Result<Scenario, Failure> {
+    let name = argument.display().to_string();
+    let text = match quorumscope_figure::source_of(&name) {
+        Ok(text) if !is_file(argument) => text,
+        Err(unknown) if !is_file(argument) && !argument.exists() && !name.contains('/') => {
+            return Err(Failure::input(unknown.to_string()));
+        }
+        Ok(_) | Err(_) => read_text(argument)?,
+    };
+    Scenario::from_toml(&text).map_err(|error| Failure::input(error.in_file(&name)))
+}
+
+/// Prints the name of each built-in scenario.
+pub fn print_names() -> Result<ExitCode, Failure> {
+    report::print(&quorumscope_figure::names().flat_map(|name| [name, "\n"]).collect::<String>())?;
+    Ok(ExitCode::SUCCESS)
+}

@@ -1,0 +1,207 @@
+// Tests `./run` in Chromium (`./test run` calls this). The tests share one target directory, and run in order.
+//
+// Everything is real but the compiler: cargo.sh lets a test decide when a build ends, and whether it fails. The
+// optimised modules stand in for the unoptimised ones. tests/bench/node/first-run.mjs makes a real cold run.
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { ROOT, axe, launch, newTab } from "../../wasm/package/element/test/harness.mjs";
+
+const { XTASK, QUORUMSCOPE_BIN, QUORUMSCOPE_MODULES } = process.env;
+const TIMEOUT_MS = 600_000;
+
+const target = mkdtempSync(join(ROOT, "target/run-test-"));
+for (const dir of ["debug", "wasm32-unknown-unknown", "bin"]) mkdirSync(join(target, dir));
+symlinkSync(QUORUMSCOPE_BIN, join(target, "debug/quorumscope"));
+for (const profile of ["debug", "wasm-page"]) symlinkSync(QUORUMSCOPE_MODULES, join(target, "wasm32-unknown-unknown", profile));
+writeFileSync(join(target, "bin/xdg-open"), '#!/bin/sh\necho "$1" >"$GATES/opened"\n', { mode: 0o755 });
+
+const browser = await launch();
+after(() => browser.close().then(() => rmSync(target, { recursive: true })));
+
+async function until(what, check) {
+  for (const deadline = Date.now() + TIMEOUT_MS; Date.now() < deadline; await sleep(50)) {
+    const result = await check();
+    if (result) return result;
+  }
+  assert.fail(`timed out waiting for ${what}`);
+}
+
+function isRunning(pid) {
+  try {
+    return !/\) Z /.test(readFileSync(`/proc/${pid}/stat`, "utf8"));
+  } catch {
+    return false;
+  }
+}
+
+/** One `./run`, with a display and a free port. */
+class Run {
+  output = "";
+  gates = mkdtempSync(join(target, "gates-"));
+
+  constructor(context, ...options) {
+    const env = {
+      ...process.env,
+      CARGO: join(ROOT, "tests/run/cargo.sh"),
+      CARGO_TARGET_DIR: target,
+      DISPLAY: ":99",
+      GATES: this.gates,
+      PATH: `${join(target, "bin")}:${process.env.PATH}`,
+    };
+    this.process = spawn(XTASK, ["run", "--listen", "127.0.0.1:0", ...options], { env });
+    this.exited = once(this.process, "exit");
+    for (const stream of [this.process.stdout, this.process.stderr]) stream.on("data", (chunk) => (this.output += chunk));
+    context.after(() => this.stop("SIGTERM"));
+  }
+
+  /** Lets a build end: with success, or with this error. */
+  finish(build, error = "") {
+    writeFileSync(join(this.gates, "draft"), error);
+    renameSync(join(this.gates, "draft"), join(this.gates, build));
+  }
+
+  read = (name) => (existsSync(join(this.gates, name)) ? readFileSync(join(this.gates, name), "utf8").trim() : "");
+
+  /** Maps each build that has started to its process ID. */
+  builds = () => new Map(this.read("started").split("\n").filter(Boolean).map((line) => line.split(" ")));
+
+  prints(pattern) {
+    return until(pattern, () => {
+      const match = this.output.match(pattern);
+      assert.ok(match || (this.process.exitCode === null && !/FAILED[^]*restart/.test(this.output)), this.output);
+      return match;
+    });
+  }
+
+  address = async () => (await this.prints(/The laboratory is at (\S+)\n/))[1];
+
+  stop(signal) {
+    this.process.kill(signal);
+    return this.exited;
+  }
+}
+
+async function open(context, url) {
+  const tab = await newTab(browser, { viewport: { width: 1440, height: 900 } });
+  context.after(() => tab.close());
+  await tab.goto(url);
+  return tab;
+}
+
+const buildsOf = (tab) => [...new Set(tab.fetched.filter((path) => /\.(js|wasm|css)$/.test(path) && !path.startsWith("/run/")).map((path) => path.match(/^\/builds\/\w+-(\w+)\//)?.[1] ?? path))];
+
+test("a class gets only optimised modules", async (context) => {
+  const run = new Run(context, "--class", "--no-open");
+  run.finish("release-laboratory");
+  run.finish("server");
+  const [, invitation] = await run.prints(/invitation +(\S+)\n/);
+  const phone = await open(context, invitation);
+  await phone.locator("#member").waitFor();
+  assert.deepEqual(buildsOf(phone), ["release"]);
+  await until("the next stage", () => run.builds().has("release-pages"));
+  assert.deepEqual([...run.builds().keys()].sort(), ["release-laboratory", "release-pages", "server"]);
+  assert.equal(run.read("opened"), "");
+});
+
+for (const signal of ["SIGINT", "SIGKILL"]) {
+  test(`${signal} during a build leaves no process`, async (context) => {
+    const run = new Run(context);
+    const pid = await until("the first stage", () => run.builds().get("dev-laboratory"));
+    assert.ok(isRunning(pid));
+    const second = new Run(context);
+    assert.equal((await second.exited)[0], 3);
+    await run.stop(signal);
+    await until("the end of the build", () => !isRunning(pid));
+  });
+}
+
+test("a failed build shows its error in the terminal and on the page", async (context) => {
+  const run = new Run(context);
+  run.finish("dev-laboratory");
+  const url = await run.address();
+  const tab = await open(context, url);
+  await tab.locator("[data-node]").first().waitFor();
+
+  const error = "error[E0425]: cannot find value `<b>x</b>`";
+  run.finish("server", `   Compiling quorumscope\n${error}\n`);
+  await run.prints(/Native server +FAILED\s+error\[E0425\][^]*restart/);
+  await tab.locator(".run-badge").getByText(error).waitFor();
+  assert.deepEqual(await axe(tab), []);
+  await tab.goto(`${url}docs/`);
+  await tab.getByText(error).waitFor();
+  assert.deepEqual(await axe(tab), []);
+});
+
+test("an open tab keeps its run and its build through both handovers", async (context) => {
+  const run = new Run(context);
+  run.finish("dev-laboratory");
+  const url = await run.address();
+  assert.equal(await until("the browser", () => run.read("opened")), url);
+  const tab = await open(context, `${url}#laboratory`);
+  await tab.getByTestId("node-n1").click();
+  await tab.getByTestId("crash").first().click();
+  await tab.locator("[data-status=crashed]").first().waitFor();
+  await tab.evaluate(() => (window.neverReloaded = true));
+
+  const [live, map, docs] = await Promise.all(["#live", "map.html", "docs/"].map((path) => open(context, url + path)));
+  for (const pending of [live, map, docs]) await pending.locator(".run-panel").getByText("41/82 compiling quorumscope-lab").waitFor();
+
+  // No request may fail during the handover.
+  run.finish("server");
+  while (!/live cluster/.test(run.output)) assert.equal((await fetch(url, { method: "HEAD" })).status, 200);
+  await live.getByTestId("live-link").waitFor();
+  await live.goto((await run.prints(/live cluster +(\S+)\n/))[1]);
+  await live.locator('[data-node][data-role="leader"]').first().waitFor();
+  await live.close();
+
+  run.finish("dev-pages");
+  await run.prints(/Other pages +done/);
+  await map.locator("#picture [data-pick]").first().waitFor({ state: "attached" });
+  await map.close();
+  await run.prints(/Documentation +done/);
+  await docs.locator("quorum-scope [data-node]").first().waitFor();
+  await docs.close();
+
+  run.finish("release-pages");
+  await run.prints(/Optimised modules +done/);
+  await tab.getByText("New build ready").waitFor();
+  // Saving a trace loads one more module.
+  await tab.getByTestId("share").click();
+  await Promise.all([tab.waitForEvent("download"), tab.getByTestId("save-trace").click()]);
+  assert.ok(await tab.evaluate(() => window.neverReloaded));
+  await tab.locator("[data-status=crashed]").first().waitFor();
+  assert.ok(tab.fetched.some((path) => path.endsWith("quorumscope_traces_bg.wasm")));
+  assert.deepEqual(buildsOf(tab), ["dev"]);
+  assert.deepEqual(tab.messages, []);
+  assert.equal((await fetch(`${url}missing`)).status, 404);
+
+  assert.deepEqual(await run.stop("SIGINT"), [0, null]);
+  await assert.rejects(fetch(url));
+});
+
+test("a warm run serves the optimised build at once", async (context) => {
+  const run = new Run(context, "--no-open");
+  const url = await run.address();
+  for (const path of ["", "story.html", "map.html", "snippets.html"]) {
+    const tab = await open(context, url + path);
+    await tab.waitForLoadState("load");
+    await until("a module", () => tab.fetched.some((path) => path.endsWith(".wasm")));
+    assert.deepEqual(buildsOf(tab), ["release"], path);
+    assert.equal(await tab.getByRole("link", { name: "Docs", exact: true }).getAttribute("href"), `${url}docs/`);
+    await tab.close();
+  }
+  assert.equal((await fetch(`${url}docs/`)).status, 200);
+  assert.deepEqual([...run.builds().keys()], ["server"]);
+});
+
+test("an option that the server rejects ends the run with its exit code", async (context) => {
+  const run = new Run(context, "--no-open", "--nodes", "0");
+  run.finish("server");
+  assert.deepEqual(await run.exited, [2, null]);
+  await until("the error", () => run.output.includes("--nodes"));
+});
