@@ -40,3 +40,15 @@ fn the_first_session_after_three_days_lasts() {
 fn keys_still_expire_after_all_clocks_have_jumped_back() {
     holds_under_every_protocol(include_str!("../../../tests/scenarios/clocks-jump-back.toml"));
 }
+
+/// A proposal that was in flight for longer than the clock tolerance is not a lie about the time.
+#[test]
+fn byzantine_protocols_commit_despite_long_delays() {
+    let text = include_str!("../../../tests/scenarios/late-messages.toml");
+    let byzantine = ProtocolName::ALL.into_iter().filter(|protocol| protocol.signs());
+    let halts = |protocol: &ProtocolName| {
+        let text = text.replace("\"pbft\"", &format!("\"{}\"", protocol.name()));
+        !run(&text, *protocol, &[]).succeeded()
+    };
+    assert_eq!(byzantine.filter(halts).collect::<Vec<_>>(), []);
+}

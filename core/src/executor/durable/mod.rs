@@ -13,6 +13,8 @@ mod frozen;
 mod hook;
 mod outbox;
 #[cfg(test)]
+mod snapshot_tests;
+#[cfg(test)]
 mod tests;
 
 use std::collections::VecDeque;

@@ -1,5 +1,6 @@
 //! Native nodes behind the relay, over real sockets on loopback.
 
+mod clocks;
 mod disks;
 mod harness;
 mod nodes;

@@ -1,0 +1,85 @@
+//! All records of a room use one clock: the time since the room's epoch.
+
+use futures_util::{SinkExt as _, StreamExt as _};
+use quorumscope_core::record::{Body, Record};
+use quorumscope_core::types::{Mono, NodeId, RecordId, Time};
+use quorumscope_core::wire::{Frame, Records, Role};
+use quorumscope_node::Daemon;
+use quorumscope_node::config::NodeConfig;
+use quorumscope_node::keys::{self, Plan};
+use tokio::net::TcpListener;
+use tokio_tungstenite::tungstenite::Message;
+
+use super::harness::{Hub, Watcher, Wire, tokens, within};
+
+const N1: NodeId = NodeId(1);
+
+/// Longer than any of these tests runs.
+const TEN_MINUTES: Time = Time(600_000_000);
+
+/// The configuration of n1 in a new cluster of three.
+fn first_node(directory: &std::path::Path) -> NodeConfig {
+    // Below the ephemeral ports of Linux and macOS, and used by no other test.
+    let files = keys::generate(directory, &Plan { port: 11_600, ..Plan::default() }).unwrap();
+    NodeConfig::load_with(&files[0], []).unwrap()
+}
+
+/// The test plays the relay, because a real one would correct wrong times.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn daemon_records_count_from_relay_epoch() {
+    let directory = tempfile::tempdir().unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let token_file = directory.path().join("relay.token");
+    std::fs::write(&token_file, tokens().node).unwrap();
+    let mut config = first_node(directory.path());
+    config.relay.url = Some(format!("ws://{}/peer", listener.local_addr().unwrap()));
+    config.relay.token_file = Some(token_file);
+    config.node.segment_bytes = Some(1 << 20);
+    let cluster = Daemon::describe(&config);
+    Daemon::init(&config).unwrap();
+    let daemon = Daemon::start(config).await.unwrap();
+
+    within("the daemon's election timer expires", async {
+        let mut socket = tokio_tungstenite::accept_async(listener.accept().await.unwrap().0).await.unwrap();
+        for frame in [Frame::Welcome(Role::Node(N1)), Frame::Cluster(cluster)] {
+            socket.send(Message::Binary(frame.encode())).await.unwrap();
+        }
+        loop {
+            let Message::Binary(bytes) = socket.next().await.unwrap().unwrap() else { continue };
+            let Frame::Records(Records { records, .. }) = Frame::decode(&bytes).unwrap() else { continue };
+            for record in &records {
+                assert!(record.at < TEN_MINUTES, "{record:?}");
+            }
+            if records.iter().any(|record| record.body == Body::DeadlineReached) {
+                break;
+            }
+        }
+    })
+    .await;
+    daemon.stop().await;
+}
+
+/// A node's clock may be wrong in either direction, and a tab may send any time.
+#[tokio::test]
+async fn relay_replaces_implausible_record_times() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut cluster = Daemon::describe(&first_node(directory.path()));
+    let uptime = Time(3_600_000_000);
+    cluster.epoch_unix_us -= uptime.0;
+    let hub = Hub::watching(Some(cluster)).await;
+    let mut node = Wire::join(&hub.peer(), Role::Node(N1), &tokens().node).await;
+    let mut watcher = Watcher::observer(&hub).await;
+
+    let record = |(sequence, at)| {
+        let id = RecordId { origin: N1, sequence };
+        Record { id, cause: None, at: Time(at), node: Some(N1), mono: Mono(0), body: Body::DeadlineReached }
+    };
+    let records = (1..).zip([0, 1_798_466_808_687_000, uptime.0, u64::MAX]).map(record).collect();
+    node.send(&Frame::Records(Records { round: None, at: uptime, records })).await;
+    watcher.until_record("the last record", |record| record.id == RecordId { origin: N1, sequence: 4 }).await;
+
+    let times: Vec<_> = watcher.records.iter().filter(|record| record.id.origin == N1).map(|record| record.at).collect();
+    let plausible = uptime..Time(uptime.0 + TEN_MINUTES.0);
+    assert!(times.is_sorted() && times.iter().all(|at| plausible.contains(at)), "{times:?}");
+    hub.stop().await;
+}
