@@ -430,6 +430,10 @@ impl Machine for DataGroup {
         (self.digest(), encode(&(&self.histories, &self.refused, &self.mail, requests)))
     }
 
+    fn allows_replay(&self) -> bool {
+        true
+    }
+
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
         let bytes = snapshot.data.load()?;
         let (state, rest) = postcard::take_from_bytes(&bytes).map_err(|_| NotAState)?;

@@ -28,13 +28,23 @@ pub trait Machine {
         (digest, Box::new(move |out| out(&bytes)))
     }
 
-    /// A copy that serves only to make a snapshot. With `None`, another thread rebuilds the state from the last snapshot
-    /// and the log. Return `None` unless the copy is quick: the node waits for it.
+    /// A copy that serves only to make a snapshot, and that later entries do not change. Return `None` unless the copy is
+    /// quick: the node waits for it. With `None`, the node calls [`Machine::snapshot`] on the live state between two
+    /// entries, unless the machine [allows replay](Machine::allows_replay).
     fn freeze(&self) -> Option<Self>
     where
         Self: Sized,
     {
         None
+    }
+
+    /// Whether another thread may rebuild the state on a second instance, from the last snapshot and the log. The node
+    /// then does not wait while a large state is serialized.
+    ///
+    /// Return `true` only if instances and their clones share no mutable state, and if [`Machine::apply`] has no effect
+    /// outside its instance. Otherwise the replayed entries take effect twice.
+    fn allows_replay(&self) -> bool {
+        false
     }
 
     /// Replaces the state.
@@ -75,6 +85,10 @@ impl<S: StateMachine> Machine for Sessions<S> {
 
     fn freeze(&self) -> Option<Self> {
         self.freeze()
+    }
+
+    fn allows_replay(&self) -> bool {
+        self.machine().allows_replay()
     }
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {

@@ -119,6 +119,10 @@ impl Machine for Journal {
         (Digest(self.last.0), vec![self.last.0 as u8; self.snapshot_bytes.unwrap_or(10)].into())
     }
 
+    fn allows_replay(&self) -> bool {
+        true
+    }
+
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
         self.last = snapshot.meta.index;
         Ok(())

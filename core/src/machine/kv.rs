@@ -328,6 +328,11 @@ impl StateMachine for KeyValue {
         Some(Self { entries: self.entries.clone(), expiry: Expiry::default(), history, ..*self })
     }
 
+    /// A Byzantine replica rebuilds an earlier state to sign a backup.
+    fn allows_replay(&self) -> bool {
+        true
+    }
+
     fn restore(&mut self, bytes: &[u8]) -> Result<(), NotAState> {
         let (entries, trailer) = postcard::take_from_bytes(bytes).map_err(|_| NotAState)?;
         let mut store = Self::of(entries);

@@ -60,6 +60,12 @@ pub trait StateMachine: Clone + Default {
         None
     }
 
+    /// Whether the log may be replayed on a second instance to make a snapshot. See
+    /// [`Machine::allows_replay`](crate::executor::Machine::allows_replay) for the conditions.
+    fn allows_replay(&self) -> bool {
+        false
+    }
+
     /// The cluster has convicted one of its nodes of a lie. A machine that knows nodes records it; to the others it is
     /// nothing.
     fn convicted(&mut self, _log_time: Wall, _conviction: &Conviction) {}

@@ -9,7 +9,7 @@ use super::Group;
 use crate::node::DaemonError;
 use crate::setup::backup::{BackupError, RESTORED_ABOVE};
 
-/// The applied state of a replica. Taking it copies nothing, so the event loop goes on at once.
+/// The applied state of a replica. Our machines opt into a cheap copy or into replay, so the event loop goes on at once.
 #[derive(Debug)]
 pub(crate) struct Copied<M> {
     meta: SnapshotMeta,

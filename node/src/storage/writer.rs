@@ -8,9 +8,10 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use quorumscope_core::executor::{Frozen, Machine};
+use quorumscope_core::machine::stream::Stream;
 use quorumscope_core::snapshot::Taken;
 use quorumscope_core::storage::Write;
-use quorumscope_core::types::{Mono, Ticket};
+use quorumscope_core::types::{Digest, LogIndex, Mono, Ticket};
 use tokio::sync::watch;
 
 use super::disk::Disk;
@@ -178,10 +179,19 @@ pub(crate) fn make_snapshot<M: Machine>(
     disk: &Disk,
     exactly: bool,
 ) -> Result<Option<Taken>, String> {
-    let (index, machine) = state.thaw(blank).map_err(|_| "the node can read its last snapshot")?;
-    let (digest, write) = machine.stream();
+    let staged = state.stream(blank, |index, digest, write| stage_snapshot(index, digest, &write, disk, exactly));
+    staged.map_err(|_| "the node can read its last snapshot")?
+}
+
+fn stage_snapshot(
+    index: LogIndex,
+    digest: Digest,
+    write: &Stream<'_>,
+    disk: &Disk,
+    exactly: bool,
+) -> Result<Option<Taken>, String> {
     loop {
-        match disk.stage_snapshot(index, digest, &write) {
+        match disk.stage_snapshot(index, digest, write) {
             Ok(data) => return Ok(Some(Taken { index, digest, data, hash: None })),
             Err(StoreError::Full(error)) => tracing::debug!(error, "a snapshot waits for room"),
             Err(error) => return Err(format!("the store failed: {error}")),

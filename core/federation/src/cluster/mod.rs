@@ -435,6 +435,10 @@ impl Machine for ClusterGroup {
         (digest(&self.state), encode(&self.state))
     }
 
+    fn allows_replay(&self) -> bool {
+        true
+    }
+
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
         self.state = decode(&snapshot.data.load()?).ok_or(NotAState)?;
         self.board = self.state.board(self.rules);

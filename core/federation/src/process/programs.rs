@@ -59,6 +59,10 @@ impl Machine for Programs {
         (digest(&self.0.keys().collect::<Vec<_>>()), encode(&self.0))
     }
 
+    fn allows_replay(&self) -> bool {
+        true
+    }
+
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
         self.0 = decode(&snapshot.data.load()?).ok_or(NotAState)?;
         Ok(())

@@ -145,6 +145,10 @@ impl Machine for Group {
         Some(Self { store: self.store.for_snapshot(&self.settings), map: self.map.clone(), ..*self })
     }
 
+    fn allows_replay(&self) -> bool {
+        true
+    }
+
     /// The old keys go first, so that memory never holds both states. After a failure the store serves no slot.
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
         self.store = Store::default();

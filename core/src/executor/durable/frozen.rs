@@ -1,15 +1,23 @@
-//! How does a node make a snapshot without stopping?
+//! Captures the applied state for a snapshot or a backup, which another thread then writes.
 //!
-//! Copying a large state would block the node for longer than an election timeout. A machine that can
-//! [freeze](Machine::freeze) gives another thread a copy that shares its memory. For any other machine, that thread
-//! rebuilds the state from the last snapshot and the entries after it.
+//! By default the node serializes the live state between two entries, and waits for that. For a large state this would
+//! take longer than an election timeout, so a machine can opt into one of two alternatives:
+//!
+//! - [`Machine::freeze`] gives the other thread a cheap copy.
+//! - [`Machine::allows_replay`] lets the other thread rebuild the state from the last snapshot and the entries after it.
+//!
+//! Replay is not the default, because a second instance may share state with the live one, for example through an
+//! `Arc<Mutex<_>>`. Each replayed entry would then take effect twice.
 
 use std::sync::Arc;
+
+use bytes::Bytes;
 
 use super::Durable;
 use crate::entry::{Entries, EntryRef};
 use crate::executor::Machine;
 use crate::machine::NotAState;
+use crate::machine::stream::Stream;
 use crate::protocol::Protocol;
 use crate::snapshot::{Snapshot, SnapshotMeta, Taken};
 use crate::types::{Digest, LogIndex};
@@ -18,60 +26,88 @@ use crate::types::{Digest, LogIndex};
 #[derive(Debug)]
 pub struct Frozen<M> {
     index: LogIndex,
-    /// A copy of the state. Without it, the snapshot and the entries rebuild the state.
-    copy: Option<M>,
-    snapshot: Option<Arc<Snapshot>>,
-    entries: Entries,
+    source: Source<M>,
+}
+
+#[derive(Debug)]
+enum Source<M> {
+    Serialized(Digest, Bytes),
+    Copy(M),
+    /// The last snapshot and the entries after it. Only for a machine that [allows replay](Machine::allows_replay).
+    Replay(Option<Arc<Snapshot>>, Entries),
 }
 
 impl<M: Machine> Frozen<M> {
-    /// Makes the snapshot in memory, in time proportional to the state. `blank` is the state before the first entry.
+    /// Makes the snapshot in memory, in time proportional to the state.
+    ///
+    /// `blank` is the state before the first entry. It is used only if the machine allows replay.
     ///
     /// # Errors
     /// The machine cannot read the last snapshot.
     pub fn make(self, blank: M) -> Result<Taken, NotAState> {
-        let (index, machine) = self.thaw(blank)?;
-        let (digest, data) = machine.snapshot(None);
-        Ok(Taken { index, digest, data: data.into(), hash: None })
+        let (digest, data) = match self.source {
+            Source::Serialized(digest, data) => (digest, data),
+            Source::Copy(machine) => machine.snapshot(None),
+            Source::Replay(snapshot, entries) => replay(blank, snapshot, &entries)?.snapshot(None),
+        };
+        Ok(Taken { index: self.index, digest, data: data.into(), hash: None })
     }
 
-    /// The index, and a machine that can [stream](Machine::stream) the snapshot. `blank` is as for [`Self::make`].
+    /// Calls `write` with the snapshot's index, digest and [stream](Machine::stream). `blank` is as for [`Self::make`].
     ///
     /// # Errors
     /// The machine cannot read the last snapshot.
-    pub fn thaw(self, blank: M) -> Result<(LogIndex, M), NotAState> {
-        let mut machine = self.copy.unwrap_or(blank);
-        if let Some(snapshot) = self.snapshot {
-            machine.restore(&snapshot)?;
-        }
-        for entry in self.entries.iter() {
-            machine.apply(entry);
-        }
-        Ok((self.index, machine))
+    pub fn stream<T>(self, blank: M, write: impl FnOnce(LogIndex, Digest, Stream<'_>) -> T) -> Result<T, NotAState> {
+        let machine = match self.source {
+            Source::Serialized(digest, data) => return Ok(write(self.index, digest, Box::new(move |out| out(&data)))),
+            Source::Copy(machine) => machine,
+            Source::Replay(snapshot, entries) => replay(blank, snapshot, &entries)?,
+        };
+        let (digest, stream) = machine.stream();
+        Ok(write(self.index, digest, stream))
     }
 }
 
-impl<P: Protocol, M: Machine + Clone, H> Durable<P, M, H> {
+fn replay<M: Machine>(mut machine: M, snapshot: Option<Arc<Snapshot>>, entries: &Entries) -> Result<M, NotAState> {
+    if let Some(snapshot) = snapshot {
+        machine.restore(&snapshot)?;
+    }
+    for entry in entries.iter() {
+        machine.apply(entry);
+    }
+    Ok(machine)
+}
+
+impl<P: Protocol, M: Machine, H> Durable<P, M, H> {
     /// The applied state, for another thread.
     pub fn freeze(&self) -> Frozen<M> {
-        let (index, from) = (self.applied, self.snapshot.as_ref().map_or(LogIndex::ZERO, |last| last.meta.index));
-        // A received snapshot may have replaced the log before the machine has restored it.
-        let lacks_entries = from > index || self.log.base().index > from;
-        if let copy @ Some(_) = self.machine.freeze().or_else(|| lacks_entries.then(|| self.machine.clone())) {
-            return Frozen { index, copy, snapshot: None, entries: Entries::new() };
-        }
-        let entries = self.log.entries(from.next(), index);
-        Frozen { index, copy: None, snapshot: self.snapshot.clone(), entries }
+        let source = self.machine.freeze().map(Source::Copy).or_else(|| self.replay_to(self.applied));
+        let source = source.unwrap_or_else(|| {
+            let (digest, data) = self.machine.snapshot(None);
+            Source::Serialized(digest, data)
+        });
+        Frozen { index: self.applied, source }
     }
 
-    /// The state at an applied index, and its description without the digest. `None` if a snapshot has replaced it.
+    /// The state at an applied index, and its description without the digest.
+    ///
+    /// `None` if a snapshot has replaced that state, or if `index` is before the last applied entry and the machine does
+    /// not [allow replay](Machine::allows_replay).
     pub fn freeze_at(&self, index: LogIndex) -> Option<(SnapshotMeta, Frozen<M>)> {
-        let from = self.snapshot.as_ref().map_or(LogIndex::ZERO, |last| last.meta.index);
-        if !(self.log.base().index <= from && from <= index && index <= self.applied) {
-            return None;
+        let meta = self.meta_at(index)?;
+        match self.replay_to(index) {
+            Some(source) => Some((meta, Frozen { index, source })),
+            None => (index == self.applied).then(|| (meta, self.freeze())),
         }
-        let entries = self.log.entries(from.next(), index);
-        Some((self.meta_at(index)?, Frozen { index, copy: None, snapshot: self.snapshot.clone(), entries }))
+    }
+
+    /// `None` if the machine does not allow replay, or if the log lacks the entries. A received snapshot may have replaced
+    /// the log before the machine has restored it.
+    fn replay_to(&self, index: LogIndex) -> Option<Source<M>> {
+        let from = self.snapshot.as_ref().map_or(LogIndex::ZERO, |last| last.meta.index);
+        let has_entries = self.log.base().index <= from && from <= index && index <= self.applied;
+        (self.machine.allows_replay() && has_entries)
+            .then(|| Source::Replay(self.snapshot.clone(), self.log.entries(from.next(), index)))
     }
 
     /// Describes the applied state, without its digest. `None` before the first entry, and while a snapshot is installed.

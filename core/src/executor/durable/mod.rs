@@ -80,7 +80,7 @@ pub struct Durable<P: Protocol, M, H = ()> {
     convictions: usize,
 }
 
-impl<P: Protocol, M: Machine + Clone, H: Hook<P, M>> Durable<P, M, H> {
+impl<P: Protocol, M: Machine, H: Hook<P, M>> Durable<P, M, H> {
     /// Starts a node as [`Protocol::recover`] does, and restores `machine` from the store's snapshot. The node is broken
     /// if that fails.
     pub fn recover(

@@ -71,6 +71,10 @@ impl Machine for Observed {
         self.0.snapshot(ranges)
     }
 
+    fn allows_replay(&self) -> bool {
+        self.0.allows_replay()
+    }
+
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
         self.0.restore(snapshot)
     }

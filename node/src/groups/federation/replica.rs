@@ -99,6 +99,10 @@ impl Machine for Replica {
         self.inner().snapshot(ranges)
     }
 
+    fn allows_replay(&self) -> bool {
+        self.inner().allows_replay()
+    }
+
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState> {
         match self {
             Self::Cluster(group, reasons) => group.restore(snapshot).map(|()| reasons.0.clear()),
