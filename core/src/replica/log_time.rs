@@ -3,6 +3,12 @@
 //! A lying proposer could advance log time to end leases and expire values. A replica therefore accepts a stamp only if
 //! it is close to its own time, which a majority has confirmed ([`clocks`]). While log time is ahead of
 //! that, only the previous stamp is valid, so honest nodes agree.
+//!
+//! A stamp ages while its proposal is in flight. So it may be Δ ahead, but Δ plus the replica's current timeout behind.
+//! The timeout grows with each failed view until it covers the message delay. A larger Δ would not do: any fixed bound
+//! halts the cluster at some delay, and it would let a lying proposer expire every key earlier.
+//!
+//! An old stamp does not shorten existing leases. It shortens a lease that its own batch grants, by the stamp's age.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,23 +18,27 @@ use crate::types::{Span, Wall};
 /// How far a stamp may be off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Tolerance {
-    /// Δ: the largest difference between a stamp and the time of an honest node that accepts it.
+    /// Δ: how far a stamp may be ahead of the time of an honest node that accepts it. It may be behind by Δ plus the
+    /// node's current timeout.
     pub clocks: Span,
     /// J: an idle leader moves log time in steps of this size.
     pub jump: Span,
 }
 
 impl Tolerance {
-    /// Whether a node whose time is `clock` accepts `stamp` after `previous`.
+    /// Whether a node whose time is `clock` accepts `stamp` after `previous`. The very first stamp has no `previous`.
+    /// `timeout` is the node's current request timeout or view timeout.
     ///
     /// A step of J towards the clock is valid too. Proposers of earlier releases catch up by such steps.
     #[must_use]
-    pub fn believes(&self, clock: Wall, previous: Wall, stamp: Wall) -> bool {
+    pub fn believes(&self, clock: Wall, timeout: Span, previous: Option<Wall>, stamp: Wall) -> bool {
+        let not_ahead = stamp - clock <= self.clocks;
+        let is_recent = clock <= stamp + self.clocks + timeout;
+        let Some(previous) = previous else { return not_ahead && is_recent };
         if previous - clock > self.clocks {
             return stamp == previous;
         }
-        let not_behind = clock - stamp <= self.clocks || stamp == previous + self.jump;
-        stamp >= previous && stamp - clock <= self.clocks && not_behind
+        stamp >= previous && not_ahead && (is_recent || stamp == previous + self.jump)
     }
 
     /// The stamp that an honest proposer uses after `previous`. A tick that is slightly late takes exactly one step,

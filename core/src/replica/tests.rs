@@ -112,17 +112,25 @@ const TOLERANCE: Tolerance = Tolerance { clocks: Span(100), jump: Span(1_000) };
 
 #[test]
 fn a_stamp_is_believed_near_the_clock_and_never_before_the_one_before_it() {
-    let believes = |clock, previous, stamp| TOLERANCE.believes(Wall(clock), Wall(previous), Wall(stamp));
+    let believes = |clock, previous, stamp| TOLERANCE.believes(Wall(clock), Span(0), Some(Wall(previous)), Wall(stamp));
     assert!(believes(5_000, 4_950, 5_100) && believes(5_000, 4_950, 4_950));
     assert!(!believes(5_000, 4_950, 5_101) && !believes(5_000, 4_950, 4_949) && !believes(5_000, 4_000, 4_899));
 }
 
 #[test]
 fn log_time_that_runs_ahead_waits_and_log_time_that_fell_behind_catches_up_at_once() {
-    let believes = |clock, previous, stamp| TOLERANCE.believes(Wall(clock), Wall(previous), Wall(stamp));
+    let believes = |clock, previous, stamp| TOLERANCE.believes(Wall(clock), Span(0), Some(Wall(previous)), Wall(stamp));
     assert!(believes(5_000, 5_101, 5_101) && !believes(5_000, 5_101, 5_102));
     assert!(believes(5_000, 3_000, 4_000) && believes(5_000, 3_000, 4_950) && !believes(5_000, 3_000, 3_999));
     assert_eq!(TOLERANCE.stamp(Wall(5_000), Wall(3_000)), Wall(5_000));
+}
+
+#[test]
+fn timeout_extends_tolerance_only_into_the_past() {
+    for previous in [None, Some(Wall(1_000))] {
+        let believes = |stamp| TOLERANCE.believes(Wall(5_000), Span(500), previous, Wall(stamp));
+        assert_eq!([4_399, 4_400, 5_100, 5_101].map(believes), [false, true, true, false]);
+    }
 }
 
 proptest! {
@@ -130,19 +138,19 @@ proptest! {
     #[test]
     fn honest_nodes_believe_each_others_stamps(clock in 10_000u64..20_000, off in 0u64..=100, previous in 0u64..30_000) {
         let stamp = TOLERANCE.stamp(Wall(clock), Wall(previous));
-        prop_assert!(TOLERANCE.believes(Wall(clock), Wall(previous), stamp));
+        prop_assert!(TOLERANCE.believes(Wall(clock), Span(0), Some(Wall(previous)), stamp));
         // Near the edge one of two clocks may see log time as ahead and the other not yet.
         let settled = previous + 100 < clock;
         for other in [clock - off, clock + off] {
-            prop_assert!(!settled || TOLERANCE.believes(Wall(other), Wall(previous), stamp));
+            prop_assert!(!settled || TOLERANCE.believes(Wall(other), Span(0), Some(Wall(previous)), stamp));
         }
     }
 
     /// Whatever a proposer stamps, accepted log time never falls, and never runs away from the clock.
     #[test]
-    fn what_is_believed_never_falls_and_never_runs_ahead(clock: u32, previous: u32, stamp: u32) {
+    fn what_is_believed_never_falls_and_never_runs_ahead(clock: u32, previous: u32, stamp: u32, timeout: u32) {
         let (clock, previous, stamp) = (Wall(clock.into()), Wall(previous.into()), Wall(stamp.into()));
-        if TOLERANCE.believes(clock, previous, stamp) {
+        if TOLERANCE.believes(clock, Span(timeout.into()), Some(previous), stamp) {
             prop_assert!(previous <= stamp);
             prop_assert!(stamp <= previous.max(clock + TOLERANCE.clocks));
         }

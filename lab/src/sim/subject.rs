@@ -121,7 +121,7 @@ pub(crate) trait Replica: Instance + Deceive {
     /// The rules that are on.
     fn rules(config: &Self::Config) -> Switches;
 
-    /// How far a stamp may be from the time of a replica that accepts it.
+    /// How far a stamp may be ahead of the time of a replica that accepts it.
     fn clock_tolerance(config: &Self::Config) -> Span;
 
     /// The number that selects the leader of a view.

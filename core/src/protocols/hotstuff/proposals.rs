@@ -174,11 +174,7 @@ impl<R: Rules> HotStuff<R> {
         let stamp = block.batch().log_time()?;
         let stamped = |block: &Arc<Block>| block.batch().log_time().filter(|_| block.view() > self.committed.view);
         let previous = self.tree.chain(block.parent()).find_map(stamped).or(self.committed.log_time);
-        let tolerance = &self.config.settings.tolerance;
-        let believed = match previous {
-            Some(previous) => tolerance.believes(clock, previous, stamp),
-            None => stamp - clock <= tolerance.clocks && clock - stamp <= tolerance.clocks,
-        };
+        let believed = self.config.settings.tolerance.believes(clock, self.view_timeout(), previous, stamp);
         (!believed && self.on(Rule::HotStuffLogTime)).then_some(VoteRefusal::LogTime { stamp, clock })
     }
 }

@@ -189,11 +189,8 @@ impl<R: Rules> Pbft<R> {
 
     /// Whether a stamp is valid after the accepted batches. The very first stamp is checked against the clock alone.
     fn believes(&self, clock: Wall, stamp: Wall) -> bool {
-        let tolerance = &self.config.settings.tolerance;
-        match self.order.time {
-            Some(previous) => tolerance.believes(clock, previous, stamp),
-            None => stamp - clock <= tolerance.clocks && clock - stamp <= tolerance.clocks,
-        }
+        let timeout = self.timers.request_timeout(self.on(Rule::PbftTimerGrows));
+        self.config.settings.tolerance.believes(clock, timeout, self.order.time, stamp)
     }
 
     /// Accepts a pre-prepare (§4.2).

@@ -36,10 +36,15 @@ impl Timers {
         Self { timeout, polling, poll_at: if is_blank { now.mono + polling.1 } else { now.mono }, ..Self::default() }
     }
 
+    /// The current request timeout, whether or not the timer runs.
+    pub(crate) fn request_timeout(&self, grows: bool) -> Span {
+        let doublings = if grows { self.attempts.saturating_sub(1).min(32) } else { 0 };
+        backed_off(self.timeout, u64::from(doublings))
+    }
+
     /// Starts the request timer and returns its length.
     pub(crate) fn arm(&mut self, now: Now, grows: bool) -> Span {
-        let doublings = if grows { self.attempts.saturating_sub(1).min(32) } else { 0 };
-        let timeout = backed_off(self.timeout, u64::from(doublings));
+        let timeout = self.request_timeout(grows);
         self.request = Some(Timer { kind: TimerKind::Request, armed: now.mono, deadline: now.mono + timeout });
         timeout
     }

@@ -287,11 +287,8 @@ impl<R: Rules> Rounds<R> {
 
     /// Whether a stamp is valid after the history. The very first stamp is checked against the clock alone.
     fn believes(&self, clock: Wall, stamp: Wall) -> bool {
-        let tolerance = &self.config.settings.tolerance;
-        match self.tip_time() {
-            Some(previous) => tolerance.believes(clock, previous, stamp),
-            None => stamp - clock <= tolerance.clocks && clock - stamp <= tolerance.clocks,
-        }
+        let timeout = self.timers.request_timeout(true);
+        self.config.settings.tolerance.believes(clock, timeout, self.tip_time(), stamp)
     }
 
     pub(super) fn on_ack(&mut self, from: NodeId, ack: Ack, out: &mut Effects) {
