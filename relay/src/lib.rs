@@ -16,6 +16,7 @@
 
 mod built_in;
 mod chronicle;
+mod clock;
 mod connection;
 mod desk;
 mod embedding;

@@ -9,14 +9,15 @@ mod records;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Instant, SystemTime};
+use std::time::Instant;
 
 use bytes::Bytes;
 use quorumscope_core::record::{DropReason, Endpoint};
-use quorumscope_core::types::{NodeId, RecordId, Time};
+use quorumscope_core::types::{NodeId, RecordId};
 use quorumscope_core::wire::{Answer, Cluster, Code, Envelope, Frame, Hello, Problem, Question, RELAY, Request, Role};
 use tokio::sync::{mpsc, watch};
 
+use crate::clock::RoomClock;
 use crate::limits::{MAX_IN_FLIGHT, MAX_OBSERVERS, MAX_ORDERS};
 use crate::order::Order;
 use crate::stream::{Cursor, Next, Stream};
@@ -55,6 +56,8 @@ impl Peer {
 #[derive(Debug)]
 struct State {
     cluster: Option<Cluster>,
+    /// Counts from the epoch of `cluster`.
+    clock: RoomClock,
     nodes: BTreeMap<NodeId, Member>,
     host: Option<Peer>,
     watchers: BTreeMap<u64, Peer>,
@@ -85,6 +88,7 @@ impl Room {
     pub(crate) fn new(settings: RoomSettings) -> Self {
         let state = State {
             cluster: None,
+            clock: RoomClock::since_epoch(0),
             nodes: BTreeMap::new(),
             host: None,
             watchers: BTreeMap::new(),
@@ -108,6 +112,7 @@ impl Room {
     /// Makes it a room that watches nodes with direct links. It needs no host.
     pub(crate) fn watch(&self, cluster: Cluster) {
         let mut state = self.state();
+        state.clock = RoomClock::since_epoch(cluster.epoch_unix_us);
         (state.cluster, state.order, state.only_watches) = (Some(cluster), Some(Order::default()), true);
     }
 
@@ -246,23 +251,16 @@ impl Room {
                 let mut frames: Vec<Bytes> = Vec::new();
                 frames.extend(state.start_marks(at, false, missing));
                 if let Next::Records(batch) = state.stream.next(&mut cursor, Instant::now()) {
-                    frames.push(batch.finish(state.now()));
+                    frames.push(batch.finish(state.clock.now()));
                 }
                 frames
             }
-            Next::Records(batch) => vec![batch.finish(state.now())],
+            Next::Records(batch) => vec![batch.finish(state.clock.now())],
         }
     }
 }
 
 impl State {
-    /// The cluster's time by the clock of the relay's machine.
-    fn now(&self) -> Time {
-        let unix = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        let epoch = self.cluster.as_ref().map_or(0, |cluster| cluster.epoch_unix_us);
-        Time(u64::try_from(unix.as_micros()).unwrap_or(u64::MAX).saturating_sub(epoch))
-    }
-
     fn tell_host(&self, frame: &Frame) {
         if let Some(host) = &self.host {
             host.send(frame);
@@ -278,6 +276,9 @@ impl State {
 
     /// The host names the cluster again when a tab comes or goes, and another cluster for a new round.
     fn set_cluster(&mut self, cluster: Cluster) {
+        if self.cluster.as_ref().is_none_or(|last| last.epoch_unix_us != cluster.epoch_unix_us) {
+            self.clock = RoomClock::since_epoch(cluster.epoch_unix_us);
+        }
         match self.cluster.replace(cluster.clone()) {
             Some(last) if (last.id, last.epoch_unix_us) == (cluster.id, cluster.epoch_unix_us) => {
                 if last.nodes != cluster.nodes {

@@ -13,7 +13,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Instant;
 
 use quorumscope_core::record::Record;
-use quorumscope_core::types::{Span, Time};
+use quorumscope_core::types::Time;
 use quorumscope_core::wire::{Batch, Role};
 
 use crate::chronicle::{Chronicle, Entry, Kind};
@@ -27,9 +27,6 @@ const MAX_BYTES: usize = 48 << 20;
 
 /// An observer that lags further than this starts over: it could not catch up soon.
 const MAX_LAG: u64 = 8_192;
-
-/// Clocks that differ by less than this are taken for one: the stream's time does not step back by less.
-const CLOCKS_DIFFER: Span = Span::from_secs(1);
 
 /// The records of a room.
 #[derive(Debug)]
@@ -111,11 +108,9 @@ impl Stream {
         }
     }
 
-    /// The stream time for a record of time `at`. Members use their own clocks, so close times can arrive out of order.
-    /// Lookups by time need them sorted.
-    pub(crate) fn time_of(&self, at: Time) -> Time {
-        let last = self.records.back().map_or(at, |last| last.at);
-        if last - at < CLOCKS_DIFFER { at.max(last) } else { at }
+    /// The time of the newest record; 0 if there is none.
+    pub(crate) fn last_time(&self) -> Time {
+        self.records.back().map_or(Time(0), |last| last.at)
     }
 
     /// Appends a record; the oldest go where the ring is full.
@@ -312,15 +307,6 @@ mod tests {
         assert!(matches!(stream.next(&mut cursor, now), Next::Nothing));
         push(&mut stream, 1);
         assert_eq!(sequences(stream.next(&mut cursor, now)), [3]);
-    }
-
-    #[test]
-    fn times_that_hardly_differ_come_in_order() {
-        let mut stream = Stream::new();
-        record(&mut stream, Time(5_000_000), Body::Paused);
-        assert_eq!(stream.time_of(Time(4_999_000)), Time(5_000_000));
-        assert_eq!(stream.time_of(Time(5_000_001)), Time(5_000_001));
-        assert_eq!(stream.time_of(Time(3_000_000)), Time(3_000_000), "another machine's clock is not hidden");
     }
 
     #[test]

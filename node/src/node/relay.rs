@@ -10,7 +10,6 @@ use quorumscope_core::wire::{Answer, Envelope, Frame, Records, decode_message, e
 use super::event_loop::EventLoop;
 use crate::net::link::LinkEvent;
 use crate::node::protocols::Native;
-use crate::os::clock::Clock;
 
 /// Messages that a paused node keeps for later, as its machine's buffers would.
 const MAX_STALLED: usize = 1_024;
@@ -24,7 +23,9 @@ impl<P: Native> EventLoop<P> {
             LinkEvent::Frame(Frame::Cluster(cluster)) if self.peers.is_some() => {
                 (relay.up, relay.lost) = (true, false);
                 self.executor.recorder().records.clear();
-                self.executor.set_clock(Clock::since_epoch(cluster.epoch_unix_us));
+                // The loop's clock must change too: `agree_on_time` copies it to the executor in every turn.
+                self.clock.set_epoch(cluster.epoch_unix_us);
+                self.executor.set_clock(self.clock);
                 self.executor.set_watched(true);
                 self.executor.record_state(true, false);
             }

@@ -35,6 +35,11 @@ impl Clock {
         Now { wall: self.limit.map_or(now.wall, |limit| now.wall.min(limit)), ..now }
     }
 
+    /// Counts global time from another epoch. The agreed wall time and its limit are kept.
+    pub(crate) fn set_epoch(&mut self, epoch_unix_us: u64) {
+        *self = Self { agreed: self.agreed, limit: self.limit, ..Self::since_epoch(epoch_unix_us) };
+    }
+
     pub(crate) fn follow(&mut self, agreed: Agreed, limit: Option<Wall>) {
         (self.agreed, self.limit) = (agreed, limit);
     }

@@ -10,6 +10,7 @@ use quorumscope_core::types::{Mono, NodeId, RecordId, Time};
 use quorumscope_core::wire::{Batch, Cluster, Code, Frame, Problem, RELAY, Records, Role};
 
 use super::State;
+use crate::clock::record_time;
 use crate::order::Item;
 
 /// The origin of the host's own records.
@@ -45,7 +46,7 @@ impl State {
     fn append(&mut self, role: Role, item: Item) {
         match item {
             Item::Record(mut record) => {
-                record.at = self.stream.time_of(record.at);
+                record.at = record_time(record.at, self.stream.last_time(), self.clock.now());
                 self.settle_message(&record);
                 self.stream.push(&record);
             }
@@ -67,8 +68,7 @@ impl State {
     }
 
     fn append_own(&mut self, node: Option<NodeId>, body: Body) {
-        let at = self.stream.time_of(self.now());
-        let record = self.own_record(at, node, body);
+        let record = self.own_record(self.clock.now(), node, body);
         self.stream.push(&record);
     }
 

@@ -1,0 +1,59 @@
+//! The clock of a room.
+//!
+//! Nodes, the host and tabs timestamp their records with their own estimate of the time since the cluster's epoch. An
+//! estimate can be wrong by years, and one such time would stretch the page's timeline. So the relay's clock bounds the
+//! time of every record.
+
+use std::time::{Instant, SystemTime};
+
+use quorumscope_core::types::{Span, Time};
+
+/// A record that claims to be older than this on arrival is assumed to come from a wrong clock.
+const MAX_RECORD_AGE: Span = Span::from_secs(10);
+
+/// The time since a cluster's epoch, on the relay's machine.
+#[derive(Debug)]
+pub(crate) struct RoomClock {
+    epoch_unix_us: u64,
+    started: Instant,
+    started_at: Time,
+}
+
+impl RoomClock {
+    pub(crate) fn since_epoch(epoch_unix_us: u64) -> Self {
+        Self { epoch_unix_us, started: Instant::now(), started_at: wall_time(epoch_unix_us) }
+    }
+
+    /// The later of two readings: the wall clock may be set back, and `Instant` may stop while the machine is suspended.
+    pub(crate) fn now(&self) -> Time {
+        let elapsed = Span(u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX));
+        wall_time(self.epoch_unix_us).max(self.started_at + elapsed)
+    }
+}
+
+fn wall_time(epoch_unix_us: u64) -> Time {
+    let unix = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    Time(u64::try_from(unix.as_micros()).unwrap_or(u64::MAX).saturating_sub(epoch_unix_us))
+}
+
+/// The stream's time for a record that claims the time `claimed` and arrives at `now`.
+///
+/// An implausible time is replaced by `now`. The result is not before `previous`, the time of the stream's last record,
+/// because lookups by time need sorted records. The exception is a new epoch, which puts `previous` after `now`.
+pub(crate) fn record_time(claimed: Time, previous: Time, now: Time) -> Time {
+    if now - claimed > MAX_RECORD_AGE { now } else { claimed.max(previous).min(now) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn record_times_are_sorted_and_bounded() {
+        let seconds = |seconds: u64| Time(seconds * 1_000_000);
+        let time_of = |claimed| record_time(seconds(claimed), seconds(97), seconds(100));
+        assert_eq!(time_of(98), seconds(98), "a plausible time is kept");
+        assert_eq!(time_of(95), seconds(97), "time does not go back");
+        assert_eq!([0, 101, 1_798_466_808].map(time_of), [seconds(100); 3]);
+    }
+}
