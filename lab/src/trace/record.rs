@@ -320,7 +320,10 @@ fn told(verdict: Verdict, result: &str, operation: Option<&str>) -> String {
         (Recorded::Nothing, "get" | "delete") => "succeeded; {key} had no value",
         (Recorded::Nothing, _) => "succeeded; there was no value",
         (Recorded::Refused(reason), _) => return text!("was refused: {reason}", reason),
-        (Recorded::Value(_), "set" | "delete") => "succeeded; {key} was {result} before",
+        // A conditional write returns its revision, not the earlier value.
+        (Recorded::Value(_), "set" | "delete") if !result.starts_with("revision ") => {
+            "succeeded; {key} was {result} before"
+        }
         (Recorded::Value(_), "get") => "succeeded: {key} is {result}",
         (Recorded::Value(_), _) => "succeeded, with the answer {result}",
     };
@@ -401,6 +404,7 @@ mod tests {
         let of_x = |result, operation| told(Verdict::Ok, result, Some(operation));
         assert_eq!(of_x("nothing", "set x = 1"), "succeeded; x had no earlier value");
         assert_eq!(of_x("1", "set x = 2"), "succeeded; x was 1 before");
+        assert_eq!(of_x("revision 4", "set x = 2 if absent"), "succeeded, with the answer revision 4");
         assert_eq!(
             (of_x("2", "get x"), of_x("nothing", "get x")),
             ("succeeded: x is 2".into(), "succeeded; x had no value".into())

@@ -78,7 +78,8 @@ async fn relay_replaces_implausible_record_times() {
     node.send(&Frame::Records(Records { round: None, at: uptime, records })).await;
     watcher.until_record("the last record", |record| record.id == RecordId { origin: N1, sequence: 4 }).await;
 
-    let times: Vec<_> = watcher.records.iter().filter(|record| record.id.origin == N1).map(|record| record.at).collect();
+    let times: Vec<_> =
+        watcher.records.iter().filter(|record| record.id.origin == N1).map(|record| record.at).collect();
     let plausible = uptime..Time(uptime.0 + TEN_MINUTES.0);
     assert!(times.is_sorted() && times.iter().all(|at| plausible.contains(at)), "{times:?}");
     hub.stop().await;

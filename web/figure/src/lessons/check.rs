@@ -1,18 +1,24 @@
 //! Is every sentence of a page true of its run?
 //!
 //! A choice must come true, and not before the page begins. Each event must occur before the page stops, so that the
-//! learner can have seen it. Each name and number in the words must occur in an event or in the answer.
+//! learner can have seen it. Each name and number in the words must occur in an event or in the answer. An answer
+//! with `by` must still hold after the run has played on, because the learner can play on too. An answer with `at`
+//! describes only that instant.
 
 use std::collections::BTreeMap;
 
 use quorumscope_core::record::{Body, Record};
-use quorumscope_core::types::Time;
-use quorumscope_lab::scenario::{ExpectationResult, ProtocolName, Run, Scenario};
+use quorumscope_core::types::{Span, Time};
+use quorumscope_lab::scenario::{Expect, ExpectationResult, ProtocolName, Run, Scenario, When};
 use quorumscope_lab::trace::{narrate, why};
 
 use super::{Error, Lesson, Page, Slide, time};
 use crate::MAX_RECORDS;
 use crate::glossary::plain;
+
+/// How long the check plays on after a page's last deadline or caption. It covers retries and several elections or view
+/// changes at the default timeouts.
+const PLAY_ON: Span = Span::from_secs(2);
 
 /// A page after its run.
 #[derive(Debug, Default)]
@@ -40,11 +46,15 @@ impl Lesson {
     fn check_page(&self, page: &Page, slide: &Slide) -> Checked {
         let failed =
             |message: String| Checked { problems: vec![self.file.error(page.at.place, message)], ..Checked::default() };
-        let mut run = match Run::new(&Scenario { expect: slide.claims.clone(), ..slide.scenario.clone() }) {
+        let choices = page.choices.len();
+        // After the page's own claims comes each choice again, judged at a later instant.
+        let later = (slide.deadline.max(slide.until) + PLAY_ON).min(slide.scenario.until);
+        let again = slide.claims.iter().take(choices).map(|choice| Expect { when: When::At(later), ..choice.clone() });
+        let expect = slide.claims.iter().cloned().chain(again).collect();
+        let mut run = match Run::new(&Scenario { expect, ..slide.scenario.clone() }) {
             Ok(run) => run,
             Err(error) => return failed(error.message),
         };
-        let choices = page.choices.len();
         let outcome = |run: &Run| slide.outcome(run.expectations().iter().take(choices).map(came));
         let mut records = Vec::new();
         // An answer can only move the end to an earlier time.
@@ -88,6 +98,18 @@ impl Lesson {
             let since = || checked.lines.iter().filter(|(time, _)| before < Some(*time) && *time <= at);
             for words in event.lines.iter().filter(|words| !since().any(|(_, line)| line.contains(*words))) {
                 report(event.place, format!("no line since the previous event says \"{words}\""));
+            }
+        }
+        if let Some(answer) = answer.filter(|answer| matches!(slide.claims[*answer].when, When::By(_))) {
+            run.set_recording(false);
+            run.run_until(Time(later.0 + 1));
+            let result = &run.expectations()[slide.claims.len() + answer];
+            if result.held == Some(false) {
+                let message = format!(
+                    "this answer does not stay true when the run plays on: {}; use \"at\" if it describes one instant",
+                    result.detail
+                );
+                report(page.choices[answer].place, message);
             }
         }
         checked

@@ -69,6 +69,15 @@ fn the_check_finds_what_a_page_says_and_its_run_does_not_show() {
 }
 
 #[test]
+fn check_rejects_answer_that_stops_being_true() {
+    let crashes_later = example().replace("timeout = \"n2\" }", "timeout = \"n2\" }, { at = \"1s\", crash = \"n2\" }");
+    let found = problems(&crashes_later);
+    assert!(matches!(&found[..], [problem] if problem.starts_with("this answer does not stay true")), "{found:?}");
+    let one_instant = crashes_later.replace("by = \"300ms\", leader", "at = \"300ms\", leader");
+    assert_eq!(problems(&one_instant), [""; 0]);
+}
+
+#[test]
 fn a_mistake_gets_its_line_in_the_lesson() {
     for (right, wrong, message) in [
         ("crash = \"n1\"", "crash = \"n9\"", "there is no node n9"),
