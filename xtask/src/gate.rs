@@ -5,8 +5,10 @@
 //! core each, so they run beside the native builds. The tests run last, with the machine to themselves.
 //! Left out: a check against the database of advisories, which a build without network cannot reach.
 
+mod quick;
+
 use crate::{element, house, licences, package, page, place, site, size, tools};
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, bail};
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
@@ -21,7 +23,7 @@ const STEPS: [Step; 16] = [
     Step { name: "house", shows: "crates use only what they may, files stay short", check: house::check },
     Step { name: "licences", shows: "every dependency's licence is allowed", check: licences::check },
     Step { name: "format", shows: "the code is formatted", check: format },
-    Step { name: "quick", shows: "native tests pass with a twentieth of their seeds", check: quick },
+    Step { name: "quick", shows: "native tests pass with short sweeps", check: quick::workspace },
     Step { name: "clippy", shows: "no lint fires natively", check: clippy },
     Step { name: "clippy-wasm", shows: "no lint fires for wasm", check: clippy_wasm },
     Step { name: "docs", shows: "the documentation builds without warnings", check: docs },
@@ -39,37 +41,18 @@ const STEPS: [Step; 16] = [
 /// The steps of the quick tier.
 const QUICK: [&str; 3] = ["house", "format", "quick"];
 
-/// The tests that the quick tier leaves out: what they are, and the starts of their names.
-const SLOW: [(&str, &[&str]); 6] = [
-    ("tests of the page in Chromium", &["browser::"]),
-    ("tests of real processes", &["native::"]),
-    ("tests of `explore` with a NATS server", &["machines::nats::"]),
-    ("tests of nodes behind the relay", &["live::"]),
-    ("replays of the golden runs in the npm package", &["parity::the_shipped_package"]),
-    (
-        "searches and comparisons that are slow without the optimiser",
-        &[
-            "adversary::tests::a_run_with_liars",
-            "exhaust::tests::figure_8",
-            "exhaust::tests::with_all_rules_on",
-            "exhaust::tests::worlds_that_keep_idle_messages",
-            "explore::shrink::tests::a_shrunken_run_without_progress",
-            "fold::",
-            "model::breaking::tests::with_any_rule_off",
-            "model::tests::no_seed_and_no_crash_by_hand",
-            "scenario::vocabulary::tests::no_run_raises_a_counter",
-        ],
-    ),
-];
-
-/// The one cluster of real processes that the quick tier starts.
-const ONE_CLUSTER: &str = "native::operations::raft_survives_sigkill_of_one_and_of_all";
-
 /// Runs the quick tier, `all`, or the named steps, and prints a table of what passed.
+///
+/// `-p CRATE [FILTER]` runs the quick tier of one crate instead.
 pub fn run(names: &[String]) -> Result<ExitCode> {
+    if let [flag, arguments @ ..] = names
+        && flag == "-p"
+    {
+        return quick::one_crate(arguments).map(|()| ExitCode::SUCCESS);
+    }
     let known = STEPS.map(|step| step.name);
     if let Some(unknown) = names.iter().find(|name| *name != "all" && !known.contains(&name.as_str())) {
-        bail!("there is no step `{unknown}`; name `all`, or some of {}", known.join(", "));
+        bail!("there is no step `{unknown}`; use `-p CRATE`, `all`, or some of {}", known.join(", "));
     }
     let chosen = |step: &&Step| match names {
         [] => QUICK.contains(&step.name),
@@ -113,37 +96,6 @@ fn perform(step: &'static Step) -> (&'static Step, Duration, bool) {
 
 fn format() -> Result<()> {
     place::run(&mut place::cargo(&["fmt", "--all", "--check"]))
-}
-
-/// Runs the native tests unoptimised, without those in [`SLOW`]. `tests/sweep.rs` reads `QUORUMSCOPE_QUICK`.
-fn quick() -> Result<()> {
-    let cargo_test = |arguments: &[&str]| {
-        let mut command = place::cargo(&["test", "--locked", "--profile", "dev", "--no-fail-fast"]);
-        command.args(arguments).env("QUORUMSCOPE_QUICK", "1").env("QUORUMSCOPE_BIN", place::binary());
-        command
-    };
-    place::run(&mut cargo_test(&["--no-run"]))?;
-    let listed = String::from_utf8(place::output(&mut cargo_test(&["--tests", "--", "--list"]))?)?;
-    let names = listed.lines().filter_map(|line| line.strip_suffix(": test"));
-    ensure!(names.clone().any(|name| name == ONE_CLUSTER), "there is no test {ONE_CLUSTER}");
-
-    // Many tests of the node wait for timers.
-    let threads = 3 * std::thread::available_parallelism()?.get();
-    let mut tests = cargo_test(&["--", "--quiet", "--exact", "--test-threads", &threads.to_string()]);
-    let mut left_out = String::from("left out: most seeds and cases of each sweep, and the checks of their coverage");
-    left_out += "\nleft out: the golden runs with records, and those with real signatures";
-    for (what, starts) in SLOW {
-        let is_slow = |name: &&str| *name != ONE_CLUSTER && starts.iter().any(|start| name.starts_with(start));
-        let slow: Vec<_> = names.clone().filter(is_slow).collect();
-        tests.args(slow.iter().flat_map(|name| ["--skip", name]));
-        left_out += &format!("\nleft out: {} {what}", slow.len());
-    }
-    // `place::run` would print the name of each test that is left out.
-    let passed = tests.status()?.success();
-    let own = place::run(&mut cargo_test(&["-p", "xtask", "--", "--quiet"]));
-    println!("{left_out}");
-    ensure!(passed, "some tests failed; `QUORUMSCOPE_QUICK=1 cargo test --profile dev NAME` repeats one");
-    own
 }
 
 fn clippy() -> Result<()> {
