@@ -15,10 +15,9 @@ use crate::rules::{Rule, Rules};
 use crate::types::{LogIndex, NodeId, Now, Ticket};
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
-    /// Takes entries over, or says where the logs differ (Figure 2, "AppendEntries RPC"; §5.3).
+    /// Handles an AppendEntries RPC: appends the entries or reports a conflict (Figure 2; §5.3).
     ///
-    /// The reply waits for the write that stores the entries: the leader counts it as a copy that survives a
-    /// crash.
+    /// The reply waits until the entries are durable, because the leader counts it as a copy that survives a crash.
     pub(super) fn on_append_entries(
         &mut self,
         now: Now,
@@ -62,14 +61,14 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
         let after = if self.on(Rule::PersistAppendBeforeReply) { self.persist.promise(matched) } else { None };
         self.reply(leader, AppendOutcome::Matched(matched), round, after, out);
-        // Only what this append has verified is known to equal the leader's log: beyond `matched` our own log
-        // may still hold entries that the leader will replace (Figure 2, "index of last new entry").
+        // The log is only known to match the leader's up to `matched`. Later entries may still be overwritten, so they
+        // must not be committed (Figure 2, "index of last new entry").
         let verified = if self.on(Rule::CommitVerifiedPrefix) { matched } else { self.log.last_index() };
         self.commit_to(leader_commit.min(verified), CommitReason::LeaderSaid(leader), out);
     }
 
-    /// What a late append says of entries that a snapshot has taken the place of is known: they are committed, so
-    /// the leader's log holds the same ones (Leader Completeness). Only what follows them is looked at.
+    /// Drops entries of a delayed request that are already covered by the snapshot. They are committed, so they must
+    /// match the leader's (Leader Completeness) and need no consistency check.
     fn skip_compacted(&self, append: &mut AppendEntries) {
         let base = self.log.base();
         if append.prev_log_index < base.index {
@@ -111,8 +110,9 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         true
     }
 
-    /// The consistency check (§5.3): the entry before the new ones must be here, with the same term. It is what
-    /// makes Log Matching hold by induction. The answer skips the whole conflicting term.
+    /// Runs the consistency check (§5.3): the log must contain an entry at `prev_log_index` with `prev_log_term`. This
+    /// is the induction step of Log Matching. On failure, the returned hint lets the leader skip the whole conflicting
+    /// term.
     fn conflict_before(&self, leader: NodeId, append: &AppendEntries, out: &mut Effects) -> Option<AppendOutcome> {
         let found = self.log.term_at(append.prev_log_index);
         let matches = match found {
@@ -130,14 +130,14 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         Some(AppendOutcome::Conflict { refused: append.prev_log_index, term: found, first })
     }
 
-    /// Stores what is new and removes what conflicts; an overlap that matches stays (Figure 2, steps 3 and 4): a
-    /// late, shorter append must not remove entries that were acknowledged since. Returns how many were new, or
-    /// `None` where the node had to halt.
+    /// Removes conflicting entries and appends new ones (Figure 2, steps 3 and 4). Matching entries are kept, so that a
+    /// delayed, shorter request cannot remove entries that have since been acknowledged. Returns the number of new
+    /// entries, or `None` if an invariant failed and the node must halt.
     fn take_over(&mut self, leader: NodeId, end: LogIndex, mut entries: Entries, out: &mut Effects) -> Option<u32> {
         if !self.on(Rule::KeepMatchingSuffix) && self.log.last_index() > end {
             self.remove_from(leader, end.next(), out);
         }
-        // What continues the log is new; only what overlaps with it is compared.
+        // Only entries that overlap the existing log need to be compared.
         let Some(first) = entries.first().map(|entry| entry.index) else { return Some(0) };
         if first <= self.log.last_index() {
             let held = |entry: &EntryRef<'_>| self.log.term_at(entry.index) == Some(entry.term);
@@ -178,8 +178,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     }
 }
 
-/// Whether an append's entries follow each other and claim no impossible term; a log that may have holes takes
-/// entries without a body, and no other does.
+/// Whether the entries have consecutive indexes, valid terms and decodable payloads. Elided entries are allowed only if
+/// `may_have_holes` is set.
 fn is_well_formed(append: &AppendEntries, may_have_holes: bool) -> bool {
     let mut index = append.prev_log_index;
     let mut term = append.prev_log_term;

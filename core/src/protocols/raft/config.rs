@@ -1,4 +1,4 @@
-//! Which settings does a Raft node take, and which combinations make sense?
+//! Raft configuration and its validation.
 //!
 //! Defaults are the Raft paper's (§5.2, §5.6): election timeouts of 150–300 ms,
 //! a heartbeat every 50 ms.
@@ -11,64 +11,66 @@ use crate::types::{NodeId, Span};
 /// Settings of a Raft cluster, the same on all its nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Config<R = AllOn> {
-    /// The voters that a cluster begins with, sorted, without repetition. They count at the first start: from then on
-    /// a node's store says who they were.
+    /// The initial voters, sorted and without duplicates. Only used on first start; after that, the node reads the
+    /// membership from its store.
     pub voters: Vec<NodeId>,
-    /// Election timeouts are drawn between these, both included.
+    /// The inclusive range from which election timeouts are chosen at random.
     pub election_timeout: (Span, Span),
-    /// A leader shows that it lives at least this often.
+    /// The interval between heartbeats. Must be non-zero and shorter than the minimum election timeout.
     pub heartbeat: Span,
-    /// Ask whether an election could be won before starting one (thesis §9.6).
+    /// Enables Pre-Vote: a node checks that it could win before starting an election (thesis §9.6).
     pub pre_vote: bool,
-    /// At most this many entries in one append.
+    /// Maximum number of entries in one AppendEntries request.
     pub max_entries_per_append: u32,
-    /// At most this many entries on their way to one follower without an answer.
+    /// Maximum number of unacknowledged entries in flight to each follower.
     pub max_entries_in_flight: u32,
-    /// At most this many uncommitted entries; further proposals are refused as overloaded.
+    /// Maximum number of uncommitted entries. Further proposals are rejected as overloaded.
     pub max_uncommitted: u32,
-    /// At most this many bytes of payload in one append; one entry goes however large it is.
+    /// Maximum payload bytes in one AppendEntries request. A single larger entry is still sent.
     pub max_bytes_per_append: u32,
-    /// At most this many bytes of payload on their way to one follower without an answer; where nothing is on its
-    /// way, one entry goes however large it is.
+    /// Maximum unacknowledged payload bytes in flight to each follower. A single larger entry is still sent if nothing
+    /// else is in flight.
     pub max_bytes_in_flight: u32,
-    /// At most this many bytes of payload uncommitted; further proposals are refused as overloaded.
+    /// Maximum uncommitted payload bytes. Further proposals are rejected as overloaded.
     pub max_uncommitted_bytes: u32,
-    /// The leader refuses a longer payload. Must not exceed `max_uncommitted_bytes`, so that an idle leader accepts
-    /// every valid proposal.
+    /// Maximum payload size of one entry, in bytes. The leader rejects larger proposals. Must not exceed
+    /// `max_uncommitted_bytes`, so that an idle leader accepts every valid proposal.
     pub max_entry_bytes: u32,
-    /// Which guards hold.
+    /// The safety and liveness rules that are enabled.
     pub rules: R,
-    /// When snapshots are made, and how they travel.
+    /// Snapshot triggers and transfer limits.
     pub snapshots: Snapshots,
     /// A leader that hears from no quorum for an election timeout steps down (thesis §6.2), and a node that hears from
     /// a leader grants no votes (§4.2.3). Leases depend on both.
     pub check_quorum: bool,
-    /// How far the rate of a node's clock may be from true time, in parts per million: the leader's lease is
-    /// shortened by it.
+    /// Maximum clock drift relative to real time, in parts per million. The leader's lease is shortened to allow for
+    /// it. Must be below 1,000,000.
     pub drift_bound_ppm: u32,
     /// Zones in order of preference for leadership. Nodes in no zone come last. Empty means no preference.
     pub leader_zones: Vec<Vec<NodeId>>,
-    /// Which zone a node is in, sorted by node. A learner, an observer or an edge in another zone than the leader
-    /// is fed by a voter of its own zone, where there is one. Nothing is fed by others where nothing is said.
+    /// The zone of each node, sorted by node ID. A learner, observer or edge outside the leader's zone receives entries
+    /// from a voter in its own zone, if there is one. If empty, the leader replicates to all nodes directly.
     #[serde(default)]
     pub zones: Vec<(NodeId, u32)>,
 }
 
-/// When snapshots are made, and how they travel (Raft paper §7; thesis §5.1). A zero switches that reason off; with
-/// all of them off a node makes a snapshot only when it is told to.
+/// Snapshot triggers and transfer limits (Raft paper §7; thesis §5.1). Zero disables a trigger. If all triggers are
+/// disabled, a node takes snapshots only on request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Snapshots {
-    /// After this many entries were applied since the last one.
+    /// Take a snapshot once this many entries have been applied since the last one.
     pub threshold: u32,
-    /// Once the log holds this many bytes of payload beyond those that the last one had to keep.
+    /// Take a snapshot once the log has grown by this many payload bytes since the last compaction.
     pub threshold_bytes: u32,
-    /// After this long, where anything was applied since the last one; looked at when the node is awake anyway.
+    /// Take a snapshot after this interval, if any entry has been applied since the last one. This does not set a
+    /// timer: it is checked when the node handles other input.
     pub interval: Span,
-    /// This many entries before a snapshot's index stay in the log, for followers that are a little slow.
+    /// Number of entries to keep before the snapshot's index, so that slightly lagging followers can catch up from the
+    /// log.
     pub retained_entries: u32,
-    /// At most this many bytes of a snapshot in one message.
+    /// Maximum size of a snapshot chunk, in bytes.
     pub chunk_bytes: u32,
-    /// A longer snapshot is not taken in: what arrives is held in memory.
+    /// Maximum size of an incoming snapshot, in bytes. Limits memory use, because chunks are buffered in memory.
     pub max_bytes: u32,
 }
 
@@ -86,7 +88,7 @@ impl Default for Snapshots {
 }
 
 impl<R: Rules> Config<R> {
-    /// The paper's defaults for these voters.
+    /// Creates a configuration for `voters` with the paper's default timeouts.
     #[must_use]
     pub fn new(voters: Vec<NodeId>, rules: R) -> Self {
         Self {
@@ -110,16 +112,16 @@ impl<R: Rules> Config<R> {
         }
     }
 
-    /// The zone of a node, where it is known.
+    /// Returns the zone of `node`, if one is configured.
     #[must_use]
     pub fn zone_of(&self, node: NodeId) -> Option<u32> {
         let at = self.zones.binary_search_by(|(zoned, _)| zoned.cmp(&node)).ok()?;
         self.zones.get(at).map(|(_, zone)| *zone)
     }
 
-    /// How long a lease lasts on the leader's clock: T(1−ρ)/(1+ρ), with T the shortest election timeout and ρ the
-    /// bound on drift. The leader's clock may be slow and a voter's fast, so that T on the voter's clock is over
-    /// before T on the leader's.
+    /// Returns the lease duration on the leader's clock: T(1−ρ)/(1+ρ), where T is the minimum election timeout and ρ is
+    /// the drift bound. This covers the worst case, in which the leader's clock runs slow and a voter's clock runs
+    /// fast.
     #[must_use]
     pub fn lease(&self) -> Span {
         let shortest = self.election_timeout.0.0;
@@ -130,10 +132,10 @@ impl<R: Rules> Config<R> {
         Span(shortest.saturating_mul(1_000_000_u64.saturating_sub(drift)) / (1_000_000 + drift))
     }
 
-    /// Refuses settings that cannot work.
+    /// Validates the configuration.
     ///
     /// # Errors
-    /// The first setting that does not make sense, and what to do about it.
+    /// Returns the first invalid setting.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let (low, high) = self.election_timeout;
         if self.voters.is_empty() {
@@ -187,7 +189,7 @@ impl<R: Rules> Config<R> {
     }
 }
 
-/// A length of time as people write it: `150 ms`, `0.25 ms`.
+/// Formats a duration in milliseconds, such as `150 ms` or `0.25 ms`.
 fn ms(span: Span) -> String {
     let decimals = format!("{:03}", span.0 % 1_000);
     match decimals.trim_end_matches('0') {
@@ -196,69 +198,69 @@ fn ms(span: Span) -> String {
     }
 }
 
-/// Settings that cannot work.
+/// An invalid Raft configuration.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     /// The list of voters is empty.
     #[error("a cluster needs at least one voter")]
     NoVoters,
-    /// The list is not sorted, or names a voter twice.
+    /// `voters` is not sorted or contains a duplicate.
     #[error("voters must be sorted and named once each")]
     VotersUnsorted,
-    /// The list is not sorted, or names a node twice.
+    /// `zones` is not sorted or lists a node twice.
     #[error("zones must be sorted by node, and each node may be in only one")]
     ZonesUnsorted,
-    /// The range is empty or starts at zero.
+    /// The `election_timeout` range is empty or starts at zero.
     #[error("election_timeout must be a range above zero, shortest first, and is {} to {}", ms(*low), ms(*high))]
     ElectionTimeout {
-        /// Shortest.
+        /// The minimum election timeout.
         low: Span,
-        /// Longest.
+        /// The maximum election timeout.
         high: Span,
     },
-    /// Followers would time out between two heartbeats.
+    /// `heartbeat` is zero, or so long that followers would time out between heartbeats.
     #[error("heartbeat ({}) must be above zero and below the shortest election timeout ({})", ms(*heartbeat), ms(*low))]
     Heartbeat {
-        /// The interval.
+        /// The heartbeat interval.
         heartbeat: Span,
-        /// Shortest election timeout.
+        /// The minimum election timeout.
         low: Span,
     },
-    /// A clock that may stand still measures nothing.
+    /// `drift_bound_ppm` is 1,000,000 or more, which would allow a clock to stop entirely.
     #[error("drift_bound_ppm must be below 1000000 (a clock that stands still) and is {ppm}")]
     Drift {
-        /// The bound.
+        /// The configured drift bound, in parts per million.
         ppm: u32,
     },
-    /// A full append would never fit into the window.
+    /// The replication window is smaller than one full AppendEntries request.
     #[error("max_bytes_in_flight ({window}) must be at least max_bytes_per_append ({append})")]
     Window {
-        /// Bytes in flight.
+        /// The value of `max_bytes_in_flight`.
         window: u32,
-        /// Bytes in one append.
+        /// The value of `max_bytes_per_append`.
         append: u32,
     },
-    /// An entry that is allowed would be refused for ever.
+    /// The limit on uncommitted bytes is so low that an entry of the maximum size could never be accepted.
     #[error("max_uncommitted_bytes ({uncommitted}) must be at least max_entry_bytes ({entry})")]
     Uncommitted {
-        /// Bytes that may be uncommitted.
+        /// The value of `max_uncommitted_bytes`.
         uncommitted: u32,
-        /// Bytes of the largest entry.
+        /// The value of `max_entry_bytes`.
         entry: u32,
     },
-    /// It could not be told when the node is to lead.
+    /// `leader_zones` lists a node twice, so its priority is ambiguous.
     #[error("leader_zones names {node} twice: a node is in one zone")]
     ZoneTwice {
-        /// Which node.
+        /// The duplicated node.
         node: NodeId,
     },
     /// A leader zone has no nodes.
     #[error("leader_zones has a zone without nodes: leave it out")]
     ZoneEmpty,
-    /// A limit of zero would stop everything.
+    /// A limit is zero, which would prevent progress.
     #[error("{name} must be at least 1")]
     Zero {
-        /// Which setting.
+        /// The name of the setting.
         name: &'static str,
     },
 }
@@ -309,7 +311,7 @@ mod tests {
         assert_eq!(config.validate(), Err(ConfigError::Drift { ppm: 1_000_000 }));
     }
 
-    /// A slow leader's lease ends before a fast voter's patience, in true time.
+    /// In real time, the lease of a leader with a slow clock expires before the vote lease of a voter with a fast one.
     #[test]
     fn a_lease_ends_before_any_voter_within_the_bound_may_vote() {
         for drift_bound_ppm in [0, 1, 100, 20_000, 333_333, 999_999] {

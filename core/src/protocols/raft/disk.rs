@@ -1,22 +1,24 @@
 //! Detection of a leader whose disk hangs.
 //!
-//! Heartbeats need no disk, and commits do not need the leader's: it sends before it writes (thesis §10.2.1). But a
-//! node applies and answers only entries on its own disk. A leader whose disk hangs would thus keep leading and never
-//! answer a client. No paper covers this case. Here leadership requires a working disk:
-//! * A leader transfers leadership (thesis §3.10) once commits have advanced without its copy for the longest election
-//!   timeout, and none of its writes has completed meanwhile. The target is the voter with the longest durable log. If
-//!   the transfer fails, the leader steps down.
-//! * A node that has waited for its disk for the shortest election timeout does not campaign and grants no pre-vote,
-//!   because it could never send its vote.
+//! Heartbeats need no disk I/O, and entries can commit without the leader's copy, because the leader replicates in
+//! parallel with its own write (thesis §10.2.1). However, a node applies an entry and responds to the client only once
+//! the entry is durable locally. A leader with a stalled disk would therefore stay leader but never respond. No paper
+//! covers this case, so this implementation requires a leader to have a working disk:
+//! * A leader transfers leadership (thesis §3.10) if the commit index has been ahead of its durable index for the
+//!   maximum election timeout, and none of its writes has completed in that time. The target is the voter with the
+//!   longest durable log. If the transfer fails, the leader steps down.
+//! * A node whose disk has stalled for the minimum election timeout neither campaigns nor grants pre-votes, because it
+//!   could not persist a vote.
 //!
-//! The leader compares its disk with the cluster's commits. Therefore:
-//! - A leader that every quorum needs keeps leading.
-//! - If all disks are slow, the leader stays.
-//! - A hanging disk goes unnoticed until there is a write.
+//! The leader detects a stall by comparing its durable index with the commit index. Therefore:
+//! * A leader that is part of every quorum stays leader.
+//! * If all disks are slow, the leader does not change.
+//! * A stalled disk goes unnoticed until there is a write.
 //!
 //! Time that a manual timeout skips does not count as waiting for the disk.
 //!
-//! Lease reads end with the transfer or the role, as usual. Followers keep their vote lease (`lease`).
+//! Lease reads stop when the transfer starts or the leader steps down, as usual. Followers keep their vote lease (see
+//! `lease`).
 
 use core::cmp::Reverse;
 
@@ -27,13 +29,13 @@ use crate::rules::{Rule, Rules};
 use crate::types::{NodeId, Now, Span};
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
-    /// Whether something waits for the disk for too long to count on it.
+    /// Whether pending writes have made no progress for the minimum election timeout.
     pub(super) fn disk_hangs(&self, now: Now) -> bool {
         self.persist.waits(now.mono) >= self.config.election_timeout.0 && self.on(Rule::LeaderDiskWorks)
     }
 
-    /// Hands leadership over where clients wait for this leader's disk alone. It is looked at with each heartbeat.
-    /// Returns whether the node still leads.
+    /// Gives up leadership if only this leader's disk is blocking clients. Called on every heartbeat. Returns whether
+    /// the node is still the leader.
     pub(super) fn check_disk(&mut self, now: Now, out: &mut Effects) -> bool {
         let (durable, within) = (self.persist.durable(), self.config.election_timeout.1);
         let works = self.commit_index <= durable || !self.on(Rule::LeaderDiskWorks);
@@ -47,10 +49,11 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             return true;
         }
         out.note(|| Event::DiskHangs { waited });
-        // The first try has failed once its time is over.
+        // After two timeouts, the transfer attempt has failed, so step down instead.
         let first = waited < Span(within.0.saturating_mul(2));
         if let Some(to) = self.most_durable(now).filter(|_| first) {
-            // No operator waits for an answer; a refusal is noted, and the next heartbeat tries again.
+            // No operator is waiting for the result. A rejection is reported as an event and retried on the next
+            // heartbeat.
             let _ = self.begin_transfer(now, to, out);
             return true;
         }
@@ -58,7 +61,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         false
     }
 
-    /// The voter that answers and has most of the log on its disk; of equal ones that of the earliest zone.
+    /// Returns the responsive voter with the highest `matchIndex`. Ties go to the most preferred zone.
     fn most_durable(&self, now: Now) -> Option<NodeId> {
         let Role::Leader(leader) = &self.role else { return None };
         let followers = leader.progress.iter().take(leader.followers());
@@ -71,7 +74,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         best.map(|progress| progress.node)
     }
 
-    /// The node's clock skipped this much time.
+    /// Excludes a clock jump of `time` from the measured disk stall.
     pub(super) fn disk_did_not_wait(&mut self, time: Span) {
         self.persist.clock_skipped(time);
         if let Role::Leader(leader) = &mut self.role {
@@ -79,8 +82,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// The election timeout of a node whose disk hangs: it waits for another one. A candidate stays what it is, for its
-    /// own vote may still become durable.
+    /// Handles an election timeout while the disk is stalled: resets the timer instead of campaigning. A candidate
+    /// keeps its role, because its own vote may still become durable.
     pub(super) fn leave_to_others(&mut self, now: Now, out: &mut Effects) {
         let waited = self.persist.waits(now.mono);
         out.note(|| Event::DiskHangs { waited });

@@ -1,11 +1,11 @@
-//! When may a leader answer before a quorum has the command?
+//! Early acknowledgement of relaxed commands, before they are committed.
 //!
-//! For a [`Class::Relaxed`] command, the leader answers with index and term as soon as its own copy is durable. It
-//! answers again with the result after it applies the command. The early answer guarantees only that the command
-//! survives the leader's restart. Another leader may overwrite it. Commit and apply work as usual, so such a loss
-//! breaks no property of Raft.
+//! For a [`Class::Relaxed`] command, the leader responds with the index and term as soon as its own copy is durable. It
+//! sends a second response with the result after applying the command. The early response guarantees only that the
+//! command survives a restart of the leader: another leader may overwrite it. Commit and apply are unchanged, so such a
+//! loss violates none of Raft's properties.
 //!
-//! A batch without relaxed commands pays nothing for them. Read `replication` first.
+//! Batches without relaxed commands incur no overhead. Read `replication` first.
 
 use super::role::{Role, Waiting};
 use super::{Effects, Event, Raft};
@@ -16,7 +16,7 @@ use crate::rules::{Rule, Rules};
 use crate::types::LogIndex;
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
-    /// Remembers which of the new entries, from `first` on, are to be answered once they are durable here.
+    /// Queues the relaxed commands from index `first` onwards for early acknowledgement.
     pub(super) fn expect_early(&mut self, first: LogIndex, out: &mut Effects) {
         let Role::Leader(leader) = &mut self.role else { return };
         let known = leader.waiting.partition_point(|waiting| waiting.index < first);
@@ -28,8 +28,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// Answers the relaxed commands that are durable here by now. What is committed already gets its result in the
-    /// same moment and needs no other answer.
+    /// Acknowledges the relaxed commands that are now durable locally. Committed commands are skipped, because their
+    /// result is about to be sent.
     #[inline]
     pub(super) fn answer_early(&mut self, out: &mut Effects) {
         let Role::Leader(leader) = &self.role else { return };

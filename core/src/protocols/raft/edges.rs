@@ -1,23 +1,24 @@
 //! Replication to edge nodes.
 //!
-//! An *edge* is an observer with a subscription (see `core::edge`). The leader sends it committed entries, without the
-//! bodies of other ranges. An edge never votes, is never promoted and is never a feeder. Its log matches the others by
-//! index and term, so appends, conflicts and reads work as for an observer.
+//! An *edge* is an observer that subscribes to part of the state (see `core::edge`). The leader sends it committed
+//! entries, omitting payloads outside the subscribed ranges. An edge never votes, is never promoted and is never a
+//! feeder. Its log has the same indexes and terms as the others, so replication, conflicts and reads work as for an
+//! observer.
 //!
-//! An edge's store belongs to one subscription:
-//! * It starts from a snapshot, the projection of the leader's machine. The entries that the edge receives do not cover
-//!   the time before the subscription.
-//! * The snapshot and each append name the subscription. A store made for another subscription, or for none, rejects
-//!   the append (`raft.edge-starts-anew`). The leader then sends a snapshot.
-//! * The leader makes the projection once the configuration that names the edge is committed and applied. If that never
-//!   commits, the edge keeps its old state.
-//! * A store with holes never becomes complete again: it accepts no full log and no full snapshot. To vote, the node
-//!   must rejoin under a new name with an empty store. A voter's log therefore never has an entry without a body.
+//! An edge's store is tied to one subscription:
+//! * The store starts from a *projection*: a snapshot of the leader's state machine, restricted to the subscription.
+//!   The log alone is not enough, because the edge receives no entries from before the subscription.
+//! * The snapshot and every append carry the subscription's digest. A store created for a different subscription, or
+//!   for none, rejects the append (`raft.edge-starts-anew`). The leader then sends a snapshot.
+//! * The leader creates the projection once the configuration that contains the edge is committed and applied. If that
+//!   configuration never commits, the edge keeps its old state.
+//! * A partial store never becomes complete again: it accepts neither unfiltered entries nor a full snapshot. To vote,
+//!   the node must rejoin with a new ID and an empty store. A voter's log therefore never contains an elided entry.
 //!
-//! Bounded: one projection is made at a time; other edges ask again.
+//! Only one projection is created at a time. Other edges retry.
 //!
-//! Left out: incremental projections. Bodies are left out by a node that sends them, the leader or a feeder
-//! (`feeders`).
+//! Incremental projections are not implemented. Payloads are filtered by the sender, which is the leader or a feeder
+//! (see `feeders`).
 
 use std::sync::Arc;
 
@@ -34,11 +35,11 @@ use crate::rules::{Rule, Rules};
 use crate::snapshot::{Snapshot, SnapshotMeta};
 use crate::types::{Digest, LogIndex, NodeId, Now};
 
-/// A part of the state that the executor makes, and for whom.
+/// A projection that the executor is creating for an edge.
 #[derive(Clone, Debug)]
 pub(super) struct Projecting {
     edge: Arc<Edge>,
-    /// What is at the index that was asked for; the digest comes with the bytes.
+    /// Metadata at the requested index. The digest is filled in when the data arrives.
     meta: SnapshotMeta,
 }
 
@@ -48,12 +49,12 @@ impl Projecting {
     }
 }
 
-/// The entries as they go to this edge.
+/// Elides the payloads that are outside `edge`'s subscribed ranges.
 pub(super) fn without_bodies(edge: &Edge, entries: Entries) -> Entries {
     entries.shared().map(|entry| entry_for(&edge.ranges, &entry)).collect()
 }
 
-/// The message that brings an append to a follower, an observer or an edge.
+/// Wraps `append` in the right message for its receiver: `FeedEdge` for an edge, otherwise `AppendEntries`.
 #[inline]
 pub(super) fn addressed(progress: &Progress, append: AppendEntries) -> Message {
     match &progress.edge {
@@ -69,13 +70,13 @@ fn fed(edge: &Edge, mut append: AppendEntries) -> Message {
 }
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
-    /// What the node at this position subscribes to, where it is an edge.
+    /// Returns the subscription of the node at `position` in the progress list, if it is an edge.
     pub(super) fn edge_at(&self, position: usize) -> Option<&Arc<Edge>> {
         let Role::Leader(leader) = &self.role else { return None };
         leader.progress.get(position)?.edge.as_ref()
     }
 
-    /// Takes an append with bodies left out, where this store was made for that very subscription.
+    /// Handles a filtered AppendEntries request. The store must have been created for the same subscription.
     pub(super) fn on_feed_edge(&mut self, now: Now, leader: NodeId, feed: &mut FeedEdge, out: &mut Effects) {
         self.take_fed(now, leader, feed.subscription, &mut feed.append, out);
     }
@@ -101,14 +102,14 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// Whether this store may begin anew with such a snapshot: as the part of an edge, and from a later index than
-    /// any that it knows to be committed.
+    /// Whether the store may be reset to this snapshot. The snapshot must be a projection whose last entry is beyond
+    /// the commit index and not already in the log.
     pub(super) fn may_start_anew(&self, meta: &SnapshotMeta) -> bool {
         let later = meta.index > self.commit_index && self.log.term_at(meta.index) != Some(meta.term);
         meta.subscription.is_some() && later
     }
 
-    /// An edge's store was made for something else: it gets a snapshot of what it subscribes to.
+    /// Handles an edge's report of a subscription mismatch by requesting a new projection for it.
     pub(super) fn on_other_subscription(&mut self, follower: NodeId, out: &mut Effects) {
         let Some((position, progress)) = self.progress_of(follower) else {
             out.note(|| Event::MessageIgnored { from: follower, reason: IgnoreReason::WrongRole });
@@ -116,15 +117,15 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         };
         match progress.mode {
             Mode::Probe { .. } | Mode::Replicate if progress.edge.is_some() => self.project_for(position, out),
-            // It answers what was sent before its snapshot.
+            // A stale reply to a request sent before the snapshot transfer began.
             Mode::Probe { .. } | Mode::Replicate | Mode::Snapshot(_) => {
                 out.note(|| Event::MessageIgnored { from: follower, reason: IgnoreReason::Outdated });
             }
         }
     }
 
-    /// Asks the executor for what an edge subscribes to, as the state is now. Where another projection is being
-    /// made, or the edge's configuration is not applied yet, the edge's next answer asks again.
+    /// Asks the executor to project the applied state for an edge. Does nothing if another projection is in progress or
+    /// the edge's configuration is not yet applied; the edge's next reply triggers a retry.
     pub(super) fn project_for(&mut self, position: usize, out: &mut Effects) {
         let Some(edge) = self.edge_at(position).cloned() else { return };
         let index = self.last_applied;
@@ -141,9 +142,9 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         out.project(index, edge);
     }
 
-    /// The part of the state is made: it goes to the edge that needs it, if this node still leads. The state may be later
-    /// than the one asked for, and the edge may have left or subscribed to other ranges meanwhile: then nothing is sent,
-    /// and the edge's next answer makes the leader ask again.
+    /// Sends a finished projection to its edge, if this node is still the leader. The projection may be at a later
+    /// index than requested. If the edge has left or changed its subscription in the meantime, nothing is sent, and its
+    /// next reply triggers a retry.
     pub(super) fn on_projected(&mut self, index: LogIndex, digest: Digest, data: Bytes, out: &mut Effects) {
         let Some(Projecting { edge, meta }) = self.snapshots.projecting.take() else { return };
         if !out.check(index <= self.apply_asked, "a projection is of a state that was to be applied") {

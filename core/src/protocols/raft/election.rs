@@ -1,10 +1,9 @@
 //! Leader election.
 //!
-//! Elections after Raft paper §5.2 and §5.4.1, with the pre-vote of the thesis
-//! (§9.6): a node that cannot win does not raise its term, so a node that was cut
-//! off does not depose a healthy leader when it comes back.
+//! Implements Raft paper §5.2 and §5.4.1, with Pre-Vote (thesis §9.6). A node that cannot win does not increment its
+//! term, so a partitioned node does not disrupt a healthy leader when it reconnects.
 //!
-//! The only functions that assign the role are the `become_…` here.
+//! Only the `become_…` functions in this module change the role.
 
 use super::lease::Rounds;
 use super::message::{Message, RequestVote, RequestVoteReply};
@@ -20,7 +19,7 @@ use crate::rules::{Rule, Rules};
 use crate::types::{ClientId, LogIndex, NodeId, Now, RequestNumber, Term};
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
-    /// The election timeout has passed without a leader (§5.2).
+    /// Starts a pre-vote or an election after an election timeout (§5.2).
     pub(super) fn campaign(&mut self, now: Now, out: &mut Effects) {
         if self.disk_hangs(now) {
             return self.leave_to_others(now, out);
@@ -37,7 +36,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.become_follower(now, None, FollowerReason::HigherTerm, out);
     }
 
-    /// Stops leading or competing. The vote stays: a node that forgot it within the term could vote twice.
+    /// Becomes a follower. Keeps `voted_for`, because clearing it would let the node vote twice in one term.
     pub(super) fn become_follower(
         &mut self,
         now: Now,
@@ -66,7 +65,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// Asks whether an election could be won, before disturbing anyone (thesis §9.6). Changes no term and no vote.
+    /// Starts a pre-vote to check whether this node could win an election (thesis §9.6). Leaves the term and vote
+    /// unchanged.
     fn become_pre_candidate(&mut self, now: Now, out: &mut Effects) {
         let prospective = self.hard.current_term.next();
         let mut votes = Votes::default();
@@ -82,8 +82,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.tally_pre_vote(now, out);
     }
 
-    /// Starts an election: raises the term, votes for itself, asks the others (Figure 2, "Candidates"). With
-    /// `transfer` the leader itself asked for it (thesis §3.10).
+    /// Starts an election: increments the term, votes for itself and sends RequestVote (Figure 2, "Candidates").
+    /// `transfer` is set if the leader requested the election (thesis §3.10).
     pub(super) fn become_candidate(&mut self, now: Now, transfer: bool, out: &mut Effects) {
         let from = self.hard.current_term;
         self.hard.current_term = from.next();
@@ -95,8 +95,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         out.note(|| Event::TermAdopted { from, to: from.next(), seen_from: None });
         out.note(|| Event::BecameCandidate { term: from.next() });
 
-        // A request is a promise: a candidate that forgets its term and vote in a crash could vote for
-        // another one in the same term, and both would win.
+        // Persist the term and vote before sending. A candidate that lost them in a crash could vote for another node
+        // in the same term, and both could win.
         let durable_first = self.on(Rule::PersistBeforeCampaign);
         let request = self.vote_request(self.hard.current_term, transfer);
         for peer in self.other_voters() {
@@ -107,7 +107,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// Wins the election: leads, and appends a no-op, so that what older terms left can be committed (§5.4.2, §8).
+    /// Becomes the leader and appends a no-op entry, so that entries from earlier terms can be committed (§5.4.2, §8).
     fn become_leader(&mut self, now: Now, out: &mut Effects) {
         let next = self.log.last_index().next();
         let progress = self.first_progress(next);
@@ -123,7 +123,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
                 .collect(),
         });
         self.unsettled = true;
-        // What older leaders left uncommitted waits for this one: it is counted anew.
+        // Uncommitted entries from earlier terms count towards the new leader's limit.
         let mut uncommitted = PendingBytes::default();
         uncommitted.add(self.log.last_index(), self.log.bytes_after(self.commit_index));
         self.role = Role::Leader(Box::new(Leader {
@@ -164,7 +164,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         (request.last_log_term, request.last_log_index) >= (self.log.last_term(), self.log.last_index())
     }
 
-    /// Why a vote or pre-vote in `request.term` is refused; `None` where it may be granted.
+    /// Returns the reason to reject a vote or pre-vote in `request.term`, or `None` if it may be granted.
     fn refusal(&self, candidate: NodeId, request: &RequestVote) -> Option<Refusal> {
         let same_term = request.term == self.hard.current_term;
         match self.hard.voted_for {
@@ -177,7 +177,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// The leader that this node hears, if it heard it within the shortest election timeout (thesis §9.6).
+    /// Returns the current leader, if it has been heard from within the minimum election timeout (thesis §9.6).
     fn live_leader(&self, now: Now) -> Option<NodeId> {
         match &self.role {
             Role::Leader(_) => Some(self.id),
@@ -206,12 +206,13 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         });
     }
 
-    /// Answers "would you vote for me?" (thesis §9.6). A refusal carries our term, so that a candidate of an
-    /// older one catches up and is not refused for ever. Answering is no promise and restarts no timer.
+    /// Handles a pre-vote request (thesis §9.6). A rejection carries our term, so that a candidate with a stale term
+    /// can catch up instead of being rejected forever. Granting a pre-vote is not binding and does not reset the
+    /// election timer.
     pub(super) fn on_pre_vote(&mut self, now: Now, candidate: NodeId, request: &RequestVote, out: &mut Effects) {
         let refusal = match self.live_leader(now) {
             Some(leader) if request.term >= self.hard.current_term => Some(Refusal::LeaderAlive(leader)),
-            // A vote would never leave.
+            // A real vote could not be persisted, so it would never be sent.
             Some(_) | None if self.disk_hangs(now) => Some(Refusal::DiskHangs),
             Some(_) | None => {
                 let lease = self.vote_lease(now).filter(|_| request.term >= self.hard.current_term);
@@ -221,7 +222,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.note_vote(true, candidate, request, refusal, out);
         let vote_granted = refusal.is_none();
         let term = if vote_granted { request.term } else { self.hard.current_term };
-        // The refusal names our current term, which a crash must not take back.
+        // A rejection reveals our current term, so that term must be durable first.
         let after = if vote_granted { None } else { self.persist.promise(LogIndex::ZERO) };
         out.send(candidate, Message::PreVoteReply(RequestVoteReply { term, vote_granted }), after);
     }
@@ -252,7 +253,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         });
     }
 
-    /// With a quorum behind it the pre-candidate runs; with too many refusals it waits for its next timeout.
+    /// Starts the election if a quorum granted the pre-vote. Reverts to follower if a quorum is no longer possible.
     fn tally_pre_vote(&mut self, now: Now, out: &mut Effects) {
         let Role::PreCandidate { votes } = &self.role else { return };
         if self.quorum.is_quorum(|voter| votes.granted(voter)) {
@@ -262,14 +263,14 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// Answers a candidate (Figure 2, "RequestVote RPC"; §5.2, §5.4.1).
+    /// Handles a RequestVote RPC (Figure 2; §5.2, §5.4.1).
     ///
     /// The reply waits for the write that records the vote: after a crash, an unrecorded vote could be given
     /// twice in one term and elect two leaders.
     pub(super) fn on_request_vote(&mut self, now: Now, candidate: NodeId, request: &RequestVote, out: &mut Effects) {
         let same_vote = self.hard.voted_for == Some(candidate);
         let lease = self.vote_lease(now).filter(|_| {
-            // A vote that was given is confirmed again; what a newer term says is heard first.
+            // The vote lease does not block a repeat of an existing vote. Higher terms are checked in `receive`.
             request.term == self.hard.current_term && !request.transfer && !same_vote
         });
         let refusal = match &self.role {
@@ -315,7 +316,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.tally(now, out);
     }
 
-    /// Our own vote counts like any other: once it is durable.
+    /// Counts the candidate's own vote. Like any other vote, it must be durable first.
     pub(super) fn count_own_vote(&mut self, now: Now, out: &mut Effects) {
         let own = self.id;
         let Role::Candidate { votes, .. } = &mut self.role else { return };

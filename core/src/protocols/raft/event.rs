@@ -1,7 +1,7 @@
-//! What happened at a Raft node, and why?
+//! Events emitted by a Raft node.
 //!
-//! Each event carries the values that decided it. Events only inform: dropping them changes no behaviour.
-//! Read `reason` next.
+//! Each event includes the values that led to the decision. Events are informational: dropping them does not change
+//! behaviour. Read `reason` next.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,7 @@ use crate::membership::Membership;
 use crate::protocol::{ChangeFate, ChangeRefusal, ReadHow, TransferRefusal};
 use crate::types::{LogIndex, NodeId, Span, Term};
 
-/// Something that a node did or noticed. The order defines the tags on the wire, so a new variant goes last.
+/// An action or observation of a Raft node. Variant order defines the wire tags, so add new variants at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Event {
     /// The node started from its store.
@@ -22,34 +22,34 @@ pub enum Event {
         /// Last index found in the store.
         last_index: LogIndex,
     },
-    /// The election timer was set anew.
+    /// The election timer was reset.
     ElectionTimerSet {
-        /// The random timeout that was drawn.
+        /// The randomly chosen timeout.
         timeout: Span,
-        /// Why.
+        /// The reason for the reset.
         reason: TimerReason,
     },
     /// A higher term was adopted (Figure 2, "Rules for Servers").
     TermAdopted {
-        /// Before.
+        /// The previous term.
         from: Term,
-        /// After.
+        /// The new term.
         to: Term,
-        /// Whose message carried it; `None` where the node started it itself.
+        /// The peer whose message carried the term, or `None` if this node started an election.
         seen_from: Option<NodeId>,
     },
     /// The node became a follower.
     BecameFollower {
-        /// In this term.
+        /// The current term.
         term: Term,
-        /// Of this leader, where known.
+        /// The leader, if known.
         leader: Option<NodeId>,
-        /// Why.
+        /// The reason for the transition.
         reason: FollowerReason,
     },
-    /// The election timeout passed, and the node asks whether it could win (thesis §9.6).
+    /// The election timeout elapsed and the node started a pre-vote (thesis §9.6).
     BecamePreCandidate {
-        /// The term that it would start.
+        /// The term in which the node would campaign.
         prospective: Term,
     },
     /// The node started an election.
@@ -59,57 +59,57 @@ pub enum Event {
     },
     /// The node won an election.
     BecameLeader {
-        /// Its term.
+        /// The term of the election.
         term: Term,
-        /// Who voted for it, itself included.
+        /// The nodes that granted their vote, including this one.
         votes: Vec<NodeId>,
     },
-    /// A (pre-)vote was decided.
+    /// The node granted or rejected a vote or pre-vote.
     VoteDecided {
-        /// Whether it was only a pre-vote.
+        /// Whether the request was a pre-vote.
         pre_vote: bool,
         /// The term of the request.
         term: Term,
-        /// Who asked.
+        /// The node that requested the vote.
         candidate: NodeId,
         /// The candidate's last entry: index and term.
         candidate_last: (LogIndex, Term),
         /// The voter's own last entry: index and term.
         own_last: (LogIndex, Term),
-        /// Why not; `None` where it was granted.
+        /// The reason for the rejection, or `None` if the vote was granted.
         refusal: Option<Refusal>,
     },
-    /// A (pre-)vote arrived at the candidate.
+    /// A candidate counted a vote or pre-vote.
     VoteCounted {
-        /// Whether it was only a pre-vote.
+        /// Whether this was a pre-vote.
         pre_vote: bool,
         /// The term of the election.
         term: Term,
-        /// Whose.
+        /// The node that voted.
         voter: NodeId,
-        /// Yes or no.
+        /// Whether the vote was granted.
         granted: bool,
-        /// How many have said yes so far.
+        /// Number of votes granted so far.
         granted_total: u32,
-        /// How many must.
+        /// Number of votes needed to win.
         needed: u32,
     },
-    /// A leader put entries into its own log.
+    /// The leader appended entries to its own log.
     EntriesAppended {
         /// First new index.
         first: LogIndex,
         /// Last new index.
         last: LogIndex,
-        /// Their term.
+        /// The term of the new entries.
         term: Term,
     },
-    /// A follower took entries over.
+    /// A follower appended entries from the leader.
     AppendAccepted {
-        /// From this leader.
+        /// The leader that sent the entries.
         leader: NodeId,
-        /// Its log equals the leader's up to here.
+        /// The index up to which the follower's log now matches the leader's.
         matched: LogIndex,
-        /// How many entries were new to it.
+        /// Number of entries that were not already in the log.
         new: u32,
     },
     /// A follower removed entries that conflict with the leader's (§5.3).
@@ -118,154 +118,155 @@ pub enum Event {
         from: LogIndex,
         /// Last removed index.
         through: LogIndex,
-        /// The leader whose log is different.
+        /// The leader whose entries caused the truncation.
         leader: NodeId,
     },
-    /// A follower refused an append: the consistency check failed (§5.3).
+    /// A follower rejected an AppendEntries request because the consistency check failed (§5.3).
     AppendRefused {
-        /// By this leader.
+        /// The leader that sent the request.
         leader: NodeId,
-        /// The entry that was expected: index and term.
+        /// The request's `prev_log_index` and `prev_log_term`.
         expected: (LogIndex, Term),
-        /// The follower's term at that index; `None` where its log is shorter.
+        /// The term of the follower's entry at that index, or `None` if its log is shorter.
         found: Option<Term>,
     },
-    /// A leader moved a follower's next index back after a refusal (§5.3).
+    /// The leader lowered a follower's `nextIndex` after a rejection (§5.3).
     NextIndexMoved {
-        /// Whose.
+        /// The follower that rejected the request.
         follower: NodeId,
-        /// From.
+        /// The previous `nextIndex`.
         from: LogIndex,
-        /// To.
+        /// The new `nextIndex`.
         to: LogIndex,
     },
-    /// The commit index rose.
+    /// The commit index advanced.
     CommitAdvanced {
-        /// From.
+        /// The previous commit index.
         from: LogIndex,
-        /// To.
+        /// The new commit index.
         to: LogIndex,
-        /// How the node knows.
+        /// How the node learned that the entries are committed.
         reason: CommitReason,
     },
-    /// An entry has reached a quorum, and yet it is not committed: it is of an older term (§5.4.2, Figure 8).
+    /// An entry is replicated on a quorum but cannot be committed yet, because it is from an earlier term (§5.4.2,
+    /// Figure 8).
     CommitHeld {
-        /// Highest index that a quorum holds.
+        /// Highest index replicated on a quorum.
         quorum_index: LogIndex,
-        /// Its term.
+        /// The term of the entry at `quorum_index`.
         entry_term: Term,
         /// The leader's term.
         current_term: Term,
     },
-    /// A message was of no use.
+    /// A message was ignored.
     MessageIgnored {
-        /// From whom.
+        /// The sender.
         from: NodeId,
-        /// Why.
+        /// The reason for ignoring the message.
         reason: IgnoreReason,
     },
-    /// A client's proposal was refused.
+    /// A client's proposal was rejected.
     ProposalRefused {
-        /// Who may know better.
+        /// The leader to retry at, if known.
         leader: Option<NodeId>,
-        /// Too much is waiting.
+        /// Whether the leader has reached a limit on uncommitted entries or bytes.
         overloaded: bool,
-        /// Which bound was reached, where too much is waiting.
+        /// The limit that was reached, if `overloaded` is set.
         #[serde(default)]
         limit: Option<Limit>,
     },
-    /// Another configuration acts: it was appended, or what stood after it was cut off (thesis §4.1).
+    /// A different configuration took effect, because it was appended or a later one was truncated (thesis §4.1).
     MembershipActs {
-        /// Its log index.
+        /// The configuration's log index.
         index: LogIndex,
-        /// Who belongs to the cluster.
+        /// The membership now in effect.
         members: Box<Membership>,
     },
-    /// A change of members was refused before anything was appended.
+    /// A membership change was rejected. Nothing was appended.
     ChangeRefused {
-        /// Why.
+        /// The reason for the rejection.
         reason: ChangeRefusal,
     },
-    /// The node asked for a snapshot of its state (§7).
+    /// The node requested a snapshot of its state machine (§7).
     SnapshotStarted {
-        /// The last entry that it will hold.
+        /// Index of the last entry that the snapshot will include.
         index: LogIndex,
-        /// Index of the snapshot before it; 0 where there is none.
+        /// Index of the previous snapshot, or 0 if there is none.
         previous: LogIndex,
-        /// Why now.
+        /// The trigger for the snapshot.
         reason: SnapshotReason,
     },
-    /// A snapshot is made: it is written, and the log before it goes.
+    /// The node took a snapshot and compacted its log.
     LogCompacted {
         /// The snapshot's index.
         snapshot: LogIndex,
-        /// Its length in bytes.
+        /// The snapshot's size in bytes.
         bytes: u64,
-        /// The last entry that went; the log goes on after it.
+        /// Index of the last discarded entry. The log continues after it.
         base: LogIndex,
-        /// How many entries went.
+        /// Number of discarded entries.
         dropped: u64,
     },
-    /// A follower needs an entry that was compacted away: the leader sends its snapshot instead (§7).
+    /// The leader started sending a snapshot, because a follower needs an entry that has been compacted (§7).
     SnapshotTransferStarted {
-        /// Who.
+        /// The follower that receives the snapshot.
         follower: NodeId,
-        /// The entry that it needs next.
+        /// The follower's `nextIndex`.
         next: LogIndex,
-        /// The last entry that the leader's log has no longer.
+        /// Index of the last entry compacted from the leader's log.
         base: LogIndex,
         /// The snapshot's index.
         index: LogIndex,
-        /// Its length in bytes.
+        /// The snapshot's size in bytes.
         bytes: u64,
     },
-    /// An edge's store was not made for what it subscribes to, or it needs an entry that was compacted away: the
-    /// leader sends it its part of the state.
+    /// The leader started sending a projection (a partial snapshot) to an edge, because the edge's store does not match
+    /// its subscription or it needs an entry that has been compacted.
     ProjectionSent {
-        /// Who.
+        /// The edge that receives the projection.
         edge: NodeId,
-        /// The last entry applied to that state.
+        /// Index of the last entry that the projection includes.
         index: LogIndex,
-        /// Its length in bytes.
+        /// The projection's size in bytes.
         bytes: u64,
     },
-    /// Another node, or the leader itself (`None`), sends this one what is committed from here on.
+    /// The leader changed which node forwards committed entries to `node`.
     FeederChosen {
-        /// Who is fed.
+        /// The node that receives the entries.
         node: NodeId,
-        /// By whom.
+        /// The voter that forwards them, or `None` if the leader sends them directly.
         feeder: Option<NodeId>,
     },
-    /// A part of a snapshot, or its answer, was lost: the transfer goes on where the follower is.
+    /// A snapshot transfer resumed from the follower's offset after a chunk or its reply was lost.
     SnapshotTransferResumed {
-        /// Who.
+        /// The follower that receives the snapshot.
         follower: NodeId,
         /// The snapshot's index.
         index: LogIndex,
-        /// How many bytes the follower has.
+        /// Number of bytes that the follower has received.
         offset: u64,
     },
-    /// A follower has a snapshot durably, or did not need it; entries follow again.
+    /// A follower persisted a snapshot or did not need it. Log replication resumes.
     SnapshotTransferEnded {
-        /// Who.
+        /// The follower that the snapshot was sent to.
         follower: NodeId,
         /// The snapshot's index.
         index: LogIndex,
     },
-    /// All of a snapshot is here: it takes the place of log and state once it is durable (§7).
+    /// The node received a complete snapshot, which replaces its log and state machine once durable (§7).
     SnapshotAccepted {
-        /// From this leader.
+        /// The leader that sent the snapshot.
         leader: NodeId,
-        /// Its last entry: index and term.
+        /// Index and term of the snapshot's last entry.
         last: (LogIndex, Term),
-        /// Its length in bytes.
+        /// The snapshot's size in bytes.
         bytes: u64,
         /// The last index of the log that it supersedes.
         superseded: LogIndex,
     },
-    /// A snapshot that was offered is not needed: the log holds its last entry, or its entries are committed here.
+    /// The node skipped a snapshot, because the snapshot's last entry is already in its log or committed.
     SnapshotNotNeeded {
-        /// By this leader.
+        /// The leader that sent the snapshot.
         leader: NodeId,
         /// The snapshot's index.
         index: LogIndex,
@@ -274,182 +275,183 @@ pub enum Event {
     },
     /// The state was restored from a snapshot.
     SnapshotRestored {
-        /// Its index.
+        /// The snapshot's index.
         index: LogIndex,
     },
-    /// A leader has heard from no quorum for an election timeout (thesis §6.2).
+    /// The leader has not heard from a quorum within an election timeout (thesis §6.2).
     QuorumUnheard {
-        /// Voters that it did hear, itself included.
+        /// The voters that did respond, including the leader.
         heard: Vec<NodeId>,
-        /// For how long it listened.
+        /// The timeout that elapsed.
         within: Span,
     },
-    /// A follower passed reads on to its leader (thesis §6.4).
+    /// A follower requested a read index from the leader for a batch of reads (thesis §6.4).
     ReadsForwarded {
         /// The leader.
         leader: NodeId,
-        /// How many.
+        /// Number of reads in the batch.
         reads: u32,
     },
-    /// A leader keeps reads back: it has committed nothing in its term yet (thesis §6.4).
+    /// The leader is delaying reads until it has committed an entry in its current term (thesis §6.4).
     ReadsHeld {
-        /// How many.
+        /// Number of delayed reads.
         reads: u32,
-        /// Its term.
+        /// The leader's term.
         term: Term,
     },
-    /// A leader began a round that is to prove, for a batch of reads, that it still leads (thesis §6.4).
+    /// The leader started a heartbeat round to confirm its leadership for a batch of reads (thesis §6.4).
     ReadRoundBegan {
         /// The round's number in this term.
         round: u64,
-        /// How many reads wait for it.
+        /// Number of reads in the batch.
         reads: u32,
         /// The read index: the leader's commit index.
         index: LogIndex,
     },
-    /// A quorum answered that round: the leader led when it began.
+    /// A quorum acknowledged a heartbeat round, which confirms leadership as of the start of that round.
     ReadRoundConfirmed {
-        /// The round.
+        /// The round's number in this term.
         round: u64,
-        /// How many reads waited for it.
+        /// Number of reads in the batch.
         reads: u32,
         /// The read index.
         index: LogIndex,
     },
-    /// A leader's lease took the place of a round (thesis §6.4.1).
+    /// The leader used its lease instead of a heartbeat round to confirm a read (thesis §6.4.1).
     ReadByLease {
         /// The read index.
         index: LogIndex,
-        /// How long the lease still lasts.
+        /// Time remaining on the lease.
         left: Span,
     },
-    /// A read was answered from what is applied.
+    /// A read was served from the state machine.
     ReadServed {
-        /// What had to be applied.
+        /// The index that had to be applied first.
         index: LogIndex,
-        /// What the answer rests on.
+        /// The consistency mechanism that was used.
         how: ReadHow,
     },
-    /// Reads were refused; asking again is safe.
+    /// Reads were rejected. They are safe to retry.
     ReadsRefused {
-        /// How many.
+        /// Number of rejected reads.
         reads: u32,
-        /// Who may know better.
+        /// The leader to retry at, if known.
         leader: Option<NodeId>,
     },
-    /// A leader began to hand leadership over (thesis §3.10).
+    /// The leader started a leadership transfer (thesis §3.10).
     TransferBegan {
-        /// To whom.
+        /// The transfer target.
         to: NodeId,
-        /// How many entries that node still lacks.
+        /// Number of entries that the target is missing.
         lacks: u64,
-        /// After how long it is given up.
+        /// The timeout after which the transfer is aborted.
         within: Span,
     },
-    /// The target has the whole log: the leader told it to campaign at once (thesis §3.10).
+    /// The leader sent TimeoutNow, because the transfer target has caught up (thesis §3.10).
     TimeoutNowSent {
         /// The target.
         to: NodeId,
     },
-    /// The leader asked this node to campaign at once (thesis §3.10).
+    /// The node received TimeoutNow and starts an election immediately (thesis §3.10).
     TimeoutNowTaken {
         /// The leader.
         from: NodeId,
     },
-    /// A transfer was given up: the leader goes on (thesis §3.10).
+    /// A leadership transfer was aborted, and the leader resumes normal operation (thesis §3.10).
     TransferAborted {
-        /// Who did not take over.
+        /// The transfer target.
         to: NodeId,
     },
-    /// A transfer was refused.
+    /// A leadership transfer was rejected.
     TransferRefused {
-        /// To whom it was asked for.
+        /// The requested target.
         to: NodeId,
-        /// Why.
+        /// The reason for the rejection.
         reason: TransferRefusal,
     },
-    /// Proposals are refused while leadership is handed over (thesis §3.10).
+    /// Proposals were rejected because a leadership transfer is in progress (thesis §3.10).
     ProposalRefusedInTransfer {
-        /// Who will lead.
+        /// The transfer target.
         to: NodeId,
     },
-    /// A proposal was refused for good: its payload is longer than any entry may be.
+    /// A proposal was permanently rejected because its payload exceeds `max_entry_bytes`.
     ProposalTooLarge {
         /// The payload's length in bytes.
         bytes: u64,
-        /// What an entry may have.
+        /// The maximum payload size in bytes.
         limit: u32,
     },
-    /// A leader holds entries back: as many as may be are on their way to a follower. Told once until the follower
-    /// lacks nothing.
+    /// The leader paused replication to a follower because its in-flight window is full. Not emitted again until all
+    /// entries have been sent to that follower.
     WindowFull {
-        /// Who.
+        /// The follower whose window is full.
         follower: NodeId,
-        /// Which bound of the window was reached.
+        /// The limit that was reached.
         limit: Limit,
     },
-    /// A leader answered a relaxed command before a quorum has it: its own copy is durable.
+    /// The leader acknowledged a relaxed command that is durable locally but not yet committed.
     AnsweredEarly {
         /// The command's index.
         index: LogIndex,
         /// The leader's term.
         term: Term,
-        /// What is committed so far.
+        /// The leader's commit index.
         commit: LogIndex,
     },
-    /// A leader hands leadership to a node of an earlier zone: all has been calm for long enough.
+    /// The leader is transferring leadership to a node in a more preferred zone, after a stable period.
     LeadershipPreferred {
-        /// To whom.
+        /// The transfer target.
         to: NodeId,
-        /// That node's zone, counted from 0 in the order of preference.
+        /// The target's zone, as an index into `leader_zones`.
         zone: u32,
-        /// The leader's own zone, where it is in one.
+        /// The leader's own zone, if it has one.
         own: Option<u32>,
-        /// For how long all has been calm.
+        /// The length of the stable period.
         calm: Span,
     },
-    /// What had arrived of a snapshot was thrown away: another one takes its place, or its entries are here.
+    /// A partially received snapshot was discarded, because another one replaces it or it is no longer needed.
     SnapshotPartsDropped {
-        /// Whose message ended the transfer.
+        /// The leader whose message ended the transfer.
         leader: NodeId,
         /// The snapshot's index.
         index: LogIndex,
-        /// How many bytes of it were here.
+        /// Number of bytes that had been received.
         received: u64,
-        /// Index of the one that arrives in its place; `None` where none is needed any more.
+        /// Index of the replacement snapshot, or `None` if no snapshot is needed.
         by: Option<LogIndex>,
     },
-    /// A leader has appended the change of members that it was asked for.
+    /// The leader appended a requested membership change.
     ChangeAccepted {
-        /// Its position.
+        /// The log index of the configuration entry.
         index: LogIndex,
-        /// The members from there on.
+        /// The new membership.
         members: Box<Membership>,
     },
-    /// The outcome of a change of members that this node had accepted as the leader.
+    /// The outcome of a membership change that this node accepted as leader is now known.
     ChangeOver {
-        /// Its former position.
+        /// The log index at which the change was appended.
         index: LogIndex,
         /// The outcome.
         fate: ChangeFate,
     },
-    /// A leader is known after this node began to hand leadership over.
+    /// A leadership transfer that this node started has ended, and the leader is known.
     TransferOver {
-        /// Who was to lead.
+        /// The transfer target.
         to: NodeId,
-        /// Who leads.
+        /// The actual leader, which may differ from `to`.
         leader: NodeId,
     },
-    /// A learner has the leader's log but for what one append brings: it may get a vote. Told once by each leader.
+    /// A learner is within one AppendEntries batch of the leader's log and may be promoted. Emitted once per learner
+    /// and term.
     LearnerCaughtUp {
-        /// Who.
+        /// The learner that caught up.
         learner: NodeId,
-        /// It has the log up to this index.
+        /// The learner's `matchIndex`.
         index: LogIndex,
     },
-    /// Something waits for the disk, and nothing has become durable for so long: the node leaves leadership to others.
+    /// The node's disk has stalled, so the node gives up leadership or does not campaign.
     DiskHangs {
-        /// For how long.
+        /// Time since the disk last made progress.
         waited: Span,
     },
 }

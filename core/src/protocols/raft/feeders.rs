@@ -5,15 +5,16 @@
 //! send, and it receives the replies. Conflicts, windows and promotion (`raft.promote-caught-up`) therefore work as
 //! without a feeder.
 //!
-//! * A feeder sends only committed entries from its own log. It must hold the last requested entry, by index and term,
-//!   so that its log matches the leader's up to there (`raft.feeder-sends-committed`). Otherwise it sends nothing.
-//! * The leader's own heartbeats detect lost entries, and the leader itself serves a node that it probes
-//!   (`Mode::Probe`). An ignored order therefore costs one heartbeat, and no feeder can starve a node.
-//! * A feeder is a voter that the leader has heard from within the longest election timeout, and to which it has sent
-//!   the entries to forward. The leader chooses again at each heartbeat and each membership change, so it drops a
-//!   feeder that falls silent or leaves.
+//! The following rules apply:
+//! * A feeder sends only committed entries from its own log. Its log must contain the last requested index and term,
+//!   which proves that it matches the leader's up to there (`raft.feeder-sends-committed`). Otherwise it sends nothing.
+//! * The leader's own heartbeats detect lost entries, and the leader replicates directly to a node in `Mode::Probe`. An
+//!   ignored `Relay` therefore costs one heartbeat interval, and a feeder cannot starve a node.
+//! * A feeder must be a voter that has responded within the maximum election timeout and has already been sent the
+//!   entries to forward. The leader reassigns feeders on every heartbeat and membership change, which replaces a feeder
+//!   that is unresponsive or removed.
 //!
-//! Left out: snapshots by feeders, and distances within a zone.
+//! Feeders do not forward snapshots, and distances within a zone are ignored.
 
 use super::message::{AppendEntries, Message, Relay, Relayed};
 use super::observers::Feed;
@@ -26,8 +27,8 @@ use crate::rules::{Rule, Rules};
 use crate::snapshot::Base;
 use crate::types::{NodeId, Now};
 
-/// Sends an append for a node that has a feeder: as an order to the feeder, or straight to the node. What an order
-/// speaks of has left for the feeder before, so that it finds it there unless that was lost.
+/// Sends `append` to a node that has a feeder, either as a `Relay` to the feeder or directly. Only entries already sent
+/// to the feeder are relayed, so the feeder has them unless a message was lost.
 #[inline(never)]
 pub(super) fn send(leader: &Leader, position: usize, feeder: NodeId, append: AppendEntries, out: &mut Effects) {
     let Some(progress) = leader.progress.get(position) else { return };
@@ -46,7 +47,7 @@ pub(super) fn send(leader: &Leader, position: usize, feeder: NodeId, append: App
 }
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
-    /// Chooses who feeds whom until the next heartbeat.
+    /// Assigns feeders until the next heartbeat.
     pub(super) fn choose_feeders(&mut self, now: Now, out: &mut Effects) {
         if self.config.zones.is_empty() {
             return;
@@ -62,7 +63,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let near: Vec<(u32, NodeId)> = voters.filter_map(|near| Some((elsewhere(near.node)?, near.node))).collect();
         let choose = |progress: &Progress| {
             let members = self.membership();
-            // Who leaves must hear of it, which is not committed yet.
+            // A node being removed must receive its removal entry, which is not yet committed and so cannot be relayed.
             let stays = progress.feed != Feed::Farewell && members.contains(progress.node);
             let zone = elsewhere(progress.node).filter(|_| stays && !members.is_voter(progress.node))?;
             near.iter().find(|(of, _)| *of == zone).map(|(_, feeder)| *feeder)
@@ -79,7 +80,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// Sends entries of this node's log for its leader, if it has them.
+    /// Forwards the requested entries on the leader's behalf, if they are in the local log.
     pub(super) fn on_relay(&mut self, now: Now, leader: NodeId, order: &Relay, out: &mut Effects) {
         let Relay { to, subscription, append, last } = order;
         if append.term < self.hard.current_term || *to == self.id || !append.entries.is_empty() {
@@ -104,7 +105,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let (mut entries, _) = self.log.slice(append.prev_log_index.next(), count, u64::MAX, u64::MAX);
         if let Some(subscription) = subscription {
             let edge = self.membership().edge(*to).filter(|edge| edge.subscription() == *subscription);
-            let Some(edge) = edge else { return }; // The leader knows of a configuration that this node has not heard of.
+            let Some(edge) = edge else { return }; // This node does not have the leader's configuration yet.
             entries = super::edges::without_bodies(edge, entries);
         }
         if entries.is_empty() {
@@ -116,7 +117,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         out.send(*to, Message::Relayed(Box::new(relayed)), None);
     }
 
-    /// Takes an append that the leader had sent by way of a feeder; the answer goes to the leader.
+    /// Handles an AppendEntries request forwarded by a feeder. The reply goes directly to the leader.
     pub(super) fn on_relayed(&mut self, now: Now, feeder: NodeId, relayed: &mut Relayed, out: &mut Effects) {
         let Relayed { leader, subscription, append } = relayed;
         if *leader == self.id {

@@ -1,4 +1,4 @@
-//! The work at the end of each step.
+//! Follow-up work that runs at the end of every step.
 //!
 //! At the end of each step a node checks everything that the step may have triggered: members, observers, snapshots,
 //! reads, the step's write and entries to apply. Normally the executor's reports trigger the remaining work. If the
@@ -14,7 +14,7 @@ use crate::rules::{Rule, Rules};
 use crate::types::{LogIndex, Now, Ticket};
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
-    /// Ends a step by handling the consequences of its changes. The usual step needs only one check for each.
+    /// Runs the work that this step has triggered. In the common case, each kind of work costs a single check.
     #[inline]
     pub(super) fn follow_up(&mut self, now: Now, out: &mut Effects) {
         loop {
@@ -36,14 +36,15 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// The disk has confirmed a write: our own vote may count now, and our own copy of entries.
+    /// Handles a completed write, after which the node's own vote or its copy of the entries may count towards a
+    /// quorum.
     pub(super) fn on_written(&mut self, now: Now, ticket: Ticket, out: &mut Effects) {
         let names_entry = self.on(Rule::WrittenNamesEntry);
         self.persist.complete(now.mono, ticket, self.hard.current_term, &self.log, names_entry);
         self.on_durable(now, out);
     }
 
-    /// What has been promised to the disk is there.
+    /// Runs the work that was waiting for a write to become durable.
     #[inline]
     fn on_durable(&mut self, now: Now, out: &mut Effects) {
         self.restore_ready(out);
@@ -57,8 +58,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// For an immediate executor: what the step has written and applied is done. Returns whether
-    /// something follows from it that only another look finds.
+    /// Marks this step's write and apply requests as complete, for an immediate executor. Returns whether `follow_up`
+    /// needs another iteration.
     #[inline]
     fn count_as_done(&mut self, now: Now, is_durable: bool, out: &mut Effects) -> bool {
         let commit_index = self.commit_index;
@@ -74,11 +75,11 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.commit_index > commit_index || self.persist.is_open() || applied && self.has_reads()
     }
 
-    /// Asks for the application of what is committed and durable here.
+    /// Asks the executor to apply the entries that are both committed and durable locally.
     #[inline]
     fn apply_ready(&mut self, out: &mut Effects) {
         if self.snapshots.is_installing() {
-            return; // The log speaks of the snapshot's state, which is not there yet.
+            return; // The log continues from a snapshot that has not been restored yet.
         }
         let through = self.commit_index.min(self.persist.durable());
         if through > self.apply_asked {
@@ -87,7 +88,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// The state machine has applied entries: clients that wait for them are answered.
+    /// Advances `last_applied` and responds to the clients that were waiting for the applied entries.
     pub(super) fn on_applied(&mut self, through: LogIndex, results: Vec<Applied>, out: &mut Effects) {
         self.last_applied = self.last_applied.max(through);
         let Role::Leader(leader) = &mut self.role else { return };

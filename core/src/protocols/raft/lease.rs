@@ -1,19 +1,19 @@
 //! Check-quorum and leases.
 //!
-//! Every append carries the number of the leader's latest *round*, and the reply echoes it. Once a quorum has answered
-//! a round, the leader knows that no newer leader had been elected when it sent that round. Three mechanisms depend on
-//! this:
-//! * **Check-quorum** (thesis §6.2): a leader that hears from no quorum for the longest election timeout steps down, so
-//!   that clients look for another one.
-//! * **The vote lease** (§4.2.3): a node grants no vote for the shortest election timeout after it hears from a leader,
-//!   except in a transfer. This promise outlives a change of term.
-//! * **The leader's lease** (§6.4.1): no other leader can be elected for the shortest election timeout after the leader
-//!   *sent* a round that a quorum answered. Clocks must keep the configured bound.
+//! Every AppendEntries request carries the number of the leader's latest heartbeat *round*, and the reply echoes it.
+//! Once a quorum has acknowledged a round, the leader knows that no newer leader had been elected when it sent that
+//! round. Three mechanisms depend on this:
+//! * **Check-quorum** (thesis §6.2): a leader that does not hear from a quorum within the maximum election timeout
+//!   steps down, so that clients look for another leader.
+//! * **The vote lease** (§4.2.3): after hearing from a leader, a node grants no vote for the minimum election timeout,
+//!   except in a leadership transfer. This holds even if the term changes.
+//! * **The leader's lease** (§6.4.1): no other leader can be elected for the minimum election timeout after the leader
+//!   *sent* a round that a quorum acknowledged. Clock drift must stay within the configured bound.
 //!
-//! A restart forgets the last contact with a leader. A node that may have made a promise therefore grants no vote for
-//! the shortest election timeout after a restart.
+//! The time of the last leader contact is not persisted. A node that may have had a vote lease therefore grants no vote
+//! for the minimum election timeout after a restart.
 //!
-//! Left out: leases of followers. Read `reads` next.
+//! Follower leases are not implemented. Read `reads` next.
 
 use std::collections::VecDeque;
 
@@ -26,33 +26,33 @@ use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
 use crate::types::{LogIndex, Mono, NodeId, Now, Span};
 
-/// How many rounds may be without an answer: more of them would only prove less than the newest.
+/// Maximum number of unconfirmed rounds to track. Dropping the oldest is safe, because newer rounds supersede it.
 const MAX_OUTSTANDING: usize = 64;
 
-/// A leader's rounds in its term.
+/// The leader's heartbeat rounds in its current term.
 #[derive(Clone, Debug)]
 pub(super) struct Rounds {
-    /// When it began to lead.
+    /// The time at which this node became leader.
     since: Mono,
     /// The latest round; 0 before the first.
     started: u64,
-    /// The latest round that a quorum answered.
+    /// The latest round that a quorum acknowledged.
     confirmed: u64,
-    /// Rounds after that one, and when they were sent.
+    /// Unconfirmed rounds and their send times.
     outstanding: VecDeque<(u64, Mono)>,
-    /// Who has answered, sorted by node; a node that is missing has not yet.
+    /// Peers that have replied in this term, sorted by node ID.
     contacts: SmallVec<[Contact; 8]>,
     lease_from: Option<Mono>,
     lease_given_up: bool,
 }
 
-/// What a peer has answered.
+/// The latest contact with a peer.
 #[derive(Clone, Copy, Debug)]
 struct Contact {
     node: NodeId,
-    /// When it last answered.
+    /// The time of the peer's last reply.
     heard: Mono,
-    /// The latest round that it answered.
+    /// The latest round that the peer acknowledged.
     round: u64,
 }
 
@@ -69,17 +69,17 @@ impl Rounds {
         }
     }
 
-    /// The round that appends carry now.
+    /// The round number for outgoing requests.
     pub(super) fn current(&self) -> u64 {
         self.started
     }
 
-    /// The latest round that a quorum answered.
+    /// The latest round that a quorum acknowledged.
     pub(super) fn confirmed(&self) -> u64 {
         self.confirmed
     }
 
-    /// Begins a round: its appends leave in this step.
+    /// Starts a new round. The caller must send its requests in the same step.
     pub(super) fn start(&mut self, now: Mono) -> u64 {
         self.started += 1;
         if self.outstanding.len() >= MAX_OUTSTANDING {
@@ -118,7 +118,7 @@ impl Rounds {
         self.position_of(node).ok().and_then(|position| self.contacts.get(position))
     }
 
-    /// When a peer last answered; a node that never did counts from the beginning.
+    /// The time of `node`'s last reply, or the start of this leadership if it has not replied.
     pub(super) fn heard(&self, node: NodeId) -> Mono {
         self.contact(node).map_or(self.since, |contact| contact.heard)
     }
@@ -127,7 +127,7 @@ impl Rounds {
         self.contact(node).map_or(0, |contact| contact.round)
     }
 
-    /// A quorum has answered up to `round`: the lease runs from its sending.
+    /// Records that a quorum acknowledged `round`, and renews the lease from the time that the round was sent.
     fn confirm(&mut self, round: u64, now: Mono, from_send: bool) {
         self.confirmed = self.confirmed.max(round);
         while let Some((outstanding, sent)) = self.outstanding.front().copied()
@@ -138,12 +138,12 @@ impl Rounds {
         }
     }
 
-    /// Leadership is handed over: another leader may come at any time, so there is no lease until the term ends.
+    /// Gives up the lease for the rest of the term. Once a transfer starts, a new leader can be elected at any time.
     pub(super) fn give_up_lease(&mut self) {
         self.lease_given_up = true;
     }
 
-    /// How long the lease still lasts.
+    /// Returns the time remaining on the lease, or `None` if there is no valid lease.
     fn lease_left(&self, now: Mono, lease: Span) -> Option<Span> {
         let left = self.lease_from.filter(|_| !self.lease_given_up).map(|from| (from + lease) - now)?;
         (left > Span(0)).then_some(left)
@@ -163,8 +163,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.silence = Silence { until: now.mono + self.config.election_timeout.0, leader };
     }
 
-    /// The refusal, if the vote lease forbids a vote now. Without the vote lease, a leader's lease proves nothing, and
-    /// a node that was partitioned can depose a healthy leader.
+    /// Returns a rejection reason if the vote lease forbids voting now. Without the vote lease, the leader's lease is
+    /// unsafe, and a previously partitioned node can depose a healthy leader.
     pub(super) fn vote_lease(&self, now: Now) -> Option<Refusal> {
         if !self.config.check_quorum || !self.on(Rule::VoteLease) {
             return None;
@@ -176,13 +176,13 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         (now.mono < self.silence.until).then_some(refusal)
     }
 
-    /// Whether a request for a vote is not even looked at (thesis §4.2.3: "it does not update its term or grant
-    /// its vote").
+    /// Returns the reason to ignore a RequestVote entirely, if any (thesis §4.2.3: "it does not update its term or
+    /// grant its vote").
     pub(super) fn ignores_candidate(&self, now: Now, request: &RequestVote) -> Option<Refusal> {
         self.vote_lease(now).filter(|_| !request.transfer && request.term > self.hard.current_term)
     }
 
-    /// The round that messages carry now; 0 where the node does not lead.
+    /// The round number for outgoing requests, or 0 if this node is not the leader.
     pub(super) fn round(&self) -> u64 {
         let Role::Leader(leader) = &self.role else { return 0 };
         leader.rounds.current()
@@ -192,7 +192,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     pub(super) fn on_contact(&mut self, now: Now, from: NodeId, round: u64) -> Option<usize> {
         let anybody = !self.on(Rule::VotersConfirm);
         let Role::Leader(leader) = &mut self.role else { return None };
-        // Only those who are fed count, and memory is bounded by their number. Observers prove nothing.
+        // Track only replication targets, which bounds memory use. Replies from observers do not confirm leadership.
         let position = leader.position_of(from)?;
         if !anybody && position >= leader.followers() {
             return Some(position);
@@ -203,7 +203,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         Some(position)
     }
 
-    /// Finds the latest round that a quorum has answered, the leader included. Rounds are counted as indexes are.
+    /// Confirms the latest round that a quorum, including the leader, has acknowledged. Reuses the quorum calculation
+    /// for log indexes.
     pub(super) fn confirm_rounds(&mut self, now: Now) {
         let from_send = self.on(Rule::LeaseFromSend);
         let own = self.id;
@@ -211,7 +212,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let Role::Leader(leader) = &mut self.role else { return };
         let rounds = &mut leader.rounds;
         let quorum = anybody.as_ref().unwrap_or(&self.quorum);
-        // Most answers come before the one that makes the quorum.
+        // Fast path: most replies arrive before the one that completes the quorum.
         let ahead = rounds.contacts.iter().filter(|contact| contact.round > rounds.confirmed).count();
         if !quorum.may_suffice(ahead + usize::from(rounds.started > rounds.confirmed)) {
             return;
@@ -223,7 +224,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// How long this leader can be sure that there is no other one; `None` where it cannot.
+    /// Returns the time remaining on this leader's lease, or `None` if it has no valid lease.
     pub(super) fn lease_left(&self, now: Now) -> Option<Span> {
         let Role::Leader(leader) = &self.role else { return None };
         if !self.config.check_quorum {
@@ -232,8 +233,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         leader.rounds.lease_left(now.mono, self.config.lease())
     }
 
-    /// Steps down where no quorum was heard for the longest election timeout (thesis §6.2): clients would wait
-    /// for a leader that can commit nothing. Returns whether the node still leads.
+    /// Steps down if no quorum has responded within the maximum election timeout (thesis §6.2). Otherwise clients would
+    /// keep waiting on a leader that cannot commit. Returns whether the node is still the leader.
     pub(super) fn check_quorum(&mut self, now: Now, out: &mut Effects) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         if !self.config.check_quorum || !self.on(Rule::CheckQuorum) {
@@ -274,7 +275,7 @@ mod tests {
         assert_eq!(rounds.lease_left(Mono(110), LEASE), None);
         rounds.confirm(2, Mono(95), true);
         assert_eq!(rounds.lease_left(Mono(110), LEASE), Some(Span(50)));
-        // The rule off: from the answer.
+        // With `raft.lease-from-send` disabled, the lease starts when the reply arrives.
         rounds.start(Mono(120));
         rounds.confirm(3, Mono(150), false);
         assert_eq!(rounds.lease_left(Mono(240), LEASE), Some(Span(10)));

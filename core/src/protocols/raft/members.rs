@@ -23,17 +23,17 @@ use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
 use crate::types::{ClientId, LogIndex, NodeId, Now, RequestNumber};
 
-/// The configurations of a log, as far back as it may still be cut.
+/// The recent configurations in the log, including all that truncation could revert to.
 #[derive(Clone, Debug)]
 pub(super) struct Members {
-    /// The newest last; the first is the newest that is known to be committed.
+    /// Oldest first, starting with the latest configuration known to be committed.
     history: Vec<(LogIndex, Membership)>,
-    /// Those before it that snapshots may still ask for; oldest first.
+    /// Earlier configurations that a snapshot may still need, oldest first.
     settled: Vec<(LogIndex, Membership)>,
 }
 
 impl Members {
-    /// These members at `index`, and then the configurations of the entries that follow in the log.
+    /// Builds the history from `members` at `index` and the configuration entries after `index` in `log`.
     pub(super) fn starting_with(index: LogIndex, members: Membership, log: &Log) -> Self {
         let mut all = Self { history: vec![(index, members)], settled: Vec::new() };
         for entry in log.iter().filter(|entry| entry.index > index) {
@@ -42,7 +42,8 @@ impl Members {
         all
     }
 
-    /// The configuration at `index`, which is committed and not before what [`Members::committed`] was told to keep.
+    /// Returns the configuration at `index`, which must be committed and not before the `needed` index passed to
+    /// [`Members::committed`].
     pub(super) fn at(&self, index: LogIndex) -> &Membership {
         let before = self.settled.iter().chain(&self.history).take_while(|(at, _)| *at <= index);
         before.last().map_or(&self.history[0].1, |(_, members)| members)
@@ -50,11 +51,11 @@ impl Members {
 
     /// The newest configuration and its index.
     pub(super) fn current(&self) -> &(LogIndex, Membership) {
-        // There is always one: nothing removes the first.
+        // `history` is never empty.
         &self.history[self.history.len() - 1]
     }
 
-    /// Takes note of an entry at the end of the log. Returns whether it is a configuration.
+    /// Records a newly appended entry. Returns whether it is a configuration.
     #[inline]
     pub(super) fn appended(&mut self, entry: EntryRef<'_>) -> bool {
         entry.kind == EntryKind::Configuration && self.configured(entry.index, entry.payload)
@@ -68,7 +69,8 @@ impl Members {
         found
     }
 
-    /// The log was cut from `from` on: the configuration before that acts again. Returns whether it is another.
+    /// Reverts the configurations at or after `from` when the log is truncated. Returns whether the current
+    /// configuration changed.
     pub(super) fn truncated(&mut self, from: LogIndex) -> bool {
         let before = self.history.len();
         while self.history.len() > 1 && self.current().0 >= from {
@@ -85,8 +87,8 @@ impl Members {
         self.settled.drain(..passed.saturating_sub(1));
     }
 
-    /// Whether `node` votes in the newest configuration or in the one before it, as long as that may still act
-    /// elsewhere.
+    /// Whether `node` is a voter in the latest configuration, or in the previous one while other nodes may still be
+    /// using that.
     fn may_act_as_voter(&self, node: NodeId) -> bool {
         self.history.iter().rev().take(2).any(|(_, members)| members.is_voter(node))
     }
@@ -103,14 +105,15 @@ impl Members {
 }
 
 impl Members {
-    /// What `node` subscribes to, in the newest configuration that says so and may still act.
+    /// Returns `node`'s subscription from the latest configuration, or else from the previous one if that may still be
+    /// in use.
     fn edge(&self, node: NodeId) -> Option<&Edge> {
         self.history.iter().rev().take(2).find_map(|(_, members)| members.edge(node))
     }
 }
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
-    /// The configuration that acts.
+    /// Returns the configuration in effect: the latest one in the log, whether committed or not.
     #[must_use]
     pub fn membership(&self) -> &Membership {
         &self.members.current().1
@@ -148,7 +151,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         others.map(fresh).collect()
     }
 
-    /// Another configuration acts from here on: quorums and followers are those of it.
+    /// Updates the quorum and the replication targets after the current configuration has changed.
     pub(super) fn act_on_members(&mut self, out: &mut Effects) {
         let (index, members) = self.members.current().clone();
         self.quorum = Q::of(&members, !self.on(Rule::MajorityQuorum));
@@ -174,7 +177,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         leader.observers = Observers::among(&leader.progress);
     }
 
-    /// An operator asks for other members. What is refused here was not appended.
+    /// Handles an operator's membership change request. A rejected change is never appended.
     pub(super) fn on_reconfigure(&mut self, now: Now, change: &MembershipChange, out: &mut Effects) {
         match self.next_members(change) {
             Ok(members) => {
@@ -197,7 +200,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         if pending && self.on(Rule::OneChangeAtATime) {
             return Err(ChangeRefusal::Pending { index: *index });
         }
-        // Before that, an older leader's change that this one has not heard of may still be committed.
+        // Until the leader commits in its own term, an earlier leader's change that it has not seen could still commit.
         if self.log.term_at(self.commit_index) != Some(self.hard.current_term) && self.on(Rule::ChangeAfterOwnCommit) {
             return Err(ChangeRefusal::NothingCommittedInTerm);
         }
@@ -211,13 +214,13 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         Ok(Membership { outgoing, ..next })
     }
 
-    /// Whether a follower has the leader's log but for what one append brings.
+    /// Whether a follower is within one AppendEntries batch of the leader's log.
     pub(super) fn is_near(&self, progress: &Progress) -> bool {
         let close = LogIndex(self.log.last_index().0.saturating_sub(u64::from(self.config.max_entries_per_append)));
         progress.mode == Mode::Replicate && progress.matched >= close
     }
 
-    /// Says that a learner may get a vote from now on. `position` is its place among those who are fed.
+    /// Emits `LearnerCaughtUp` if the node at `position` in the progress list is a learner that has just caught up.
     #[inline]
     pub(super) fn note_caught_up(&mut self, position: usize, out: &mut Effects) {
         let Role::Leader(leader) = &self.role else { return };
@@ -243,10 +246,11 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.append_as_leader(now, EntryKind::Configuration, [proposal], out);
         self.act_on_members(out);
         self.replicate_to_all(out);
-        self.remind_observers(out); // Who joins is asked what it has.
+        self.remind_observers(out); // Probe the logs of newly added observers.
     }
 
-    /// What a committed configuration asks for: to leave a joint one, to let go of who left, to step down.
+    /// Completes a membership change once it commits: leaves a joint configuration, stops replicating to removed nodes,
+    /// and steps down if this leader was removed.
     #[inline(never)]
     pub(super) fn tend_members(&mut self, now: Now, out: &mut Effects) {
         self.follow_change(out);
@@ -260,7 +264,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             return;
         };
         self.part_with_observers(out);
-        // What an older leader made joint and did not live to leave is left by the next one (thesis §4.3).
+        // This also completes a joint configuration that a previous leader started (thesis §4.3).
         if self.membership().is_joint() {
             if self.on(Rule::AutoLeave) {
                 let left = self.membership().left();
@@ -270,7 +274,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
         self.unsettled = false;
         let removed = !self.membership().is_voter(self.id);
-        // Those who leave hear of the commit before they are let go.
+        // Send the new commit index to removed nodes before dropping their progress.
         self.begin_round(now, out);
         self.adjust_progress();
         if removed {

@@ -1,9 +1,8 @@
-//! What do Raft nodes say to each other?
+//! Raft's messages and persistent state.
 //!
-//! The messages of the Raft paper's Figure 2 with the pre-vote of the thesis
-//! (§9.6), its reads (§6.4) and its transfer of leadership (§3.10), the conflict
-//! hint of §5.3 and snapshots in parts (§7). Every message carries its sender's
-//! term; what a reply promises is durable before it leaves (`after`).
+//! Defines the RPCs of the Raft paper's Figure 2, with the conflict hint of §5.3 and chunked snapshots (§7). The thesis
+//! adds Pre-Vote (§9.6), ReadIndex (§6.4) and leadership transfer (§3.10). Every message carries a term. A reply is
+//! sent only once the state that it acknowledges is durable (`after`).
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -16,201 +15,203 @@ use crate::types::{Digest, Incarnation, LogIndex, NodeId, Term};
 /// A Raft message.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
-    /// "Would you vote for me in that term?" (thesis §9.6). Changes nothing at the receiver.
+    /// Asks whether the receiver would grant its vote in the given term (thesis §9.6). Does not change the receiver's
+    /// state.
     PreVote(RequestVote),
-    /// Answer to a pre-vote.
+    /// Reply to `PreVote`.
     PreVoteReply(RequestVoteReply),
     /// RequestVote RPC (Figure 2).
     RequestVote(RequestVote),
-    /// Answer to a vote request.
+    /// Reply to `RequestVote`.
     RequestVoteReply(RequestVoteReply),
     /// AppendEntries RPC (Figure 2); without entries it is a heartbeat.
     AppendEntries(AppendEntries),
-    /// Answer to an append.
+    /// Reply to `AppendEntries`.
     AppendEntriesReply(AppendEntriesReply),
-    /// InstallSnapshot RPC (§7); without bytes it asks where the transfer goes on.
+    /// InstallSnapshot RPC (§7). An empty chunk polls the follower for the offset to resume from.
     InstallSnapshot(Box<InstallSnapshot>),
-    /// Answer to a part of a snapshot.
+    /// Reply to `InstallSnapshot`.
     InstallSnapshotReply(InstallSnapshotReply),
-    /// "Up to which index must I apply before I may answer a read?" (thesis §6.4).
+    /// Asks the leader for the index that must be applied before serving a read (thesis §6.4).
     ReadIndex(ReadIndex),
-    /// Answer to that.
+    /// Reply to `ReadIndex`.
     ReadIndexReply(ReadIndexReply),
-    /// "Start an election now" (thesis §3.10).
+    /// Tells the target of a leadership transfer to start an election immediately (thesis §3.10).
     TimeoutNow(TimeoutNow),
-    /// An append for an edge: bodies of ranges that it does not hold are left out.
+    /// AppendEntries for an edge node. Payloads outside the edge's subscribed ranges are omitted.
     FeedEdge(Box<FeedEdge>),
-    /// "Send this part of your log to that node, for me": an append for a node near the receiver.
+    /// Tells a voter to forward entries from its own log to a nearby node on the leader's behalf.
     Relay(Box<Relay>),
-    /// An append that a feeder sends for its leader; the answer goes to the leader.
+    /// AppendEntries forwarded by a feeder on the leader's behalf. The receiver replies directly to the leader.
     Relayed(Box<Relayed>),
 }
 
-/// Asks for a vote (Figure 2, §5.2), or for a pre-vote (thesis §9.6).
+/// Arguments of a RequestVote RPC (Figure 2, §5.2) or a pre-vote (thesis §9.6).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RequestVote {
-    /// The candidate's term; for a pre-vote the term that it would start.
+    /// The candidate's term. In a pre-vote, the term in which it would campaign.
     pub term: Term,
     /// Index of the candidate's last log entry (§5.4.1).
     pub last_log_index: LogIndex,
     /// Term of the candidate's last log entry (§5.4.1).
     pub last_log_term: Term,
-    /// The leader itself asked for this election (thesis §3.10): a voter that hears that leader answers all the
-    /// same. Never set in a pre-vote.
+    /// Whether the leader requested this election as a leadership transfer (thesis §3.10). If set, voters ignore their
+    /// vote lease. Never set in a pre-vote.
     #[serde(default)]
     pub transfer: bool,
 }
 
-/// Answers a vote request.
+/// Result of a RequestVote RPC or a pre-vote.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RequestVoteReply {
-    /// A granted reply carries the term of the request that it grants; a refusal the voter's
-    /// current term, for the candidate to update itself.
+    /// The request's term if the vote was granted. Otherwise the voter's current term, for the candidate to update
+    /// itself.
     pub term: Term,
-    /// Whether the candidate has the vote.
+    /// Whether the vote was granted.
     pub vote_granted: bool,
 }
 
-/// Replicates entries, or says that the leader lives.
+/// Arguments of an AppendEntries RPC (Figure 2), which replicates entries and serves as the heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AppendEntries {
     /// The leader's term.
     pub term: Term,
-    /// Index of the entry right before the new ones.
+    /// Index of the entry immediately preceding the new ones.
     pub prev_log_index: LogIndex,
-    /// Term of that entry.
+    /// Term of the entry at `prev_log_index`.
     pub prev_log_term: Term,
     /// Entries to store; empty in a heartbeat.
     pub entries: Entries,
     /// The leader's commit index.
     pub leader_commit: LogIndex,
-    /// The latest round that the leader has begun in this term: its answer proves that the leader led when that
-    /// round was sent (thesis §6.4).
+    /// The leader's latest heartbeat round in this term. The reply echoes it, which lets the leader confirm that it was
+    /// still the leader when the round began (thesis §6.4).
     #[serde(default)]
     pub round: u64,
 }
 
-/// Answers an append.
+/// Result of an AppendEntries RPC.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AppendEntriesReply {
     /// The follower's term, for the leader to update itself.
     pub term: Term,
-    /// What the follower found.
+    /// Whether the follower accepted the entries, and if not, why.
     pub outcome: AppendOutcome,
-    /// The round of the append that it answers.
+    /// The `round` of the request.
     #[serde(default)]
     pub round: u64,
 }
 
-/// What a follower found when it compared an append with its log.
+/// The result of a follower's checks on an AppendEntries request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum AppendOutcome {
-    /// Its log equals the leader's up to and including this index, durably.
+    /// The follower's log matches the leader's, and is durable, up to and including this index.
     Matched(LogIndex),
-    /// The entry before the new ones is missing or of another term (§5.3).
+    /// The entry at `prev_log_index` is missing or has a different term (§5.3).
     Conflict {
-        /// The `prev_log_index` that was refused, so that a late answer is recognized.
+        /// The rejected `prev_log_index`. Lets the leader detect stale replies.
         refused: LogIndex,
-        /// Term of the follower's entry at that index; `None` where its log is shorter.
+        /// Term of the follower's entry at `refused`, or `None` if its log is shorter.
         term: Option<Term>,
-        /// First index of that term in the follower's log, or its last index + 1 where it is shorter.
+        /// First index of `term` in the follower's log, or its last index + 1 if the log is shorter.
         first: LogIndex,
     },
-    /// The append came from a leader of an older term.
+    /// The request's term is lower than the follower's.
     StaleTerm,
-    /// An edge's store was not made for the subscription that it is fed by: it needs a snapshot of that.
+    /// The edge's store was not created for the request's subscription, so the edge needs a new snapshot.
     OtherSubscription,
 }
 
 /// Replicates entries to an edge.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct FeedEdge {
-    /// The subscription by which bodies were left out.
+    /// Digest of the subscription that was used to filter the payloads.
     pub subscription: Digest,
-    /// The append.
+    /// The AppendEntries request with filtered payloads.
     pub append: AppendEntries,
 }
 
 /// A leader asks a voter to send entries of its own log to a node in its zone.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Relay {
-    /// To whom.
+    /// The node to forward the entries to.
     pub to: NodeId,
-    /// What that node subscribes to, where it is an edge.
+    /// Digest of the target's subscription, if the target is an edge.
     pub subscription: Option<Digest>,
-    /// The append without its entries.
+    /// The AppendEntries request to forward, with `entries` left empty.
     pub append: AppendEntries,
-    /// Index and term of the last entry to send: a log that holds it equals the leader's up to it.
+    /// Index and term of the last entry to send. By Log Matching, a log that contains this entry matches the leader's
+    /// up to that index.
     pub last: Base,
 }
 
-/// An append by way of a feeder.
+/// An AppendEntries request that a feeder forwards for the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Relayed {
-    /// Whose append it is.
+    /// The leader that originated the request and receives the reply.
     pub leader: NodeId,
-    /// By which bodies were left out, where it goes to an edge.
+    /// Digest of the subscription that was used to filter the payloads, if the receiver is an edge.
     pub subscription: Option<Digest>,
-    /// The append.
+    /// The forwarded request.
     pub append: AppendEntries,
 }
 
-/// Sends a part of a snapshot to a follower whose next entry was compacted away (§7).
+/// Arguments of an InstallSnapshot RPC (§7): one snapshot chunk for a follower whose next entry has been compacted.
 ///
-/// Instead of `done` it says how long the whole is, so that a receiver can refuse what it could not hold.
+/// The paper's `done` flag is replaced by `total`, so that the receiver can reject an oversized snapshot up front.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct InstallSnapshot {
     /// The leader's term.
     pub term: Term,
     /// The snapshot's metadata.
     pub meta: SnapshotMeta,
-    /// Length of the whole, in bytes.
+    /// Size of the complete snapshot, in bytes.
     pub total: u64,
-    /// Where this part starts, in bytes.
+    /// Byte offset of this chunk in the snapshot.
     pub offset: u64,
-    /// The part; empty in a heartbeat, which asks how much has arrived.
+    /// The chunk. Empty in a heartbeat, which polls the follower for its offset.
     #[serde(with = "crate::readable")]
     pub data: Bytes,
-    /// The leader's latest round: the answer proves that it led when it was sent.
+    /// The leader's latest heartbeat round, as in `AppendEntries`.
     #[serde(default)]
     pub round: u64,
 }
 
-/// Answers a part of a snapshot.
+/// Result of an InstallSnapshot RPC.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct InstallSnapshotReply {
     /// The follower's term, for the leader to update itself.
     pub term: Term,
     /// The snapshot's index.
     pub index: LogIndex,
-    /// What the follower has.
+    /// The follower's progress in receiving the snapshot.
     pub outcome: InstallOutcome,
-    /// The round of the part that it answers.
+    /// The `round` of the request.
     #[serde(default)]
     pub round: u64,
 }
 
-/// How far a snapshot has arrived.
+/// A follower's progress in receiving a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum InstallOutcome {
-    /// The follower has this many bytes. The transfer continues from there.
+    /// The snapshot is incomplete. The transfer continues from `offset`.
     Received {
-        /// In bytes.
+        /// Number of bytes received so far.
         offset: u64,
     },
-    /// The follower's log equals the leader's up to the snapshot's index, durably.
+    /// The follower's log matches the leader's, and is durable, up to the snapshot's index.
     Installed,
-    /// It came from a leader of an older term.
+    /// The request's term is lower than the follower's.
     StaleTerm,
 }
 
-/// Names one batch of reads of one node; never used twice, also not after a restart. An answer to an older batch
-/// says nothing about a newer one.
+/// Identifies a batch of reads on one node. Tokens are never reused, even across restarts, because the read index of an
+/// older batch is not valid for a newer one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ReadToken {
-    /// Which start of the node.
+    /// The node's incarnation, which changes on every restart.
     pub incarnation: Incarnation,
-    /// Counts the batches of that start from 1.
+    /// The batch number within this incarnation, starting at 1.
     pub sequence: u64,
 }
 
@@ -219,19 +220,19 @@ pub struct ReadToken {
 pub struct ReadIndex {
     /// The follower's term.
     pub term: Term,
-    /// Which of its batches.
+    /// Identifies the batch of reads.
     pub token: ReadToken,
 }
 
-/// Answers a follower's batch of reads.
+/// The reply to a `ReadIndex` request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ReadIndexReply {
     /// The leader's term.
     pub term: Term,
-    /// Which batch.
+    /// The `token` of the request.
     pub token: ReadToken,
-    /// What must be applied before the batch may be answered; `None` where the node asked does not lead, or no
-    /// longer.
+    /// The index that the follower must apply before serving the reads. `None` if the request was rejected, for example
+    /// because the node is not the leader.
     pub index: Option<LogIndex>,
 }
 
@@ -242,19 +243,19 @@ pub struct TimeoutNow {
     pub term: Term,
 }
 
-/// Term and vote: what a Raft node must not forget (Figure 2, "persistent state").
+/// The term and vote, which must survive a restart (Figure 2, "persistent state").
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct HardState {
     /// Latest term that the node has seen.
     pub current_term: Term,
-    /// Candidate that got its vote in that term.
+    /// The candidate that this node voted for in `current_term`, if any.
     pub voted_for: Option<NodeId>,
 }
 
 impl Hard for HardState {}
 
 impl Message {
-    /// The sender's term, or the prospective one in a pre-vote.
+    /// Returns the sender's term, or the prospective term for a pre-vote.
     #[must_use]
     pub fn term(&self) -> Term {
         match self {

@@ -1,26 +1,23 @@
-//! Raft: consensus on a log among nodes that may crash.
+//! The Raft consensus protocol, which tolerates crash faults.
 //!
-//! Raft, after Figure 2 of the extended paper (Ongaro and Ousterhout, "In Search
-//! of an Understandable Consensus Algorithm"), with the pre-vote of Ongaro's
-//! thesis (§9.6).
+//! The implementation follows Figure 2 of the extended paper (Ongaro and Ousterhout, "In Search of an Understandable
+//! Consensus Algorithm") and adds Pre-Vote from Ongaro's thesis (§9.6).
 //!
 //! Time is divided into *terms*. A majority elects at most one *leader* in a term (§5.2). The leader appends commands
 //! to its log and replicates them. A follower accepts an entry only if the previous entry matches (§5.3). An entry of
 //! the leader's term is *committed* once a majority has stored it, and so are all earlier entries (§5.4.2). Nodes apply
 //! committed entries in order. `docs/raft.md` lists the design choices.
 //!
-//! Where this implementation makes a choice that the paper leaves open:
-//! * the leader writes its own log in parallel with sending (thesis §10.2.1) and
-//!   counts itself only once its write is durable;
-//! * a candidate's requests leave, and its own vote counts, only once its term
-//!   and vote are durable;
-//! * a conflict answer carries the conflicting term and its first index (§5.3,
-//!   the optimization that the paper describes in words);
-//! * a node applies no further than its own log is durable;
-//! * a node whose store is lost stays silent: what it once promised is unknown.
-//!
-//! * a configuration acts as soon as it is in the log (thesis §4.1), and every
-//!   change of voters is joint (§6).
+//! This implementation makes the following choices:
+//! * The leader writes its own log in parallel with replication (thesis §10.2.1), and counts itself towards the quorum
+//!   only once its write is durable.
+//! * A candidate sends RequestVote, and counts its own vote, only once its term and vote are durable.
+//! * An AppendEntries rejection carries the conflicting term and its first index (the optimization at the end of §5.3).
+//! * A node applies an entry only once it is durable in the local log.
+//! * A node that has lost its store sends no messages, because it no longer knows its earlier votes and
+//!   acknowledgements.
+//! * A configuration takes effect as soon as it is in the log (thesis §4.1), and every change to the voter set uses
+//!   joint consensus (§6).
 //!
 //! Read `election` next, then `propose`, `replication` (the leader's part) and
 //! `append` (the follower's), `members` and `snapshot`; then `lease`, `reads`,
@@ -98,30 +95,30 @@ pub struct Raft<R: Rules = AllOn, Q: QuorumSystem = Majority> {
     config: Arc<Config<R>>,
     quorum: Q,
     members: Members,
-    /// Whether this node runs for election.
+    /// Whether this node may campaign. Caches `may_campaign`.
     votes: bool,
-    /// Whether the newest configuration may still ask for something.
+    /// Whether the latest configuration may still need follow-up work in `tend_members`.
     unsettled: bool,
     hard: HardState,
     log: Log,
     commit_index: LogIndex,
-    /// Handed to the executor for application.
+    /// The highest index passed to the executor to apply.
     apply_asked: LogIndex,
     last_applied: LogIndex,
     role: Role,
     timer: Timer,
     persist: Persist,
     store_lost: bool,
-    /// Nothing in the state machine expires before this log time.
+    /// The earliest log time at which anything in the state machine can expire.
     expiry: Option<Wall>,
     rng: Rng,
     snapshots: snapshot::Snapshots,
-    /// What its store was made for, where it holds a part of the state.
+    /// The digest of the subscription that the store was created for. `None` if the store holds the full state.
     subscription: Option<Digest>,
-    /// What it owes to a leader that it heard.
+    /// The vote lease: the period after contact with a leader in which this node grants no votes.
     silence: Silence,
     reads: Reads,
-    /// What an operator waits for.
+    /// Operator requests that are still in progress.
     accepted: Accepted,
 }
 
@@ -136,12 +133,12 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
         let mut log = Log::after(image.base, &image.log);
         let latest = image.snapshot.clone();
         let held = latest.as_ref().map_or(Base::NONE, |snapshot| snapshot.meta.base());
-        // What follows a snapshot is of use only where the log holds its last entry (§7).
+        // Entries after a snapshot are only valid if the log contains the snapshot's last entry (§7).
         let superseded = log.term_at(held.index) != Some(held.term) && log.base().index < held.index;
         if superseded {
             log.compact(held);
         }
-        // What the store was made with outlives a change of settings; a lost store has nothing else.
+        // The stored membership takes precedence over `config.voters`, which is the fallback if the store was lost.
         let first = match (&latest, image.first_members()) {
             (Some(snapshot), _) => snapshot.meta.membership.clone(),
             (None, Some(members)) => members.clone(),
@@ -161,7 +158,7 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
             role: Role::Follower { leader: None },
             timer: Timer { kind: TimerKind::Election, armed: now.mono, deadline: now.mono },
             persist: Persist::new(image.incarnation, log.last_index()),
-            // A log whose beginning is in no snapshot has lost its beginning.
+            // A gap between the snapshot and the start of the log means that data was lost.
             store_lost: (image.format.is_none() && config.rules.on(Rule::LostStoreDoesNotVote))
                 || log.base().index > held.index,
             expiry: None,
@@ -179,7 +176,7 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
         if superseded {
             raft.persist.owe(held);
         }
-        // A node that starts again in a term may have heard its leader right before.
+        // A restarted node may have heard from a leader just before it stopped, so it must honour the vote lease.
         if raft.hard.current_term > Term(0) && image.incarnation > Incarnation(1) {
             raft.promise_silence(now, None);
         }
@@ -192,7 +189,7 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
         if self.store_lost {
             return;
         }
-        // What is large is taken from the input in place: each copy of a message costs more than the look at it.
+        // Match by reference and take large payloads in place: moving a message costs more than inspecting it.
         match &mut input {
             Input::Receive { from, message } => self.receive(now, *from, message, out),
             Input::DeadlineReached => self.on_deadline(now, out),
@@ -208,11 +205,11 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
             }
             Input::TakeSnapshot => self.ask_for_snapshot(SnapshotReason::ByHand, out),
             Input::ExpiryAt(at) => self.expiry = *at,
-            // Nodes of Raft believe each other.
+            // Raft does not handle Byzantine nodes.
             Input::Convicted(_) => {}
             Input::Read(requests) => self.on_read(now, std::mem::take(requests), out),
             Input::TransferLeadership { to } => self.on_transfer(now, *to, out),
-            // Raft's nodes believe each other, and their clients.
+            // Raft trusts both peers and clients, so it ignores authentication inputs.
             Input::Requests(_) | Input::Forged { .. } => {}
         }
         self.follow_up(now, out);
@@ -249,10 +246,11 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
 }
 
 impl<R: Rules> Raft<R> {
-    /// Starts `node` from what its store holds, by [`Protocol::recover`], which says what the store of a new node is.
+    /// Validates `config`, then starts `node` from its stored state. See [`Protocol::recover`] for the store that a new
+    /// node needs.
     ///
     /// # Errors
-    /// The first setting that cannot work; the node is not started.
+    /// Returns the first invalid setting in `config`. The node is not started.
     pub fn recover(
         config: &Config<R>,
         node: NodeId,
@@ -266,19 +264,19 @@ impl<R: Rules> Raft<R> {
 }
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
-    /// Who it is.
+    /// Returns this node's ID.
     #[must_use]
     pub fn id(&self) -> NodeId {
         self.id
     }
 
-    /// Its current term.
+    /// Returns the latest term that this node has seen (`currentTerm` in Figure 2).
     #[must_use]
     pub fn current_term(&self) -> Term {
         self.hard.current_term
     }
 
-    /// What it does.
+    /// Returns this node's role. A non-voting follower is reported as a learner, observer or edge.
     #[must_use]
     pub fn role(&self) -> protocol::Role {
         match self.role {
@@ -291,25 +289,25 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// Whether its timer means anything. Who has no vote does not run for election, and only forgets a leader that
-    /// it hears no more: a node that was removed would name its last one to clients for ever.
+    /// Whether the timer is active. A non-voter never campaigns and uses the timer only to forget an unresponsive
+    /// leader. Otherwise a removed node would redirect clients to its last leader forever.
     fn waits(&self) -> bool {
         !self.store_lost && (self.votes || self.leader().is_some())
     }
 
-    /// Its log in memory, durable or not.
+    /// Returns the in-memory log, including entries that are not yet durable.
     #[must_use]
     pub fn log(&self) -> &Log {
         &self.log
     }
 
-    /// Highest index that it knows to be committed.
+    /// Returns the highest index known to be committed (`commitIndex` in Figure 2).
     #[must_use]
     pub fn commit_index(&self) -> LogIndex {
         self.commit_index
     }
 
-    /// The leader of its term, where it knows one.
+    /// Returns the leader of the current term, if known.
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {
         match &self.role {
@@ -323,11 +321,11 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.config.rules.on(rule)
     }
 
-    /// Takes a peer's message: a higher term is adopted first, then the handler runs (Figure 2, "Rules for
-    /// Servers"). A pre-vote names a future term, so neither the request nor its grant changes the term.
+    /// Handles a message from a peer, adopting its term first if that is higher (Figure 2, "Rules for Servers").
+    /// Pre-vote requests and grants carry a future term, so they do not change the current term.
     fn receive(&mut self, now: Now, from: NodeId, message: &mut Message, out: &mut Effects) {
-        // Appends and answers of the current term are nearly all that is said, and all that is looked at below lets
-        // them through.
+        // Fast path: most messages are AppendEntries requests and replies of the current term, which would pass the
+        // checks below anyway.
         if let Message::AppendEntries(append) = message
             && append.term == self.hard.current_term
             && from != self.id
@@ -416,7 +414,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.timer = Timer { kind, armed: now, deadline: now + after };
     }
 
-    /// Sets the election timer anew, to a random timeout (§5.2).
+    /// Resets the election timer with a new random timeout (§5.2).
     fn restart_election_timer(&mut self, now: Now, reason: TimerReason, out: &mut Effects) {
         let timeout = self.draw_election_timeout();
         self.arm(TimerKind::Election, now.mono, timeout);

@@ -1,18 +1,16 @@
 //! Observers: read replicas without a vote.
 //!
-//! *Observers* get what is committed and answer reads; they never vote, never
-//! campaign and are never promoted (the membership keeps them in a list of their
-//! own). A read at an observer is a read index from the leader and a wait for
-//! application (thesis §6.4, "followers can help offload"), or stale and marked
-//! as such; both are the same code as at a follower, in `reads`.
+//! *Observers* receive committed entries and serve reads. They never vote, campaign or get promoted, and the membership
+//! lists them separately. An observer serves a read either with a read index from the leader (thesis §6.4, "followers
+//! can help offload") or as an explicitly stale read. Both use the same code as on a follower, in `reads`.
 //!
-//! Observers may be many, and they must not slow the quorum:
-//! * They count in no quorum, check-quorum or lease. An observer's reply proves nothing, because it may share a
-//!   partition with a deposed leader (`raft.voters-confirm`).
-//! * They take no part in rounds, so they add no messages to a read.
-//! * The leader sends them only committed entries. They can apply each append at once, and never truncate their log.
-//! * An append that is not full waits for the reply to the previous one. Under load an observer costs one message per
-//!   round trip, not one per commit.
+//! There may be many observers, and they must not slow down the voters:
+//! * They do not count towards commits, check-quorum or leases. An observer's reply does not confirm leadership,
+//!   because the observer may share a partition with a deposed leader (`raft.voters-confirm`).
+//! * They are not part of heartbeat rounds, so they add no messages to a read.
+//! * The leader sends them only committed entries. They can apply entries immediately and never truncate their log.
+//! * A partial batch is delayed until the previous one is acknowledged. Under load, an observer costs one message per
+//!   round trip instead of one per commit.
 //!
 //! The leader sends a removed observer the entry that removes it, once, when that entry commits. An observer that
 //! misses it forgets its silent leader and serves stale reads.
@@ -27,14 +25,14 @@ use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
 use crate::types::{LogIndex, NodeId};
 
-/// What a leader sends to a node.
+/// Selects which entries the leader replicates to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Feed {
-    /// To voters and learners: its whole log, as soon as it can.
+    /// All entries, as soon as possible. Used for voters and learners.
     Log,
-    /// To observers: what is committed; what does not fill an append waits for the answer to the one before.
+    /// Committed entries only. A partial batch waits until the previous one is acknowledged. Used for observers.
     Committed,
-    /// To an observer whose removal is committed: the same, and nothing waits.
+    /// Committed entries, without the batching delay. Used for an observer whose removal has been committed.
     Farewell,
 }
 
@@ -42,11 +40,11 @@ pub(super) enum Feed {
 /// often.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Observers {
-    /// How many are fed before the first of them.
+    /// Index of the first observer in the progress list.
     first: usize,
-    /// Up to where they were fed what is committed.
+    /// The commit index at the last replication to observers.
     fed: LogIndex,
-    /// Whether a learner has a feeder: then it gets what is committed as well.
+    /// Whether any learner has a feeder. Such a learner also receives only committed entries.
     pub(super) learners_too: bool,
 }
 
@@ -58,7 +56,8 @@ impl Observers {
 }
 
 impl Leader {
-    /// How many are fed the log itself: voters, learners, and voters that leave. Their positions are the first ones.
+    /// The number of nodes that use `Feed::Log`: voters and learners, including those being removed. They come first in
+    /// the progress list.
     pub(super) fn followers(&self) -> usize {
         self.observers.first
     }
@@ -80,7 +79,7 @@ impl Leader {
 }
 
 impl Progress {
-    /// How many entries of `room` may go to an observer; `full` is as many as an append takes.
+    /// Returns how many entries may be sent to an observer, up to `room`. `full` is the maximum batch size.
     pub(super) fn committed_room(&self, room: u32, full: u32, commit: LogIndex) -> u32 {
         let lacks = u32::try_from(commit.next().0.saturating_sub(self.next.0)).unwrap_or(u32::MAX);
         let unanswered = self.mode == Mode::Replicate && self.next > self.matched.next();
@@ -90,7 +89,7 @@ impl Progress {
 }
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
-    /// Sends observers what was committed since they were last fed, at the end of a step.
+    /// Sends newly committed entries to observers. Called at the end of each step.
     #[inline]
     pub(super) fn feed_observers(&mut self, out: &mut Effects) {
         let Role::Leader(leader) = &self.role else { return };
@@ -111,7 +110,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// Shows observers that the leader lives. What it sends also tells of appends that were lost.
+    /// Sends a heartbeat to each observer. The replies also reveal lost AppendEntries requests.
     pub(super) fn remind_observers(&mut self, out: &mut Effects) {
         let Role::Leader(leader) = &self.role else { return };
         for position in leader.positions_of_observers() {
@@ -119,7 +118,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// Sends those who leave the entry that says so, before they are let go.
+    /// Sends removed observers their removal entry before the leader stops replicating to them.
     pub(super) fn part_with_observers(&mut self, out: &mut Effects) {
         let members = &self.members.current().1;
         let Role::Leader(leader) = &mut self.role else { return };
@@ -131,8 +130,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.feed_all_observers(out);
     }
 
-    /// The quorum of all members that confirms leadership in the broken variant. `None` if only voters confirm. A
-    /// leader that counts any member's replies keeps leading and serving reads without its quorum.
+    /// Returns a quorum over all members if `raft.voters-confirm` is disabled, otherwise `None`. This variant is
+    /// deliberately unsafe: a leader that has lost its voter quorum keeps leading and serving reads.
     pub(super) fn anybody_confirms(&self) -> Option<Q> {
         if self.on(Rule::VotersConfirm) {
             return None;

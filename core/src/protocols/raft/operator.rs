@@ -10,17 +10,17 @@ use crate::quorum::QuorumSystem;
 use crate::rules::Rules;
 use crate::types::{LogIndex, NodeId, Term};
 
-/// What a node has accepted and has not seen the end of.
+/// Operator requests that this node has accepted and whose outcome is not yet known.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Accepted {
     /// The index and term of a pending membership change.
     change: Option<(LogIndex, Term)>,
-    /// Who is to lead.
+    /// The target of a pending leadership transfer.
     transfer: Option<NodeId>,
 }
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
-    /// The change that was asked for is at the end of the log.
+    /// Reports that the requested membership change has been appended, and starts tracking it.
     pub(super) fn accept_change(&mut self, out: &mut Effects) {
         let ((index, members), term) = (self.members.current(), self.hard.current_term);
         let index = *index;
@@ -29,7 +29,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         out.answer_operator(OperatorAnswer::ChangeAccepted { index, term });
     }
 
-    /// Says what became of it, once that is known.
+    /// Reports the outcome of the pending membership change, once it is known.
     pub(super) fn follow_change(&mut self, out: &mut Effects) {
         let Some((index, term)) = self.accepted.change else { return };
         let fate = match self.log.term_at(index) {
@@ -43,13 +43,13 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         out.answer_operator(OperatorAnswer::ChangeOver { index, fate });
     }
 
-    /// Leadership is on its way to the one that was asked for.
+    /// Reports that the requested leadership transfer has started, and starts tracking it.
     pub(super) fn accept_transfer(&mut self, to: NodeId, out: &mut Effects) {
         self.accepted.transfer = Some(to);
         out.answer_operator(OperatorAnswer::TransferBegan { to });
     }
 
-    /// A leader is known: a transfer is over, as it was meant to be or not.
+    /// Reports the outcome of the pending transfer now that the leader is known. `leader` may differ from the target.
     pub(super) fn follow_transfer(&mut self, leader: NodeId, out: &mut Effects) {
         if let Some(to) = self.accepted.transfer.take() {
             out.note(|| Event::TransferOver { to, leader });

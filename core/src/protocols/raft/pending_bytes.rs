@@ -8,22 +8,21 @@ use std::collections::VecDeque;
 
 use crate::types::LogIndex;
 
-/// Runs of entries that wait, oldest first. There are at most as many as entries may wait, which has a bound of its
-/// own.
+/// A queue of pending runs, oldest first. Its length is bounded by the limit on pending entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct PendingBytes {
-    /// The last entry of each run, and the bytes of all its entries.
+    /// The last index and total payload bytes of each run.
     runs: VecDeque<(LogIndex, u64)>,
     bytes: u64,
 }
 
 impl PendingBytes {
-    /// Bytes of all entries that wait.
+    /// Total payload bytes of all pending entries.
     pub(super) fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// A run that ends with `last` waits from here on. What has no bytes needs no place.
+    /// Adds a run that ends at index `last`. Runs of zero bytes are not stored.
     pub(super) fn add(&mut self, last: LogIndex, bytes: u64) {
         if bytes > 0 {
             self.runs.push_back((last, bytes));
@@ -31,7 +30,7 @@ impl PendingBytes {
         }
     }
 
-    /// Nothing up to `through` waits any more.
+    /// Releases the runs that end at or before `through`.
     pub(super) fn release(&mut self, through: LogIndex) {
         while let Some((last, bytes)) = self.runs.front().copied()
             && last <= through
@@ -41,7 +40,6 @@ impl PendingBytes {
         }
     }
 
-    /// Nothing waits any more.
     pub(super) fn clear(&mut self) {
         self.runs.clear();
         self.bytes = 0;

@@ -1,8 +1,8 @@
 //! Tracking of pending and durable writes.
 //!
-//! Each step issues at most one write, under a ticket that it reserves on first use. A confirmed ticket counts only
-//! while the log still holds what it wrote. After a truncation and a new append at the same index, an old confirmation
-//! refers to an entry that is gone.
+//! Each step issues at most one write, identified by a `Ticket` that is allocated on first use. A completed write
+//! advances the durable index only if the log still contains the entries written. After a truncation and a new append
+//! at the same index, an old completion refers to an entry that no longer exists.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -15,26 +15,26 @@ use crate::snapshot::{Base, Snapshot};
 use crate::storage::Write;
 use crate::types::{Incarnation, LogIndex, Mono, Span, Term, Ticket};
 
-/// The writes of one node.
+/// Tracks a node's pending and completed writes.
 #[derive(Clone, Debug)]
 pub(super) struct Persist {
     incarnation: Incarnation,
     issued: u64,
     completed: u64,
-    /// The write that holds the newest hard state.
+    /// Sequence number of the write that contains the latest hard state.
     hard: u64,
     outstanding: VecDeque<Outstanding>,
-    /// When a write last became durable while others waited, or else when the first of them began.
+    /// The time of the last write completion, or the time that the queue became non-empty if that is later.
     since: Mono,
-    /// Whether the current step writes something.
+    /// Whether the current step has anything to write.
     is_open: bool,
-    /// Whether that holds the hard state.
+    /// Whether the current step's write includes the hard state.
     with_hard: bool,
-    /// What the current step writes, collected where it is moved from in one piece.
+    /// The write that the current step is building.
     open: Write<HardState>,
-    /// Everything up to here is durable in the log as it is now.
+    /// The highest index up to which the current log is durable.
     durable: LogIndex,
-    /// A compaction that the log in memory has seen and the disk has not: it goes with the next write.
+    /// A compaction that has been applied in memory but not on disk. It is included in the next write.
     owed: Option<Base>,
 }
 
@@ -67,7 +67,8 @@ impl Persist {
         }
     }
 
-    /// The disk's log was found to start elsewhere than the log in memory does: its next write mends that.
+    /// Schedules a compaction to `base` for the next write, so that the on-disk log starts at the same index as the
+    /// in-memory log.
     pub(super) fn owe(&mut self, base: Base) {
         self.owed = Some(base);
     }
@@ -86,8 +87,8 @@ impl Persist {
         &mut self.open
     }
 
-    /// The snapshot is part of this step's write, and the log goes on after `base`. Entries after `known` are
-    /// durable no longer.
+    /// Adds `snapshot` and a compaction to `base` to this step's write. Entries after `known` no longer count as
+    /// durable.
     pub(super) fn compacted(&mut self, snapshot: Arc<Snapshot>, base: Base, known: LogIndex) -> Ticket {
         let open = self.open();
         open.snapshot = Some(snapshot);
@@ -96,7 +97,7 @@ impl Persist {
         self.ticket(self.issued)
     }
 
-    /// The hard state changed: it is part of this step's write.
+    /// Adds the hard state to this step's write.
     pub(super) fn hard_changed(&mut self) -> Ticket {
         self.open();
         self.with_hard = true;
@@ -104,13 +105,13 @@ impl Persist {
         self.ticket(self.issued)
     }
 
-    /// Entries from `from` on are removed: what was durable there is so no longer.
+    /// Adds a truncation to this step's write. Entries at or after `from` no longer count as durable.
     pub(super) fn truncated(&mut self, from: LogIndex) {
         self.open().truncate = Some(from);
         self.durable = self.durable.min(from.previous());
     }
 
-    /// Entries were added at the end.
+    /// Adds `entries` to this step's write.
     #[inline(always)]
     pub(super) fn appended(&mut self, entries: Entries) {
         if !entries.is_empty() {
@@ -133,22 +134,22 @@ impl Persist {
         ticket.incarnation == self.incarnation && ticket.sequence <= self.completed
     }
 
-    /// For how long something has waited for the disk without any write becoming durable.
+    /// Returns how long pending writes have gone without any completion, or zero if none is pending.
     pub(super) fn waits(&self, now: Mono) -> Span {
         if self.outstanding.is_empty() { Span(0) } else { now - self.since }
     }
 
-    /// The clock skipped this much time, in which the disk could do nothing.
+    /// Excludes a clock jump of `time` from the measured wait.
     pub(super) fn clock_skipped(&mut self, time: Span) {
         self.since = self.since + time;
     }
 
-    /// Whether the current step writes something.
+    /// Whether the current step has anything to write.
     pub(super) fn is_open(&self) -> bool {
         self.is_open
     }
 
-    /// Ends the step's write, where there is one. Returns whether it is durable already.
+    /// Issues this step's write, if there is one. Returns whether it completed immediately.
     #[inline]
     pub(super) fn flush(&mut self, now: Mono, hard: &HardState, log: &Log, out: &mut Effects) -> bool {
         let writes = self.is_open;
@@ -176,7 +177,7 @@ impl Persist {
                 last_term: log.last_term(),
             });
         }
-        // Field by field: a write that is put together to take the place of this one costs more than what it moves.
+        // Take the fields one by one: building a replacement `Write` to swap in costs more than moving them.
         let Write { ticket, hard, truncate, append, snapshot, compact } = &mut self.open;
         let ticket = *ticket;
         out.write(|| Write {
@@ -189,7 +190,7 @@ impl Persist {
         });
     }
 
-    /// The disk confirms all writes up to `ticket`. `names_entry` is the rule `raft.written-names-entry`.
+    /// Marks all writes up to `ticket` as durable. `names_entry` is whether `raft.written-names-entry` is enabled.
     pub(super) fn complete(&mut self, now: Mono, ticket: Ticket, current_term: Term, log: &Log, names_entry: bool) {
         if ticket.incarnation != self.incarnation {
             return;
@@ -207,7 +208,7 @@ impl Persist {
     }
 }
 
-/// A write of nothing, whose sequence is not given yet.
+/// An empty write with no sequence number assigned.
 fn nothing(incarnation: Incarnation) -> Write<HardState> {
     let ticket = Ticket { incarnation, sequence: 0 };
     Write { ticket, hard: None, truncate: None, append: Entries::new(), snapshot: None, compact: None }
@@ -239,7 +240,7 @@ mod tests {
         flush(persist, &term(in_term), log)
     }
 
-    /// Trap: acknowledgements of asynchronous writes after a truncation and a re-append of the same index.
+    /// Known pitfall: an asynchronous write completes after its index has been truncated and appended again.
     #[test]
     fn a_confirmation_of_a_replaced_entry_does_not_make_its_successor_durable() {
         for names_entry in [true, false] {

@@ -4,10 +4,10 @@
 //! A leader in a later zone, or in none, transfers leadership to a voter in an earlier zone (thesis §3.10). Elections
 //! ignore zones: any eligible node may win, and the transfer follows afterwards.
 //!
-//! A transfer briefly stops progress, and a failed one costs the leader its lease. The leader therefore waits for
-//! *calm*, which lasts four of the longest election timeouts. At every heartbeat in that time, a voter in an earlier
-//! zone must be responsive and nearly caught up, with nothing else in progress. Each attempt and each new leader
-//! restarts the wait, so a flapping node cannot move leadership faster than that.
+//! A transfer briefly blocks proposals, and a failed one costs the leader its lease. The leader therefore waits for a
+//! stable period of four maximum election timeouts. At every heartbeat in that period, a voter in an earlier zone must
+//! be responsive and nearly caught up, with no transfer or joint configuration in progress. Each attempt and each new
+//! leader restarts the period, which limits how often a flapping node can cause a leader change.
 //!
 //! The leader checks this at each heartbeat, and only if zones are set. Read `transfer` first.
 
@@ -19,21 +19,22 @@ use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
 use crate::types::{NodeId, Now, Span};
 
-/// For how many of the longest election timeouts all must be calm before leadership is handed over.
+/// Length of the stable period required before a transfer, in maximum election timeouts.
 const CALM_TIMEOUTS: u64 = 4;
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
-    /// Replaces this node's `leader_zones`. Its owner does so while some nodes should not lead.
+    /// Replaces this node's `leader_zones` at runtime, for example to keep leadership away from certain nodes
+    /// temporarily.
     pub fn prefer_leaders(&mut self, zones: Vec<Vec<NodeId>>) {
         if self.config.leader_zones != zones {
             Arc::make_mut(&mut self.config).leader_zones = zones;
         }
     }
 
-    /// Hands leadership to a node of an earlier zone once all has been calm for long enough.
+    /// Transfers leadership to a node in a more preferred zone once the stable period has elapsed.
     ///
-    /// Without the wait a leader would try again and again to hand over to a node that is down, and refuse
-    /// proposals all the while.
+    /// Without the wait, the leader would repeatedly try to transfer to a node that is down, rejecting proposals
+    /// throughout.
     pub(super) fn prefer(&mut self, now: Now, out: &mut Effects) {
         if self.config.leader_zones.is_empty() {
             return;
@@ -53,21 +54,22 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         leader.calm_since = now.mono;
         let own = self.zone_of(self.id);
         out.note(|| Event::LeadershipPreferred { to, zone, own, calm });
-        // No caller waits for the result. A refusal is reported as an event.
+        // No caller waits for the result. A rejection is reported as an event.
         let _ = self.begin_transfer(now, to, out);
     }
 
-    /// The zone of a node, counted from 0 in the order of preference; `None` where it is in none.
+    /// Returns the index of `node`'s zone in `leader_zones`, or `None` if it is not listed.
     pub(super) fn zone_of(&self, node: NodeId) -> Option<u32> {
         (0..).zip(&self.config.leader_zones).find(|(_, zone)| zone.contains(&node)).map(|(place, _)| place)
     }
 
-    /// A voter of the earliest zone before our own that could take over now, and that zone.
+    /// Returns the zone and ID of the most preferred voter that is ready to take over, if its zone ranks above this
+    /// node's.
     fn better_placed(&self, now: Now) -> Option<(u32, NodeId)> {
         let Role::Leader(leader) = &self.role else { return None };
         let members = self.membership();
         let looks = self.on(Rule::HandOverInCalm);
-        // While members change, or before the own term has a commit, there is enough to do.
+        // Do not transfer during joint consensus or before the first commit of this term.
         let settled = !members.is_joint() && self.log.term_at(self.commit_index) == Some(self.hard.current_term);
         if looks && !settled {
             return None;

@@ -13,23 +13,23 @@ use super::Config;
 use crate::rules::Rules;
 use crate::types::{NodeId, Span};
 
-/// What the links and the load are like.
+/// A preset for a typical network and workload.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Profile {
-    /// Links of up to some 20 ms: the paper's own timeouts.
+    /// For latencies up to about 20 ms. Uses the paper's timeouts.
     #[default]
     Lan,
-    /// Links of 50 to 150 ms, one way.
+    /// For one-way latencies of 50 to 150 ms.
     Wan,
-    /// Much data over fast links: larger batches and windows, and timeouts that allow for slow writes.
+    /// For high write volume on fast networks: larger batches and windows, and timeouts that tolerate slow writes.
     Throughput,
 }
 
 impl Profile {
-    /// All of them.
+    /// All profiles.
     pub const ALL: [Self; 3] = [Self::Lan, Self::Wan, Self::Throughput];
 
-    /// As it is written.
+    /// Returns the profile's lowercase name, such as `lan`.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -41,13 +41,13 @@ impl Profile {
 }
 
 impl<R: Rules> Config<R> {
-    /// Settings for a local network; those of [`Config::new`].
+    /// Returns the settings for a local network. Equivalent to [`Config::new`].
     #[must_use]
     pub fn lan(voters: Vec<NodeId>, rules: R) -> Self {
         Self::new(voters, rules)
     }
 
-    /// Settings for links of 50 to 150 ms, one way.
+    /// Returns the settings for one-way latencies of 50 to 150 ms.
     #[must_use]
     pub fn wan(voters: Vec<NodeId>, rules: R) -> Self {
         Self {
@@ -61,7 +61,7 @@ impl<R: Rules> Config<R> {
         }
     }
 
-    /// Settings for much data over fast links.
+    /// Returns the settings for high write volume on fast networks.
     #[must_use]
     pub fn throughput(voters: Vec<NodeId>, rules: R) -> Self {
         Self {
@@ -77,7 +77,7 @@ impl<R: Rules> Config<R> {
         }
     }
 
-    /// Settings of a profile.
+    /// Returns the settings for `profile`.
     #[must_use]
     pub fn of(profile: Profile, voters: Vec<NodeId>, rules: R) -> Self {
         match profile {
@@ -105,7 +105,8 @@ mod tests {
         }
     }
 
-    /// Heartbeat and delay below the shortest timeout, and an election's four messages too.
+    /// The minimum election timeout must exceed both a heartbeat interval plus latency and an election's four message
+    /// delays.
     #[test]
     fn the_wan_profile_leaves_time_for_links_of_150_ms() {
         let config = Config::wan(vec![NodeId(1)], AllOn);

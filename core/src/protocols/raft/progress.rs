@@ -1,8 +1,8 @@
 //! The leader's view of each follower's progress.
 //!
-//! A leader that does not know where a follower's log matches its own *probes*, with one append at a time. Once the
-//! logs match it *replicates*: it pipelines appends up to a window of entries and bytes. A follower that needs
-//! compacted entries receives a *snapshot*, one part at a time.
+//! A leader that does not know where a follower's log matches its own *probes*, with one AppendEntries request at a
+//! time. Once the logs match, it *replicates*: it pipelines requests up to a window of entries and bytes. A follower
+//! that needs compacted entries receives a *snapshot*, one chunk at a time.
 
 use std::sync::Arc;
 
@@ -12,29 +12,29 @@ use crate::edge::Edge;
 use crate::snapshot::Snapshot;
 use crate::types::{LogIndex, NodeId};
 
-/// A leader's knowledge of one follower (Figure 2, `nextIndex` and `matchIndex`).
+/// The leader's replication state for one follower (Figure 2, `nextIndex` and `matchIndex`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Progress {
     pub(super) node: NodeId,
     /// Next index to send.
     pub(super) next: LogIndex,
-    /// Highest index known to be durable there.
+    /// Highest index known to be durable on the follower.
     pub(super) matched: LogIndex,
     pub(super) mode: Mode,
-    /// What of the log it gets.
+    /// Selects which entries the node receives.
     pub(super) feed: Feed,
-    /// What it subscribes to, where it is an edge.
+    /// The node's subscription, if it is an edge.
     pub(super) edge: Option<Arc<Edge>>,
-    /// The voter near it that sends it what is committed, where it is fed that way.
+    /// The nearby voter that forwards committed entries to this node, if any.
     pub(super) feeder: Option<NodeId>,
-    /// Bytes that left and were not answered; means something while it replicates.
+    /// Unacknowledged bytes in flight. Only valid in `Mode::Replicate`.
     in_flight: PendingBytes,
-    /// Whether it was told that the window is full; until the follower lacks nothing, it is not told again.
+    /// Whether `WindowFull` has been emitted. Reset once all entries have been sent to the follower.
     told_full: bool,
 }
 
-/// Where a follower is in a list that is sorted by node. A few are looked through, which is quicker; many are
-/// searched.
+/// Finds `node` in a list sorted by node ID. Uses linear search for short lists, where it is faster, and binary search
+/// otherwise.
 pub(super) fn position_of(sorted: &[Progress], node: NodeId) -> Option<usize> {
     if sorted.len() <= FEW {
         return sorted.iter().position(|progress| progress.node == node);
@@ -42,27 +42,27 @@ pub(super) fn position_of(sorted: &[Progress], node: NodeId) -> Option<usize> {
     sorted.binary_search_by_key(&node, |progress| progress.node).ok()
 }
 
-/// Up to here a list is looked through.
+/// Lists up to this length use linear search.
 const FEW: usize = 8;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Mode {
-    /// Looks for the point of agreement; one append on its way at most.
+    /// Searching for the last matching index, with at most one request in flight.
     Probe { sent: bool },
-    /// Sends ahead.
+    /// Pipelining entries without waiting for replies.
     Replicate,
-    /// Sends a snapshot; entries wait.
+    /// Sending a snapshot. Log replication is paused.
     Snapshot(Box<Sending>),
 }
 
-/// A snapshot on its way to a follower. It stays the same one to the end: begun anew with each newer snapshot, a
-/// slow transfer would never end.
+/// A snapshot transfer in progress. The transfer keeps its original snapshot, because a slow transfer that restarted
+/// for every newer snapshot might never finish.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Sending {
     pub(super) snapshot: Arc<Snapshot>,
-    /// How many bytes the follower has said to have.
+    /// Number of bytes that the follower has acknowledged.
     pub(super) offset: u64,
-    /// Whether the follower was asked since the last part left: any answer brings the next one.
+    /// Whether the follower has been polled since the last chunk was sent. If so, any reply triggers the next chunk.
     pub(super) asked: bool,
 }
 
@@ -82,17 +82,16 @@ impl Progress {
         }
     }
 
-    /// The same, fed with this.
     pub(super) fn with(self, feed: Feed) -> Self {
         Self { feed, ..self }
     }
 
-    /// The same, fed by the leader until a feeder is chosen anew: the one before may have left.
+    /// Clears the feeder, which may have left the cluster. The leader replicates directly until it chooses a new one.
     pub(super) fn without_feeder(self) -> Self {
         Self { feeder: None, ..self }
     }
 
-    /// How many entries may leave now.
+    /// Returns how many more entries fit in the in-flight window.
     pub(super) fn room(&self, window: u32) -> u32 {
         match self.mode {
             Mode::Probe { sent: true } | Mode::Snapshot(_) => 0,
@@ -104,8 +103,8 @@ impl Progress {
         }
     }
 
-    /// How many bytes may leave now in one append: with its first entry, and with all of them. Where nothing is on
-    /// its way an entry goes however large it is, or it would never go.
+    /// Returns the byte limits for the next request: for its first entry, and for all entries together. If nothing is
+    /// in flight, the first entry is unlimited, because an oversized entry could otherwise never be sent.
     pub(super) fn room_bytes(&self, window: u32, append: u32) -> (u64, u64) {
         let in_flight = match self.mode {
             Mode::Probe { .. } | Mode::Snapshot(_) => 0,
@@ -115,7 +114,7 @@ impl Progress {
         (if in_flight == 0 { u64::MAX } else { left }, left.min(u64::from(append)))
     }
 
-    /// An append with this many entries and bytes left.
+    /// Records that the leader sent an AppendEntries request of this size.
     pub(super) fn sent(&mut self, entries: u64, bytes: u64) {
         match &mut self.mode {
             Mode::Probe { sent } => *sent = true,
@@ -134,7 +133,8 @@ impl Progress {
         self.next > last && !self.told_full && matches!(self.mode, Mode::Replicate)
     }
 
-    /// Whether it is news that the window holds entries back; `lacks` says whether the follower lacks any.
+    /// Returns whether the window has just become full and should be reported. `lacks` is whether any entries remain to
+    /// be sent.
     pub(super) fn is_newly_full(&mut self, lacks: bool) -> bool {
         let full = lacks && matches!(self.mode, Mode::Replicate);
         let news = full && !self.told_full;
@@ -142,8 +142,8 @@ impl Progress {
         news
     }
 
-    /// The follower's log equals ours up to `index`; `base` is where ours starts. Returns whether that is news. A
-    /// snapshot that the follower still needs goes on.
+    /// Records that the follower's log matches up to `index`, and returns whether `matched` advanced. `base` is the
+    /// leader's last compacted index; a snapshot transfer continues if the follower is still behind it.
     pub(super) fn match_to(&mut self, index: LogIndex, base: LogIndex) -> bool {
         let news = index > self.matched;
         self.matched = self.matched.max(index);
@@ -151,7 +151,7 @@ impl Progress {
         match &self.mode {
             Mode::Replicate => self.in_flight.release(index),
             Mode::Snapshot(_) if self.next <= base => {}
-            // A late match may stand before what was probed: what follows it was not answered, so it goes again.
+            // A delayed reply may match below the probed index. Later entries are unacknowledged, so resend them.
             Mode::Probe { .. } | Mode::Snapshot(_) => {
                 self.next = self.matched.next();
                 self.in_flight.clear();
@@ -161,8 +161,8 @@ impl Progress {
         news
     }
 
-    /// The follower refused the append after `refused`; try again at `next`. Returns false for a late
-    /// refusal, which a newer answer has made untrue.
+    /// Handles a rejection of `prev_log_index == refused` by probing from `next`. Returns `false` if the rejection is
+    /// stale.
     pub(super) fn back_up(&mut self, refused: LogIndex, next: LogIndex) -> bool {
         let late = match self.mode {
             Mode::Probe { .. } => refused != self.next.previous(),
@@ -224,7 +224,7 @@ mod tests {
         assert_eq!(progress.room_bytes(100, 60), (70, 60));
     }
 
-    /// What was on its way before a refusal is not waited for.
+    /// Bytes that were in flight before a rejection no longer count against the window.
     #[test]
     fn after_a_probe_the_window_is_empty() {
         let mut progress = replicating(4, 5);
@@ -236,7 +236,7 @@ mod tests {
         assert_eq!(progress.room_bytes(100, 60), (u64::MAX, 60));
     }
 
-    /// Without it the follower would be taken to hold what was never sent, until a heartbeat is refused.
+    /// Otherwise the leader would skip entries that it never sent, until the follower rejected a heartbeat.
     #[test]
     fn a_late_match_before_the_probe_sends_from_there() {
         let mut progress = replicating(2, 9);
@@ -288,7 +288,7 @@ mod tests {
         assert_eq!((progress.mode, progress.next), (Mode::Replicate, LogIndex(10)));
     }
 
-    /// Trap: a follower stuck in probe state after lost messages.
+    /// Known pitfall: a follower gets stuck in the probe state after message loss.
     #[test]
     fn a_lost_window_is_recovered_by_the_refusal_of_the_next_heartbeat() {
         let mut progress = replicating(4, 15);

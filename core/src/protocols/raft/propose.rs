@@ -1,7 +1,7 @@
-//! How does a client's command get into the leader's log?
+//! Handling of client proposals.
 //!
-//! The leader appends commands up to its limits on uncommitted entries (Raft paper §5.3). A follower refuses them and
-//! names the leader. A refused command never executes. Read `replication` next.
+//! The leader appends commands up to its limits on uncommitted entries (Raft paper §5.3). A follower rejects them and
+//! returns a leader hint. A rejected command is never executed. Read `replication` next.
 
 use super::role::{Role, Waiting};
 use super::{Effects, Event, Limit, Raft};
@@ -12,10 +12,10 @@ use crate::rules::Rules;
 use crate::types::{ClientId, Now};
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
-    /// Takes clients' commands (§5.3: "the leader appends the command to its log as a new entry").
+    /// Handles client proposals (§5.3: "the leader appends the command to its log as a new entry").
     ///
-    /// What is refused here was not appended: it has not happened and will not. Commands are taken in order as far
-    /// as the bounds on what is uncommitted allow, so that a batch beyond a bound still makes progress.
+    /// A rejected command is not appended and will never be executed. Commands are accepted in order until a limit on
+    /// uncommitted entries or bytes is reached, so an oversized batch still makes progress.
     pub(super) fn on_propose(&mut self, now: Now, proposals: &mut Vec<Proposal>, out: &mut Effects) {
         if !matches!(self.role, Role::Leader(_)) {
             let leader = self.leader();
@@ -40,7 +40,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// Refuses for good what no leader would take: trying again is of no use.
+    /// Permanently rejects proposals that exceed `max_entry_bytes`. Retrying on another leader would not help.
     fn refuse_too_large(&self, proposals: &mut Vec<Proposal>, out: &mut Effects) {
         let limit = self.config.max_entry_bytes;
         proposals.retain(|proposal| {
@@ -54,8 +54,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         });
     }
 
-    /// How many of these commands fit beside what is uncommitted, and which bound the next one would break; `None`
-    /// where all fit. Without bounds a leader that is cut off would fill its memory.
+    /// Returns how many of `proposals` fit within the uncommitted limits and which limit the next one would exceed, or
+    /// `None` if all fit. Without these limits, a partitioned leader would run out of memory.
     fn overload(&self, proposals: &[Proposal]) -> Option<(usize, Limit)> {
         let Role::Leader(leader) = &self.role else { return None };
         let (most, most_bytes) = (self.config.max_uncommitted, self.config.max_uncommitted_bytes);
@@ -74,8 +74,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         None
     }
 
-    /// Puts entries of the current term at the end of the leader's own log. Its write runs beside the sending
-    /// (thesis §10.2.1); the leader's copy counts once it is durable.
+    /// Appends entries of the current term to the leader's log. The write runs in parallel with replication (thesis
+    /// §10.2.1), and the leader's copy counts towards the quorum only once it is durable.
     pub(super) fn append_as_leader(
         &mut self,
         now: Now,
@@ -112,7 +112,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     }
 }
 
-/// Refuses commands that were not appended.
+/// Responds to each rejected proposal with `outcome`.
 fn refuse(proposals: &[Proposal], outcome: &Outcome, out: &mut Effects) {
     for proposal in proposals {
         out.answer(proposal.client, proposal.number, outcome.clone());

@@ -1,21 +1,19 @@
 //! Linearizable reads that bypass the log.
 //!
-//! Ongaro's thesis, §6.4. The leader's commit index at the time of the read is
-//! the *read index*: everything that a client could know of is at or below it.
-//! The answer waits until
-//! 1. the leader has committed an entry of its own term, for its commit index may
-//!    lag behind that of the leader before it;
-//! 2. a quorum has answered a round that was sent after the read came, or the
-//!    lease holds: otherwise a newer leader could have committed more;
-//! 3. this node has applied up to the read index.
+//! Implements §6.4 of Ongaro's thesis. The leader's commit index at the time of the read is the *read index*: every
+//! write that a client could have observed is at or below it. A read is served once all of these hold:
+//! 1. The leader has committed an entry in its current term. Until then, its commit index may lag behind the previous
+//!    leader's.
+//! 2. A quorum has acknowledged a heartbeat round sent after the read arrived, or the lease is valid. Otherwise a newer
+//!    leader could have committed more entries.
+//! 3. This node has applied the log up to the read index.
 //!
-//! Reads are batched: a round takes all reads that came before it was sent, and
-//! the next batch leaves when that round is confirmed, or with the next
-//! heartbeat. A follower asks its leader for the read index and answers itself.
-//! A stale read waits for nothing and is marked as such.
+//! Reads are batched: one round covers all reads that arrived before it was sent. The next batch starts when that round
+//! is confirmed, or with the next heartbeat. A follower gets the read index from the leader and serves the read itself.
+//! A stale read is served immediately and marked as stale.
 //!
-//! A read changes nothing, so a refused or lost one is simply asked again. Left
-//! out: repeating a lost message to the leader; the client does.
+//! Reads have no side effects, so a rejected or lost read is safe to retry. Followers do not retransmit a lost
+//! `ReadIndex` request; the client retries instead.
 
 use std::collections::VecDeque;
 
@@ -27,18 +25,18 @@ use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
 use crate::types::{Incarnation, LogIndex, Mono, NodeId, Now};
 
-/// Most reads that wait at one node: further ones are refused as overloaded.
+/// Maximum number of pending reads per node. Further reads are rejected as overloaded.
 const MAX_WAITING: usize = 16_384;
 
-/// Most batches that wait for their rounds: later reads wait to be sent.
+/// Maximum number of batches awaiting confirmation. Further reads stay queued for a later round.
 const MAX_BATCHES: usize = 64;
 
-/// Who waits for a read index.
+/// The origin of a request for a read index.
 #[derive(Clone, Debug)]
 enum Asker {
     /// A client of this node.
     Client(ReadRequest),
-    /// A follower, with a batch of its own.
+    /// A follower, on behalf of a batch of its clients' reads.
     Follower(NodeId, ReadToken),
 }
 
@@ -50,14 +48,14 @@ struct Batch {
     askers: Vec<Asker>,
 }
 
-/// What a leader keeps of reads.
+/// The leader's pending reads.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LeaderReads {
-    /// Came after the last round was sent.
+    /// Reads that have not been assigned to a round yet.
     unsent: Vec<Asker>,
-    /// Wait for their rounds, in their order.
+    /// Batches awaiting confirmation, in round order.
     batches: VecDeque<Batch>,
-    /// Whether it was noted that they wait for a commit.
+    /// Whether `ReadsHeld` has been emitted in this term.
     held_noted: bool,
 }
 
@@ -67,7 +65,7 @@ impl LeaderReads {
     }
 }
 
-/// Reads that a follower passed on to its leader.
+/// A batch of reads for which a follower has requested a read index.
 #[derive(Clone, Debug)]
 struct Forwarded {
     token: ReadToken,
@@ -75,7 +73,7 @@ struct Forwarded {
     requests: Vec<ReadRequest>,
 }
 
-/// A read that waits only for application.
+/// A read that has its read index and is waiting for that index to be applied.
 #[derive(Clone, Debug)]
 struct Ready {
     request: ReadRequest,
@@ -90,7 +88,7 @@ pub(super) struct Reads {
     tokens: u64,
     forwarded: VecDeque<Forwarded>,
     ready: Vec<Ready>,
-    /// How many reads of clients wait here, in any of the lists.
+    /// Total number of pending client reads on this node, across all queues.
     waiting: usize,
 }
 
@@ -105,7 +103,7 @@ fn count(reads: usize) -> u32 {
 }
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
-    /// Takes clients' reads.
+    /// Handles client read requests.
     pub(super) fn on_read(&mut self, now: Now, requests: Vec<ReadRequest>, out: &mut Effects) {
         let mut to_forward = Vec::new();
         for request in requests {
@@ -134,7 +132,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.reads.ready.push(Ready { request, index, how });
     }
 
-    /// While the lease holds no other leader can have been elected, so no round is needed (thesis §6.4.1).
+    /// Serves a read without a heartbeat round if the lease is valid, because no other leader can have been elected
+    /// (thesis §6.4.1). Otherwise falls back to ReadIndex.
     fn read_by_lease(&mut self, now: Now, request: ReadRequest, out: &mut Effects) {
         match self.lease_left(now).filter(|_| self.may_tell_read_index()) {
             Some(left) => {
@@ -149,8 +148,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// Whether the commit index covers all that earlier leaders committed: once an entry of the own term is
-    /// committed (thesis §6.4, step 1; §5.4.2). Before that a new leader's commit index may lag behind.
+    /// Whether the leader has committed an entry in its current term (thesis §6.4, step 1; §5.4.2). Only then is its
+    /// commit index known to cover everything that earlier leaders committed.
     fn may_tell_read_index(&self) -> bool {
         self.log.term_at(self.commit_index) == Some(self.hard.current_term) || !self.on(Rule::ReadWaitsForOwnTermCommit)
     }
@@ -166,7 +165,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         out.send(leader, Message::ReadIndex(ReadIndex { term: self.hard.current_term, token }), after);
     }
 
-    /// A follower wants to answer reads by itself.
+    /// Handles a follower's request for a read index.
     pub(super) fn on_read_index(&mut self, follower: NodeId, request: &ReadIndex, out: &mut Effects) {
         match &mut self.role {
             Role::Leader(leader) if leader.reads.unsent.len() < MAX_WAITING => {
@@ -200,15 +199,15 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// Whether any read waits for anything.
+    /// Whether any read is pending.
     #[inline]
     pub(super) fn has_reads(&self) -> bool {
         let asked = matches!(&self.role, Role::Leader(leader) if leader.reads.any());
         asked || !self.reads.forwarded.is_empty() || !self.reads.ready.is_empty()
     }
 
-    /// Moves reads on, at the end of each step: begins the round of the next batch, ends batches whose round is
-    /// confirmed, and answers what is applied far enough.
+    /// Advances pending reads at the end of a step: starts a round for the next batch, completes confirmed batches, and
+    /// serves reads whose index has been applied.
     #[inline(never)]
     pub(super) fn advance_reads(&mut self, now: Now, out: &mut Effects) {
         if let Role::Leader(leader) = &self.role {
@@ -218,7 +217,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             }
             self.end_read_rounds(out);
         }
-        // The answer is lost, or the leader is: the client asks elsewhere.
+        // Time out forwarded reads. The reply was lost or the leader is down, so the client should retry elsewhere.
         let patience = self.config.election_timeout.1;
         while let Some(late) = self.reads.forwarded.pop_front_if(|forwarded| now.mono - forwarded.at > patience) {
             self.refuse_reads(late.requests, out);
@@ -254,8 +253,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// The reads that came so far wait for this round. Later ones do not: a round that was sent before a read came
-    /// proves nothing about the time in which it came.
+    /// Assigns the queued reads to `round`. Reads that arrive later need a new round, because an earlier round cannot
+    /// confirm leadership at the time of their arrival.
     pub(super) fn batch_reads(&mut self, round: u64, out: &mut Effects) {
         if !self.may_tell_read_index() {
             return;
@@ -289,7 +288,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// The node stops leading: reads that were not confirmed are refused.
+    /// Rejects all unconfirmed reads when the leader steps down.
     pub(super) fn abandon_leader_reads(&mut self, reads: LeaderReads, out: &mut Effects) {
         let mut own = Vec::new();
         for asker in reads.batches.into_iter().flat_map(|batch| batch.askers).chain(reads.unsent) {
@@ -301,7 +300,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.refuse_reads(own, out);
     }
 
-    /// The leader that these reads were passed on to is not followed any more: its answer may never come.
+    /// Rejects forwarded reads when this node stops following their leader, because the reply may never arrive.
     pub(super) fn abandon_forwarded_reads(&mut self, out: &mut Effects) {
         for forwarded in std::mem::take(&mut self.reads.forwarded) {
             self.refuse_reads(forwarded.requests, out);

@@ -1,113 +1,113 @@
-//! The reasons that events carry.
+//! Reason codes for events.
 //!
-//! A closed list for each kind of decision, so that the laboratory has a
-//! sentence for every reason there is. Read `event` for what they belong to.
+//! Each kind of decision has an exhaustive enum, so that the laboratory can describe every possible reason. See `event`
+//! for the events that use them.
 
 use serde::{Deserialize, Serialize};
 
 use crate::types::{NodeId, Span};
 
-/// A bound on what a leader keeps or sends.
+/// A limit on uncommitted or in-flight data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Limit {
-    /// So many entries.
+    /// A maximum number of entries.
     Entries(u32),
-    /// So many bytes of payload.
+    /// A maximum number of payload bytes.
     Bytes(u32),
 }
 
-/// Why a snapshot was made.
+/// The trigger for a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum SnapshotReason {
-    /// So many entries were applied since the last one.
+    /// This many entries have been applied since the last snapshot.
     Entries(u64),
-    /// The log has grown by so many bytes since the last one.
+    /// The log has grown by this many bytes since the last snapshot.
     Bytes(u64),
-    /// The last one is so old.
+    /// This much time has passed since the last snapshot.
     Interval(Span),
-    /// An operator asked.
+    /// An operator requested the snapshot.
     ByHand,
 }
 
-/// Why an election timer was set.
+/// The reason that the election timer was reset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum TimerReason {
     /// The node started.
     Started,
-    /// A current leader was heard (§5.2).
+    /// The node received a message from the current leader (§5.2).
     HeardLeader,
     /// A vote was granted (§5.2).
     GrantedVote,
     /// A (pre-)election began (§5.2).
     ElectionBegan,
-    /// The node stopped leading or competing.
+    /// The node stepped down.
     SteppedDown,
-    /// Its disk hangs, so it does not campaign.
+    /// The node skipped an election because its disk has stalled.
     DiskHangs,
 }
 
-/// Why a node became a follower.
+/// The reason that a node became a follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum FollowerReason {
-    /// It saw a higher term (§5.1).
+    /// The node saw a higher term (§5.1).
     HigherTerm,
-    /// Another node leads its term (§5.2).
+    /// Another node is the leader of the current term (§5.2).
     LeaderOfThisTerm,
-    /// A quorum refused its pre-vote.
+    /// Too many voters rejected the pre-vote for it to succeed.
     PreVoteLost,
-    /// That it has no vote any more is committed (thesis §4.2.2).
+    /// The node's removal from the voters was committed (thesis §4.2.2).
     Removed,
-    /// Without a vote, and its leader is silent.
+    /// The node is a non-voter and has not heard from its leader within an election timeout.
     LeaderSilent,
-    /// As a leader it heard from no quorum for an election timeout (thesis §6.2).
+    /// The leader did not hear from a quorum within an election timeout (thesis §6.2).
     QuorumLost,
-    /// Its disk hangs: another node has to lead.
+    /// The node's disk has stalled, so it cannot be the leader.
     DiskHangs,
 }
 
-/// Why a vote was refused.
+/// The reason that a vote or pre-vote was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Refusal {
     /// The request's term is older than the voter's (§5.1).
     StaleTerm,
-    /// It voted for another candidate in this term (§5.2).
+    /// The voter has already voted for another candidate in this term (§5.2).
     AlreadyVotedFor(NodeId),
     /// The candidate's log is less up to date (§5.4.1).
     LogBehind,
-    /// It hears from a leader (thesis §9.6 for pre-votes, §4.2.3 for votes).
+    /// The voter has recently heard from this leader (thesis §9.6 for pre-votes, §4.2.3 for votes).
     LeaderAlive(NodeId),
-    /// Its store is lost: what it once promised is unknown.
+    /// The voter has lost its store, so it does not know its earlier votes.
     StoreLost,
-    /// It restarted a moment ago, and may have heard a leader right before (thesis §6.4.1).
+    /// The voter has just restarted and may have heard from a leader shortly before (thesis §6.4.1).
     JustRestarted,
-    /// Its disk hangs: a vote would never leave.
+    /// The voter's disk has stalled, so it could not persist a vote.
     DiskHangs,
 }
 
 /// How a node knows that an entry is committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum CommitReason {
-    /// A quorum holds it durably, and it is of the leader's term (§5.4.2).
+    /// The entry is durable on a quorum and is from the leader's current term (§5.4.2).
     QuorumHolds,
-    /// The leader said so (§5.3).
+    /// This leader reported the entry as committed (§5.3).
     LeaderSaid(NodeId),
 }
 
-/// Why a message was ignored.
+/// The reason that a message was ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum IgnoreReason {
-    /// It is of an older term.
+    /// The message is from an earlier term.
     StaleTerm,
-    /// It does not fit the node's role.
+    /// The message does not apply to the node's current role.
     WrongRole,
-    /// It answers something that has been answered since.
+    /// The message has been superseded, such as a late reply to an earlier request.
     Outdated,
-    /// Its sender is not a member of the configuration.
+    /// The sender is not a member of the configuration.
     NotAMember,
-    /// Its entries do not follow each other, or claim an impossible index or term.
+    /// The message has non-consecutive entries, or an invalid index or term.
     Malformed,
-    /// Its snapshot is longer than this node takes in.
+    /// The snapshot exceeds the configured maximum size.
     TooLarge,
-    /// It feeds the whole state to the store of an edge, which holds a part and never becomes whole again.
+    /// The message carries unfiltered data, but the receiver is an edge whose store holds only part of the state.
     PartialStore,
 }

@@ -1,10 +1,9 @@
 //! Log replication: the leader's side.
 //!
-//! The leader's part of log replication (Raft paper §5.3) and the commitment rule
-//! of §5.4.2. A leader never overwrites its own entries (Leader Append-Only): it
-//! sends what a follower lacks, goes back where that one refuses, and commits
-//! what a quorum holds. Read `append` next, the follower's part; `propose` for
-//! how commands get into the leader's log.
+//! Implements the leader's part of Raft paper §5.3 and the commit rule of §5.4.2. A leader never overwrites its own
+//! entries (Leader Append-Only). It sends each follower the missing entries, lowers `nextIndex` after a rejection, and
+//! commits entries that are stored on a quorum. Read `append` next for the follower's side, and `propose` for how
+//! commands enter the log.
 
 use super::message::{AppendEntries, AppendEntriesReply, AppendOutcome};
 use super::observers::Feed;
@@ -19,7 +18,7 @@ use crate::rules::{Rule, Rules};
 use crate::types::{LogIndex, NodeId, Now, Term};
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
-    /// Sends each follower what it lacks, as far as its window allows.
+    /// Sends missing entries to every follower, up to each one's in-flight window.
     pub(super) fn replicate_to_all(&mut self, out: &mut Effects) {
         let Role::Leader(leader) = &self.role else { return };
         for position in 0..leader.followers() {
@@ -27,7 +26,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// Sends one follower what it lacks, as far as its window allows.
+    /// Sends missing entries to one follower, up to its in-flight window.
     #[inline]
     pub(super) fn replicate_to(&mut self, position: usize, out: &mut Effects) {
         let Role::Leader(leader) = &self.role else { return };
@@ -57,7 +56,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             }
             let (prev, base) = (progress.next.previous(), self.log.base().index);
             if prev < base {
-                return self.start_transfer(position, out); // §7: what it needs was compacted away
+                return self.start_transfer(position, out); // §7: the next entry has been compacted.
             }
             let (first_bytes, most_bytes) = progress.room_bytes(window.1, self.config.max_bytes_per_append);
             let (entries, bytes) = self.log.slice(progress.next, room, first_bytes, most_bytes);
@@ -71,7 +70,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
                 return;
             };
             progress.sent(append.entries.len() as u64, bytes);
-            // No promise: what a leader sends need not be durable at the leader (thesis §10.2.1).
+            // Send without waiting for the leader's own write (thesis §10.2.1).
             match progress.feeder {
                 None => out.send(progress.node, super::edges::addressed(progress, append), None),
                 Some(feeder) => super::feeders::send(leader, position, feeder, append, out),
@@ -83,9 +82,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// Shows every follower that the leader lives (§5.2), by an append without entries. Its answer also tells
-    /// of appends that were lost: a refusal moves the next index back, and where a probe was lost, the match or
-    /// the refusal takes its place.
+    /// Sends an empty AppendEntries request to every follower as a heartbeat (§5.2). The replies also recover from
+    /// message loss: a rejection lowers `nextIndex`, and either kind of reply stands in for the reply to a lost probe.
     pub(super) fn broadcast_heartbeat(&mut self, now: Now, out: &mut Effects) {
         if !self.check_quorum(now, out) {
             return;
@@ -102,7 +100,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.choose_feeders(now, out);
     }
 
-    /// Numbers what leaves from here on, so that its answers prove that the node led now.
+    /// Starts a new heartbeat round. Replies to requests sent from now on confirm leadership as of `now`.
     pub(super) fn start_round(&mut self, now: Now) -> u64 {
         let Role::Leader(leader) = &mut self.role else { return 0 };
         let round = leader.rounds.start(now.mono);
@@ -110,7 +108,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         round
     }
 
-    /// Begins a round and sends it to every follower; reads that came so far share it. Observers prove nothing.
+    /// Starts a round, assigns the queued reads to it and sends a heartbeat to every follower. Observers are skipped,
+    /// because they cannot confirm leadership.
     pub(super) fn begin_round(&mut self, now: Now, out: &mut Effects) {
         let round = self.start_round(now);
         self.batch_reads(round, out);
@@ -128,7 +127,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             return self.ask_for_offset(position, out);
         }
         if prev < self.log.base().index {
-            return self.start_transfer(position, out); // §7: what it needs was compacted away
+            return self.start_transfer(position, out); // §7: the next entry has been compacted.
         }
         let (term, commit, round) = (self.hard.current_term, self.commit_index, leader.rounds.current());
         let Some(heartbeat) = append_after(&self.log, prev, Entries::new(), term, commit, round) else {
@@ -160,7 +159,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
                 };
                 self.on_conflict(follower, *refused, next, out);
             }
-            // A stale term comes with a higher one, which was adopted before this handler.
+            // This reply carries the follower's newer term, which `receive` has already adopted.
             AppendOutcome::StaleTerm => {}
             AppendOutcome::OtherSubscription => self.on_other_subscription(follower, out),
         }
@@ -193,8 +192,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.replicate_to(position, out);
     }
 
-    /// Moves a follower's next index back past the conflict and probes again (§5.3). Without it the leader would
-    /// send the same refused append for ever.
+    /// Lowers a follower's `nextIndex` past the conflict and probes again (§5.3). Otherwise the leader would resend the
+    /// rejected request forever.
     fn on_conflict(&mut self, follower: NodeId, refused: LogIndex, next: LogIndex, out: &mut Effects) {
         if !self.on(Rule::BackUpOnConflict) {
             return;
@@ -219,13 +218,14 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         leader.progress.get_mut(position).map(|progress| (position, progress))
     }
 
-    /// Commits what a quorum holds durably, if it is of our own term (§5.4.2). An older entry that a quorum
-    /// holds may still be overwritten (Figure 8); it is committed with the first entry of our term after it.
+    /// Commits the highest entry that is durable on a quorum, if it is from the current term (§5.4.2). An entry from an
+    /// earlier term can still be overwritten even if a quorum has it (Figure 8), so it is only committed indirectly.
     pub(super) fn advance_commit(&mut self, out: &mut Effects) {
         let Role::Leader(leader) = &self.role else { return };
         let own = self.id;
         let durable = if self.on(Rule::LeaderCopyIsDurable) { self.persist.durable() } else { self.log.last_index() };
-        // Most answers come before the one that makes the quorum. Learners count here as well; they do not below.
+        // Fast path: most replies arrive before the one that completes the quorum. This estimate includes learners; the
+        // exact calculation below does not.
         let followers = leader.progress.iter().take(leader.followers());
         let ahead = followers.filter(|progress| progress.matched > self.commit_index).count();
         if !self.quorum.may_suffice(ahead + usize::from(durable > self.commit_index)) {
@@ -276,12 +276,12 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             },
         };
         let mut all: Vec<_> = leader.progress.iter().map(seen).collect();
-        crate::few::sort(&mut all, |a, b| a.node < b.node); // Observers stand behind the others.
+        crate::few::sort(&mut all, |a, b| a.node < b.node); // `progress` lists observers last.
         all
     }
 }
 
-/// Says that the window holds entries back, where that is news.
+/// Emits `WindowFull` if the window has just become full.
 fn note_full(progress: &mut Progress, lacks: bool, limit: Limit, out: &mut Effects) {
     let follower = progress.node;
     if progress.is_newly_full(lacks) {
@@ -289,7 +289,7 @@ fn note_full(progress: &mut Progress, lacks: bool, limit: Limit, out: &mut Effec
     }
 }
 
-/// The append that continues a log after `prev_log_index`; `None` where the leader's own log ends before it.
+/// Builds an AppendEntries request that follows `prev_log_index`. Returns `None` if that index is not in the log.
 fn append_after(
     log: &Log,
     prev_log_index: LogIndex,

@@ -1,7 +1,6 @@
 //! The volatile state of each role.
 //!
-//! A role's data lives in its variant: a follower has no votes that could be
-//! stale, a leader none of a candidate's.
+//! Role-specific state is stored in the role's enum variant, so it cannot outlive the role and become stale.
 
 use std::collections::VecDeque;
 
@@ -25,41 +24,41 @@ pub(super) enum Role {
     Leader(Box<Leader>),
 }
 
-/// A leader of the current term, and when it was last heard.
+/// The leader of the current term, and the time of its last message.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Heard {
     pub(super) leader: NodeId,
     pub(super) at: Mono,
 }
 
-/// What a leader keeps (Figure 2, "volatile state on leaders").
+/// Leader state (Figure 2, "volatile state on leaders").
 #[derive(Clone, Debug)]
 pub(super) struct Leader {
-    /// One a follower, sorted by node, and then one an observer, sorted by node.
+    /// Replication progress: followers first, then observers, each group sorted by node ID.
     pub(super) progress: SmallVec<[Progress; 4]>,
-    /// Which of them are observers.
+    /// Locates the observers in `progress`.
     pub(super) observers: Observers,
     /// Clients that wait for an entry to be applied, in log order.
     pub(super) waiting: VecDeque<Waiting>,
-    /// Those of them whose command is relaxed, while it is not durable here.
+    /// The subset of `waiting` whose commands are relaxed and not yet durable locally.
     pub(super) early: VecDeque<Waiting>,
-    /// Bytes of its log that are not committed.
+    /// Payload bytes of uncommitted entries.
     pub(super) uncommitted: PendingBytes,
-    /// Whom it hears, and its lease.
+    /// Heartbeat rounds, the last contact with each peer, and the lease.
     pub(super) rounds: Rounds,
-    /// Reads that wait for a round.
+    /// Reads waiting for leadership confirmation.
     pub(super) reads: LeaderReads,
-    /// Its durable index, and since when that has stood still while commits went on.
+    /// The durable index, and the time since which it has been stalled behind the commit index.
     pub(super) disk: (LogIndex, Mono),
-    /// Leadership is being handed over. It ends with the role, so no later leadership inherits it.
+    /// The leadership transfer in progress. Stored in the role so that it cannot carry over into a later term.
     pub(super) transfer: Option<Transfer>,
-    /// Since when a node of an earlier zone could take over and nothing else was going on.
+    /// Start of the current stable period, during which a node in a preferred zone has been ready to take over.
     pub(super) calm_since: Mono,
-    /// Learners that have not caught up in this leadership.
+    /// Learners that have not yet caught up in this term.
     pub(super) behind: Vec<NodeId>,
 }
 
-/// A client's proposal that was appended and not yet answered.
+/// A proposal that has been appended and whose client is waiting for a response.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Waiting {
     pub(super) index: LogIndex,
@@ -67,12 +66,12 @@ pub(super) struct Waiting {
     pub(super) number: RequestNumber,
 }
 
-/// Who has answered a (pre-)candidate, and how; one vote a voter however often it arrives.
+/// The votes that a (pre-)candidate has received, at most one per voter.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Votes(SmallVec<[(NodeId, bool); 8]>);
 
 impl Votes {
-    /// Counts an answer; a second one of the same voter changes nothing.
+    /// Records a vote. Further replies from the same voter are ignored.
     pub(super) fn count(&mut self, voter: NodeId, granted: bool) {
         if let Err(position) = self.0.binary_search_by_key(&voter, |(node, _)| *node) {
             self.0.insert(position, (voter, granted));

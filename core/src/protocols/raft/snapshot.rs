@@ -1,23 +1,22 @@
 //! Log compaction and snapshot transfer.
 //!
-//! Log compaction after Raft paper §7 and thesis chapter 5. Each node makes snapshots of its own state by itself: it
-//! asks its executor (`Effect::Snapshot`), goes on meanwhile, writes the result, and drops the log up to a retained
-//! tail. A leader whose log no longer holds what a follower needs sends its snapshot in parts; the follower writes it,
-//! and only then restores its state from it (`Effect::Restore`).
+//! Implements Raft paper §7 and thesis chapter 5. Each node takes snapshots independently. It requests one from the
+//! executor (`Effect::Snapshot`) without blocking, persists the result, and discards the log except for a retained
+//! tail. If a follower needs entries that have been compacted, the leader sends its snapshot in chunks. The follower
+//! persists the snapshot before restoring its state machine from it (`Effect::Restore`).
 //!
-//! Where this implementation differs from the paper's Figure 13:
-//! * a receiver says how many bytes it has, so that a transfer goes on where it
-//!   stopped, also under a new leader that sends the same snapshot;
-//! * each heartbeat of a transfer is a part without bytes: it asks, and so mends
-//!   any loss without sending a part twice for nothing;
-//! * a snapshot and the compaction that belongs to it are one write, so that no
-//!   restart finds one without the other;
-//! * a log that holds the snapshot's last entry needs no snapshot: all up to
-//!   that entry is committed, and all that follows stays (Figure 13, step 6).
+//! This implementation refines the paper's Figure 13:
+//! * The receiver reports how many bytes it has, so an interrupted transfer can resume, even under a new leader that
+//!   sends the same snapshot.
+//! * During a transfer, heartbeats are empty chunks that poll the receiver's offset. This recovers from message loss
+//!   without resending chunks unnecessarily.
+//! * A snapshot and its log compaction are a single write, so a restart never finds one without the other.
+//! * A node whose log contains the snapshot's last entry skips the snapshot. It commits up to that entry and keeps the
+//!   later entries (Figure 13, step 6).
 //!
-//! Bounded: one stored snapshot, one being made, one arriving (at most
-//! `max_bytes`), and what a leader still sends of an older one. Left out:
-//! incremental snapshots (thesis §5.2's copy-on-write is the executor's part).
+//! Memory is bounded: a node holds one stored snapshot, one being created, one being received (at most `max_bytes`),
+//! and any older ones that it is still sending as leader. Incremental snapshots are not implemented, and copy-on-write
+//! (thesis §5.2) is left to the executor.
 
 use std::sync::Arc;
 
@@ -35,28 +34,28 @@ use crate::rules::{Rule, Rules};
 use crate::snapshot::{Assembly, Base, Blob, Snapshot, SnapshotMeta};
 use crate::types::{Digest, LogIndex, Mono, NodeId, Now, Term, Ticket};
 
-/// A node's snapshots: the one it has, and those that come and go.
+/// A node's latest snapshot, and the snapshots being created or received.
 #[derive(Clone, Debug)]
 pub(super) struct Snapshots {
-    /// The newest one; its write may be on its way to the disk.
+    /// The latest snapshot, which may not be durable yet.
     pub(super) latest: Option<Arc<Snapshot>>,
-    /// The index of the state when the executor was asked for one; what it makes may be later.
+    /// The applied index at which a pending snapshot was requested. The result may be at a later index.
     being_made: Option<LogIndex>,
-    /// When the last one was made or taken in.
+    /// The time at which the latest snapshot was created or installed.
     since: Mono,
-    /// Bytes of payload that were left in the log then.
+    /// Payload bytes that remained in the log after the latest snapshot.
     kept_bytes: u64,
-    /// From when on the next one may be due: a look at three numbers on every step.
+    /// Precomputed thresholds for the next snapshot, so that the check on every step is cheap.
     due: Due,
-    /// The part of the state that the executor makes for an edge.
+    /// The projection that the executor is creating for an edge.
     pub(super) projecting: Option<Projecting>,
-    /// One that arrives in parts.
+    /// A partially received snapshot.
     incoming: Option<Incoming>,
-    /// One that was taken in and is not durable yet: its write, and its index.
+    /// The write ticket and index of a received snapshot that is not yet durable.
     installing: Option<(Ticket, LogIndex)>,
 }
 
-/// Before all of these no snapshot is due.
+/// Thresholds for the next snapshot. Reaching any one of them may trigger it.
 #[derive(Clone, Copy, Debug)]
 struct Due {
     applied: LogIndex,
@@ -64,7 +63,7 @@ struct Due {
     time: Mono,
 }
 
-/// A snapshot that arrives, and the term of the leader that sends it.
+/// A partially received snapshot, and the term of the leader that is sending it.
 #[derive(Clone, Debug)]
 struct Incoming {
     term: Term,
@@ -77,7 +76,7 @@ impl Snapshots {
         Self { latest, being_made: None, since, kept_bytes, due, projecting: None, incoming: None, installing: None }
     }
 
-    /// The newest one counts from here on.
+    /// Recomputes the thresholds for the next snapshot, relative to the latest one.
     pub(super) fn count_from(&mut self, settings: &config::Snapshots) {
         let entries = if settings.threshold == 0 { u64::MAX } else { u64::from(settings.threshold) };
         let bytes = if settings.threshold_bytes == 0 { u64::MAX } else { u64::from(settings.threshold_bytes) };
@@ -88,32 +87,32 @@ impl Snapshots {
         };
     }
 
-    /// The lowest index whose members a snapshot may still need: that of the state when it, or a part of the state for an
-    /// edge, was asked for.
+    /// Returns the lowest index whose membership a snapshot may still need: the minimum of `applied` and the indexes of
+    /// any pending snapshot or projection.
     pub(super) fn needs_members_from(&self, applied: LogIndex) -> LogIndex {
         let projecting = self.projecting.as_ref().map(Projecting::index);
         [self.being_made, projecting].into_iter().flatten().fold(applied, LogIndex::min)
     }
 
-    /// Index of the newest one; 0 without any.
+    /// Index of the latest snapshot, or 0 if there is none.
     pub(super) fn index(&self) -> LogIndex {
         self.latest.as_ref().map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index)
     }
 
-    /// Whether log and state differ until a write is durable: nothing is applied meanwhile.
+    /// Whether a received snapshot is waiting to become durable. No entries are applied until it has been restored.
     pub(super) fn is_installing(&self) -> bool {
         self.installing.is_some()
     }
 }
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
-    /// The newest snapshot of this node, durable or on its way to the disk.
+    /// Returns this node's latest snapshot, which may not be durable yet.
     #[must_use]
     pub fn snapshot(&self) -> Option<&Arc<Snapshot>> {
         self.snapshots.latest.as_ref()
     }
 
-    /// Asks for a snapshot once enough was applied since the last one (thesis §5.1.3).
+    /// Requests a snapshot if a configured threshold has been reached (thesis §5.1.3).
     #[inline]
     pub(super) fn snapshot_ready(&mut self, now: Now, out: &mut Effects) {
         let due = &self.snapshots.due;
@@ -143,7 +142,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.ask_for_snapshot(reason, out);
     }
 
-    /// Asks the executor for a snapshot, where none is being made and there is something new to hold.
+    /// Requests a snapshot from the executor, unless one is in progress or nothing has been applied since the last one.
     pub(super) fn ask_for_snapshot(&mut self, reason: SnapshotReason, out: &mut Effects) {
         let (index, previous) = (self.last_applied, self.snapshots.index());
         if self.snapshots.being_made.is_some() || self.snapshots.is_installing() || index <= previous {
@@ -154,8 +153,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         out.snapshot(index);
     }
 
-    /// The snapshot is made: it is written, and in the same write the log before its retained tail goes. Without
-    /// the tail every follower that is a moment late would need a snapshot (thesis §5.1.3).
+    /// Persists a finished snapshot and compacts the log in the same write. A tail of entries is retained, because
+    /// otherwise even a slightly lagging follower would need a snapshot (thesis §5.1.3).
     pub(super) fn on_snapshot_taken(
         &mut self,
         now: Now,
@@ -174,7 +173,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             out.check(false, "a snapshot's last entry is applied and in the log");
             return;
         };
-        // The state is there, whether its application is reported yet or not.
+        // The snapshot proves that `index` has been applied, even if the executor has not reported that yet.
         self.last_applied = self.last_applied.max(index);
         let bytes = data.len() as u64;
         let tail = u64::from(self.config.snapshots.retained_entries);
@@ -187,8 +186,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         out.note(|| Event::LogCompacted { snapshot: index, bytes, base: base.index, dropped });
     }
 
-    /// Describes the state at `index`, which the executor names: it may be ahead of what it has reported as applied.
-    /// `None` where it was not asked to apply so much, or the entry at that index is gone.
+    /// Builds snapshot metadata for `index`, which may be ahead of the last reported applied index. Returns `None` if
+    /// the executor was never asked to apply `index`, or the entry is no longer in the log.
     pub(super) fn meta_at(
         &self,
         index: LogIndex,
@@ -200,7 +199,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         Some(SnapshotMeta { index, term: entry.term, log_time: entry.log_time, membership, digest, subscription })
     }
 
-    /// A snapshot is the newest one from here on, and part of this step's write.
+    /// Makes `snapshot` the latest one and adds it to this step's write.
     fn keep(&mut self, now: Now, snapshot: Arc<Snapshot>, base: Base, known: LogIndex) -> Ticket {
         self.snapshots.since = now.mono;
         self.snapshots.kept_bytes = self.log.bytes();
@@ -210,7 +209,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.persist.compacted(snapshot, base, known)
     }
 
-    /// Begins to send the snapshot to a follower that needs an entry which is gone.
+    /// Starts a snapshot transfer to a follower whose next entry has been compacted.
     #[inline(never)]
     pub(super) fn start_transfer(&mut self, position: usize, out: &mut Effects) {
         if self.edge_at(position).is_some() {
@@ -223,7 +222,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.transfer(position, snapshot, out);
     }
 
-    /// Begins to send this snapshot.
+    /// Switches the follower to `Mode::Snapshot` and sends the first chunk.
     pub(super) fn transfer(&mut self, position: usize, snapshot: Arc<Snapshot>, out: &mut Effects) {
         let base = self.log.base().index;
         let Role::Leader(leader) = &mut self.role else { return };
@@ -238,7 +237,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.send_part(position, out);
     }
 
-    /// Sends the part that the follower lacks next. If it is not at hand, the next heartbeat asks again.
+    /// Sends the next chunk. If the data is not available, the next heartbeat triggers a retry.
     fn send_part(&mut self, position: usize, out: &mut Effects) {
         let size = self.config.snapshots.chunk_bytes;
         let Role::Leader(leader) = &self.role else { return };
@@ -249,8 +248,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// The heartbeat of a transfer (trap: a follower stuck in snapshot state after lost messages): a part without
-    /// bytes asks how much has arrived, and the answer brings the next part.
+    /// Sends an empty chunk as a heartbeat during a transfer. The reply reports the follower's offset and triggers the
+    /// next chunk. Without this, message loss could leave the follower stuck in `Mode::Snapshot`.
     pub(super) fn ask_for_offset(&mut self, position: usize, out: &mut Effects) {
         let retries = self.on(Rule::SnapshotRetry);
         let Role::Leader(leader) = &mut self.role else { return };
@@ -286,7 +285,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         out.send(to, Message::InstallSnapshot(Box::new(install)), None);
     }
 
-    /// Takes a part of a snapshot (Figure 13). Once all parts are here, and not before, log and state change.
+    /// Handles an InstallSnapshot RPC (Figure 13). The log and state machine are only replaced once all chunks have
+    /// arrived.
     pub(super) fn on_install_snapshot(
         &mut self,
         now: Now,
@@ -334,8 +334,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// Adds a part to the snapshot that arrives. Another snapshot takes its place where a newer leader sends it,
-    /// or where it is newer itself. Returns how many bytes are here.
+    /// Adds a chunk to the incoming snapshot and returns the number of bytes received. A different snapshot replaces
+    /// the incoming one if it has a higher index or comes from a newer leader.
     fn take_part(&mut self, leader: NodeId, install: &InstallSnapshot, out: &mut Effects) -> Option<u64> {
         let known = self.snapshots.incoming.as_ref();
         let same = known.is_some_and(|incoming| incoming.assembly.is_of(&install.meta, install.total));
@@ -361,7 +361,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         Some(incoming.assembly.offset())
     }
 
-    /// What had arrived of a snapshot is of no use any more.
+    /// Discards the partially received snapshot, if any.
     fn drop_parts(&mut self, leader: NodeId, by: Option<LogIndex>, out: &mut Effects) {
         if let Some(Incoming { assembly, .. }) = self.snapshots.incoming.take() {
             let (index, received) = (assembly.meta().index, assembly.offset());
@@ -369,8 +369,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// Replaces the log with a complete snapshot (Figure 13, steps 5 to 8). The state follows once it is durable: a
-    /// restart in between must find either the old log and state or the new ones.
+    /// Replaces the log with a complete snapshot (Figure 13, steps 5 to 8). The state machine is restored only once the
+    /// snapshot is durable, so that a restart finds either the old log and state or the new ones.
     fn install(&mut self, now: Now, leader: NodeId, round: u64, snapshot: Snapshot, out: &mut Effects) {
         let (base, bytes) = (snapshot.meta.base(), snapshot.data.len() as u64);
         let (committed, superseded) = (self.commit_index, self.log.last_index());
@@ -389,8 +389,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.reply_to_part(leader, (base.index, round), InstallOutcome::Installed, promised, out);
     }
 
-    /// Answers once the log up to `promised` is durable; a snapshot that was said to be installed is never sent
-    /// again, so a receiver that lost it would wait for ever.
+    /// Replies once the log is durable up to `promised`. The leader never resends a snapshot that was acknowledged as
+    /// installed, so a follower that lost it would be stuck.
     fn reply_to_part(
         &self,
         leader: NodeId,
@@ -408,7 +408,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         out.send(leader, Message::InstallSnapshotReply(reply), after);
     }
 
-    /// A snapshot that was taken in is durable: the state is restored from it.
+    /// Restores the state machine from a received snapshot once that is durable.
     #[inline]
     pub(super) fn restore_ready(&mut self, out: &mut Effects) {
         if let Some((ticket, index)) = self.snapshots.installing {
@@ -445,19 +445,19 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
                     && let Mode::Snapshot(sending) = &progress.mode
                     && sending.snapshot.meta.index == reply.index
                 {
-                    // Where the log has been compacted further meanwhile, the next transfer begins at once.
+                    // If the log has been compacted further in the meantime, another transfer starts immediately.
                     progress.mode = Mode::Probe { sent: false };
                     out.note(|| Event::SnapshotTransferEnded { follower, index: reply.index });
                 }
                 self.on_matched(follower, position, reply.index, out);
             }
-            // A stale term comes with a higher one, which was adopted before this handler.
+            // This reply carries the follower's newer term, which `receive` has already adopted.
             InstallOutcome::StaleTerm => {}
         }
     }
 
-    /// The next part leaves where the follower has more than before, or where it was asked: a late answer to a
-    /// part that came twice must not send the next one twice.
+    /// Sends the next chunk if the follower's offset advanced or the follower was polled. Other replies are ignored, so
+    /// that a duplicated chunk does not cause the next one to be sent twice.
     fn on_received(&mut self, follower: NodeId, index: LogIndex, offset: u64, out: &mut Effects) {
         let Some((position, progress)) = self.progress_of(follower) else {
             out.note(|| Event::MessageIgnored { from: follower, reason: IgnoreReason::WrongRole });

@@ -6,7 +6,7 @@ use crate::entry::{Class, Entry, EntryKind, Tags};
 use crate::log::Log;
 use crate::types::{ClientId, LogIndex, RequestNumber, Term, Wall};
 
-/// A command entry without content.
+/// A command entry with an empty payload.
 pub(crate) fn entry(index: u64, term: u64) -> Entry {
     Entry {
         index: LogIndex(index),

@@ -1,8 +1,8 @@
-//! How does log time pass, and how fast?
+//! Tick entries, which advance log time in an idle cluster.
 //!
-//! Each entry's log time is the leader's time, but never before the previous entry. The executor passes the time that a
-//! majority confirms ([`clocks`](crate::clocks)). Only entries expire values, so all replicas expire them at the same
-//! index.
+//! An entry's log time is the leader's wall-clock time, but never earlier than that of the previous entry. The executor
+//! supplies a time that a majority has confirmed ([`clocks`](crate::clocks)). Values expire only when an entry is
+//! applied, so all replicas expire them at the same index.
 //!
 //! In an idle cluster, the leader appends a *tick* when a value is due to expire, or after [`TICK_INTERVAL`]. Only one
 //! tick is pending at a time, so a leader that cannot commit adds only one.
@@ -16,13 +16,14 @@ use crate::rules::Rules;
 use crate::types::{ClientId, Now, RequestNumber, Wall};
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
-    /// Log time of the last entry, which a snapshot may have taken the place of.
+    /// Returns the log time of the last entry, or of the snapshot if the log is empty.
     pub(super) fn last_log_time(&self) -> Option<Wall> {
         let snapshot = || self.snapshots.latest.as_ref().map(|snapshot| snapshot.meta.log_time);
         self.log.last().map(|last| last.log_time).or_else(snapshot)
     }
 
-    /// Appends a tick where something has expired by the leader's clock and no entry says so yet.
+    /// Appends a tick if a value has expired by the leader's clock but not yet in log time, or if log time is at least
+    /// `TICK_INTERVAL` behind.
     pub(super) fn tick_if_due(&mut self, now: Now, out: &mut Effects) {
         let Some(last_time) = self.last_log_time() else { return };
         if self.log.last().is_some_and(|last| last.kind == EntryKind::Tick && last.index > self.commit_index) {

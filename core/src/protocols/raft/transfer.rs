@@ -1,9 +1,9 @@
-//! How does a leader hand its leadership over?
+//! Leadership transfer.
 //!
-//! Ongaro's thesis, §3.10: the leader stops accepting proposals, brings the target up to date, and tells it to campaign
-//! at once (`TimeoutNow`). The target marks its vote requests, so voters answer although they hear from the leader. It
-//! skips the pre-vote, which no voter would grant. The leader aborts a transfer that exceeds the longest election
-//! timeout.
+//! Implements §3.10 of Ongaro's thesis. The leader stops accepting proposals, brings the target up to date, and tells
+//! it to campaign immediately (`TimeoutNow`). The target flags its RequestVote messages so that voters ignore their
+//! vote lease. It skips the pre-vote, which no voter would grant. The leader aborts a transfer that exceeds the maximum
+//! election timeout.
 //!
 //! After `TimeoutNow` another leader may win at any moment. The lease therefore ends for the rest of the term, even if
 //! the transfer is aborted. The transfer's state belongs to the leader's role, so stepping down ends it.
@@ -19,17 +19,17 @@ use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
 use crate::types::{LogIndex, Mono, NodeId, Now};
 
-/// Leadership that is being handed over.
+/// A leadership transfer in progress.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Transfer {
     pub(super) to: NodeId,
     deadline: Mono,
-    /// Whether the target was told to campaign.
+    /// Whether TimeoutNow has been sent.
     told: bool,
 }
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
-    /// An operator wants another leader.
+    /// Handles an operator's request to transfer leadership.
     pub(super) fn on_transfer(&mut self, now: Now, to: NodeId, out: &mut Effects) {
         match self.begin_transfer(now, to, out) {
             Ok(()) => self.accept_transfer(to, out),
@@ -37,7 +37,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// Begins to hand leadership over, or says why not.
+    /// Starts a leadership transfer to `to`, or returns the reason for rejecting it.
     pub(super) fn begin_transfer(&mut self, now: Now, to: NodeId, out: &mut Effects) -> Result<(), TransferRefusal> {
         let refusal = match &self.role {
             Role::Follower { .. } | Role::PreCandidate { .. } | Role::Candidate { .. } => {
@@ -62,8 +62,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         Ok(())
     }
 
-    /// Tells the target to campaign as soon as it holds the whole log: with less it could lose, and the cluster
-    /// would have raised its term for nothing.
+    /// Sends TimeoutNow once the target has the whole log. A target that is behind could lose the election and raise
+    /// the term needlessly.
     pub(super) fn advance_transfer(&mut self, out: &mut Effects) {
         let last = self.log.last_index();
         let Role::Leader(leader) = &mut self.role else { return };
@@ -87,8 +87,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         out.send(to, Message::TimeoutNow(TimeoutNow { term: self.hard.current_term }), after);
     }
 
-    /// Gives a transfer up that takes too long, or repeats what may have been lost. Without the deadline a leader
-    /// whose target is down would refuse proposals for ever.
+    /// Aborts the transfer after its deadline, or resends TimeoutNow in case it was lost. Without the deadline, a
+    /// leader whose target is down would reject proposals forever.
     pub(super) fn check_transfer(&mut self, now: Now, out: &mut Effects) {
         let has_deadline = self.on(Rule::TransferHasDeadline);
         let Role::Leader(leader) = &mut self.role else { return };
@@ -102,7 +102,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    /// Refuses proposals while leadership is handed over; they were not appended. Returns whether it is not.
+    /// Returns whether proposals may be appended. During a leadership transfer, rejects them and returns `false`.
     pub(super) fn takes_in_transfer(&self, proposals: &[Proposal], out: &mut Effects) -> bool {
         let Role::Leader(leader) = &self.role else { return true };
         let Some(transfer) = leader.transfer else { return true };
@@ -113,8 +113,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         false
     }
 
-    /// The leader wants this node to lead: it campaigns at once, without a pre-vote (thesis §3.10). An order of an
-    /// older term, or of a leader that this node does not follow, is of no use.
+    /// Handles TimeoutNow by starting an election immediately, without a pre-vote (thesis §3.10). Ignores the message
+    /// if its term is stale or this node follows a different leader.
     pub(super) fn on_timeout_now(&mut self, now: Now, from: NodeId, order: &TimeoutNow, out: &mut Effects) {
         if order.term < self.hard.current_term {
             out.note(|| Event::MessageIgnored { from, reason: IgnoreReason::StaleTerm });
