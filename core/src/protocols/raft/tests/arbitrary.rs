@@ -1,4 +1,4 @@
-//! Whatever a peer sends, a node neither panics nor answers without bound.
+//! Fuzz tests: arbitrary messages must not cause a panic or an unbounded number of responses.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use crate::snapshot::{Base, SnapshotMeta};
 use crate::sweep;
 use crate::types::{Digest, Incarnation, LogIndex, Term, Ticket, Wall};
 
-/// Mostly small numbers, so that messages fit the node's state; sometimes the largest ones.
+/// Generates mostly small numbers, which are likely to match the node's state, and occasionally extreme ones.
 fn number(rng: &mut Rng) -> u64 {
     match rng.below(16) {
         0 => u64::MAX,
@@ -33,7 +33,7 @@ fn entries(rng: &mut Rng, prev: u64) -> Entries {
     (0..rng.below(4)).map(|offset| Arc::new(entry(first.wrapping_add(offset), number(rng)))).collect()
 }
 
-/// Some three nodes, seldom nobody.
+/// Generates a membership of about three nodes, or occasionally an empty one.
 fn members(rng: &mut Rng) -> Membership {
     match rng.below(16) {
         0 => Membership::default(),
@@ -68,7 +68,7 @@ fn append(rng: &mut Rng, term: Term, prev_log_index: LogIndex, prev_log_term: Te
     AppendEntries { term, prev_log_index, prev_log_term, entries, leader_commit, round }
 }
 
-/// An append on its way to an edge, as an order to a feeder, or from one.
+/// Wraps `append` in a random `FeedEdge`, `Relay` or `Relayed` message.
 fn of_edges_and_feeders(rng: &mut Rng, append: AppendEntries) -> Message {
     let subscription = Edge::new(n(1), [rng.below(2)]).subscription();
     match rng.below(3) {
@@ -132,8 +132,8 @@ fn message(rng: &mut Rng) -> Message {
     }
 }
 
-/// A run of 300 arbitrary inputs, from 2,000 seeds. A node may halt (two leaders of one term are impossible among
-/// honest nodes), but it never panics, and its log stays a log.
+/// Feeds a node 300 arbitrary inputs for each of 2,000 seeds. The node may halt, for example on seeing two leaders in
+/// one term, but it must never panic or leave a gap in its log.
 #[test]
 fn no_sequence_of_messages_panics_or_leaves_a_gap() {
     let mut halted = 0;

@@ -1,4 +1,4 @@
-//! A cluster that the test drives by hand: messages and writes wait until the test releases them.
+//! A manually driven test cluster. Messages and writes stay pending until the test releases them.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -23,14 +23,14 @@ pub(super) struct Envelope {
     pub(super) message: Message,
 }
 
-/// The cluster. Disks sync at once unless a node is listed in `slow_disks`.
+/// A test cluster. Writes complete immediately unless the node is listed in `slow_disks`.
 pub(super) struct Cluster {
     pub(super) nodes: BTreeMap<NodeId, Node>,
     pub(super) network: VecDeque<Envelope>,
     pub(super) slow_disks: Vec<NodeId>,
-    /// Length of the snapshots that nodes make.
+    /// Size in bytes of the snapshots that nodes create.
     pub(super) snapshot_bytes: usize,
-    /// While true, nobody finishes a snapshot.
+    /// If set, a snapshot stays pending until `finish_snapshot` is called.
     pub(super) snapshots_wait: bool,
     unfinished: Option<(NodeId, Input<Message>)>,
     config: Config<Switches>,
@@ -55,7 +55,7 @@ impl Cluster {
         Self::with_spares(nodes, nodes, change)
     }
 
-    /// A cluster of `voters` nodes, and more up to `nodes` that belong to nothing yet.
+    /// Creates `nodes` nodes, of which the first `voters` are voters and the rest are not yet members.
     pub(super) fn with_spares(voters: u32, nodes: u32, change: impl FnOnce(&mut Config<Switches>)) -> Self {
         let mut config = Config::new((1..=voters).map(NodeId).collect(), Switches::all_on());
         change(&mut config);
@@ -64,7 +64,7 @@ impl Cluster {
         Self::from_images(config, images)
     }
 
-    /// A cluster whose nodes start from these logs, given as the terms of their entries, in `term`.
+    /// Creates a cluster in `term` with the given logs, each written as the terms of its entries.
     pub(super) fn with_logs(term: u64, logs: &[&[u64]], change: impl FnOnce(&mut Config<Switches>)) -> Self {
         let mut config = Config::new((1..).map(NodeId).take(logs.len()).collect(), Switches::all_on());
         change(&mut config);
@@ -77,7 +77,7 @@ impl Cluster {
         };
         let images = config.voters.iter().zip(logs).map(image).collect();
         let mut cluster = Self::from_images(config, images);
-        // They restarted long enough ago to give votes.
+        // Let the post-restart vote lease expire.
         let silence = cluster.config.election_timeout.0;
         cluster.advance(silence);
         cluster
@@ -101,13 +101,13 @@ impl Cluster {
         self.nodes.insert(node, Node::start(&self.config, node, image, Journal::default(), seed, self.now));
     }
 
-    /// Crashes a node, with all that is not synced, and starts it again at once.
+    /// Crashes and immediately restarts a node, losing its unsynced writes.
     pub(super) fn restart(&mut self, node: NodeId) {
         let image = self.nodes.remove(&node).expect("a member").disk().clone();
         self.start(node, image);
     }
 
-    /// Crashes a node and starts it again from its store, with settings that name other voters.
+    /// Crashes and restarts a node with a different `voters` setting.
     pub(super) fn restart_with_voters(&mut self, node: NodeId, voters: &[u32]) {
         let named = voters.iter().copied().map(NodeId).collect();
         let before = std::mem::replace(&mut self.config.voters, named);
@@ -115,7 +115,7 @@ impl Cluster {
         self.config.voters = before;
     }
 
-    /// Crashes a node, loses its store, and starts it again.
+    /// Crashes and restarts a node with an empty store.
     pub(super) fn restart_without_store(&mut self, node: NodeId) {
         self.nodes.remove(&node);
         self.start(node, DiskImage::empty());
@@ -164,13 +164,13 @@ impl Cluster {
         }
     }
 
-    /// Reports the snapshot that waits.
+    /// Completes the pending snapshot, if any.
     pub(super) fn finish_snapshot(&mut self) {
         let Some((node, report)) = self.unfinished.take() else { return };
         self.step(node, report);
     }
 
-    /// The answers that a node has given to clients, except the results of reads.
+    /// Returns a node's responses to clients, excluding read results.
     pub(super) fn answers(&self, node: u32) -> Vec<(RequestNumber, Outcome)> {
         let all = self.node(node).outbox.answers.iter().map(|answer| (answer.number, answer.outcome.clone()));
         all.filter(|(_, outcome)| !matches!(outcome, Outcome::Read { .. })).collect()
@@ -195,7 +195,7 @@ impl Cluster {
         self.step(n(node), Input::DeadlineReached);
     }
 
-    /// Lets its timer run out by hand: its clock skips the time that is left.
+    /// Fires a node's timer early, reporting the remaining time to the node as a clock jump.
     pub(super) fn fire(&mut self, node: u32) {
         let member = self.nodes.get_mut(&n(node)).expect("a member");
         let left = member.next_deadline().expect("a timer runs") - self.now.mono;
@@ -208,7 +208,7 @@ impl Cluster {
         self.deliver_where(|_| true);
     }
 
-    /// Delivers the `wanted` messages until none is left, and loses the others.
+    /// Delivers the messages that match `wanted` and drops the rest, until the network is empty.
     pub(super) fn deliver_where(&mut self, wanted: impl Fn(&Envelope) -> bool) {
         while let Some(envelope) = self.network.pop_front() {
             if wanted(&envelope) {
@@ -217,13 +217,13 @@ impl Cluster {
         }
     }
 
-    /// Delivers only among these nodes.
+    /// Delivers messages within `group` and drops the rest.
     pub(super) fn deliver_among(&mut self, group: &[u32]) {
         let inside = |node: NodeId| group.contains(&node.0);
         self.deliver_where(|envelope| inside(envelope.from) && inside(envelope.to));
     }
 
-    /// Hands a message to a node out of turn.
+    /// Delivers a message directly, bypassing the network queue.
     pub(super) fn hand(&mut self, from: u32, to: u32, message: Message) {
         self.step(n(to), Input::Receive { from: n(from), message });
     }
@@ -240,7 +240,7 @@ impl Cluster {
         self.propose_as(node, Class::Critical)
     }
 
-    /// Proposes a command that may be answered early, or may not.
+    /// Proposes a command of the given class.
     pub(super) fn propose_as(&mut self, node: u32, class: Class) -> RequestNumber {
         self.propose_mixed(node, &[class])
     }
@@ -265,7 +265,7 @@ impl Cluster {
         Proposal::new(ClientId(1), RequestNumber(self.number), payload)
     }
 
-    /// Asks a node for other members; nothing is delivered yet.
+    /// Requests a membership change at `node`, without delivering any messages.
     pub(super) fn reconfigure(&mut self, node: u32, add: &[u32], promote: &[u32], remove: &[u32]) {
         let list = |nodes: &[u32]| nodes.iter().copied().map(NodeId).collect();
         let change =
@@ -273,13 +273,13 @@ impl Cluster {
         self.step(n(node), Input::Reconfigure(Box::new(change)));
     }
 
-    /// Asks a node for observers; nothing is delivered yet.
+    /// Asks `node` to add observers, without delivering any messages.
     pub(super) fn observe(&mut self, node: u32, observe: &[u32]) {
         let observe = observe.iter().copied().map(NodeId).collect();
         self.step(n(node), Input::Reconfigure(Box::new(MembershipChange { observe, ..MembershipChange::default() })));
     }
 
-    /// Asks a node for an edge that holds this range; nothing is delivered yet.
+    /// Asks `node` to add an edge that subscribes to `range`, without delivering any messages.
     pub(super) fn subscribe(&mut self, node: u32, edge: u32, range: u64) {
         let edge = vec![Edge::new(n(edge), [range])];
         self.step(n(node), Input::Reconfigure(Box::new(MembershipChange { edge, ..MembershipChange::default() })));
@@ -293,18 +293,18 @@ impl Cluster {
         self.step(n(node), Input::Propose(vec![proposal]));
     }
 
-    /// The observers that act at a node.
+    /// Returns the observers in a node's current configuration.
     pub(super) fn observers(&self, node: u32) -> Vec<u32> {
         self.node(node).protocol().membership().observers.iter().map(|node| node.0).collect()
     }
 
-    /// The voters, the outgoing voters and the learners that act at a node.
+    /// Returns the voters, outgoing voters and learners in a node's current configuration.
     pub(super) fn members(&self, node: u32) -> [Vec<u32>; 3] {
         let Membership { voters, outgoing, learners, .. } = self.node(node).protocol().membership();
         [voters, outgoing, learners].map(|list| list.iter().map(|node| node.0).collect())
     }
 
-    /// Lets a node make a snapshot now.
+    /// Triggers a snapshot on `node`.
     pub(super) fn snapshot(&mut self, node: u32) {
         self.step(n(node), Input::TakeSnapshot);
     }
@@ -314,13 +314,13 @@ impl Cluster {
         self.node(node).disk().snapshot.as_ref().map_or(0, |snapshot| snapshot.meta.index.0)
     }
 
-    /// The node's log: the last compacted index, and the last one.
+    /// Returns the last compacted index and the last index of a node's log.
     pub(super) fn extent(&self, node: u32) -> (u64, u64) {
         let log = self.node(node).protocol().log();
         (log.base().index.0, log.last_index().0)
     }
 
-    /// Lets a leader's heartbeats go out and get lost for as long as check-quorum waits, or until it steps down.
+    /// Drops a leader's heartbeats until it steps down or the check-quorum timeout has passed.
     pub(super) fn isolate(&mut self, node: u32) {
         for _ in 0..9 {
             if self.role(node) == Role::Leader {
@@ -330,7 +330,7 @@ impl Cluster {
         }
     }
 
-    /// A client reads at `node`.
+    /// Submits a client read to `node`.
     pub(super) fn read(&mut self, node: u32, how: ReadHow) -> RequestNumber {
         self.number += 1;
         let number = RequestNumber(self.number);
@@ -339,17 +339,17 @@ impl Cluster {
         number
     }
 
-    /// Asks `node` to hand leadership over.
+    /// Asks `node` to transfer leadership to `to`.
     pub(super) fn transfer(&mut self, node: u32, to: u32) {
         self.step(n(node), Input::TransferLeadership { to: n(to) });
     }
 
-    /// Up to which index the state machine had to be for this read; `None` while it is not answered.
+    /// Returns the index at which a read was served, or `None` if it has not been served.
     pub(super) fn read_at(&self, node: u32, number: RequestNumber) -> Option<u64> {
         self.node(node).hook.reads.iter().find(|(asked, ..)| *asked == number).map(|(_, index, _)| index.0)
     }
 
-    /// Whether a node noted an event.
+    /// Whether `node` has emitted an event that matches `wanted`.
     pub(super) fn noted(&self, node: u32, wanted: impl Fn(&Event) -> bool) -> bool {
         self.node(node).hook.events.iter().any(wanted)
     }

@@ -1,11 +1,11 @@
-//! Leaders whose disk hangs: leadership is tied to a disk that works.
+//! Tests for nodes with a stalled disk.
 
 use super::cluster::{Cluster, n};
 use crate::protocol::Role;
 use crate::protocols::raft::{Event, FollowerReason, Message, Refusal, Rule};
 use crate::types::Span;
 
-/// n1 leads, its disk stops, and a client writes.
+/// Elects n1, stalls its disk and proposes a command.
 fn hung(mut cluster: Cluster) -> Cluster {
     cluster.elect(1);
     cluster.slow_disks.push(n(1));
@@ -14,7 +14,7 @@ fn hung(mut cluster: Cluster) -> Cluster {
     cluster
 }
 
-/// Lets n1 send heartbeats for as long as it leads, up to a second.
+/// Runs n1's heartbeats for up to one second, or until it steps down.
 fn beat(cluster: &mut Cluster, wanted: impl Fn(&Message) -> bool) {
     for _ in 0..20 {
         if cluster.role(1) == Role::Leader {
@@ -41,7 +41,7 @@ fn a_leader_whose_disk_hangs_hands_over_to_one_that_has_its_log() {
     }
 }
 
-/// A user may fire a timer by hand while a write is in flight.
+/// A user may fire a timer manually while a write is in flight.
 #[test]
 fn time_that_a_clock_skips_is_no_time_in_which_a_disk_hung() {
     for by_hand in [true, false] {
@@ -88,7 +88,7 @@ fn a_disk_without_anything_to_write_is_not_asked() {
     assert_eq!(cluster.role(1), Role::Leader);
 }
 
-/// Each write takes almost an election timeout, and there is always one more.
+/// Each write takes almost an election timeout, and another write is always pending.
 #[test]
 fn a_leader_whose_disk_is_slow_leads_on() {
     let mut cluster = hung(Cluster::new(3));

@@ -1,4 +1,4 @@
-//! The fast path: what a relaxed command is told, and when.
+//! Tests for early acknowledgement of relaxed commands.
 
 use super::cluster::{Cluster, n};
 use crate::entry::Class;
@@ -16,7 +16,7 @@ fn accepted(index: u64, term: u64) -> Outcome {
     Outcome::Accepted { index: LogIndex(index), term: Term(term) }
 }
 
-/// The answers of node 1 to request `number`, in order.
+/// Returns n1's responses to request `number`, in order.
 fn told(cluster: &Cluster, number: RequestNumber) -> Vec<Outcome> {
     let answers = cluster.answers(1).into_iter();
     answers.filter(|(asked, _)| *asked == number).map(|(_, outcome)| outcome).collect()
@@ -41,7 +41,7 @@ fn a_critical_command_has_no_early_answer() {
     assert_eq!(told(&cluster, number), []);
 }
 
-/// The one promise of an early answer: its leader has the command on its disk.
+/// An early acknowledgement guarantees only that the command is durable on the leader.
 #[test]
 fn an_early_answer_waits_for_the_leaders_own_disk() {
     for rule_on in [true, false] {
@@ -58,7 +58,7 @@ fn an_early_answer_waits_for_the_leaders_own_disk() {
     }
 }
 
-/// The followers were faster than the leader's own disk: the command is safe before it could be called unsafe.
+/// The followers are faster than the leader's disk, so the command commits before it could be acknowledged early.
 #[test]
 fn what_is_committed_by_then_is_not_answered_early() {
     let mut cluster = led();
@@ -81,7 +81,7 @@ fn an_early_answer_may_be_lost_with_its_leader_and_its_client_is_not_told_that_i
     assert_eq!(told(&cluster, number), [accepted(2, 1), Outcome::Unknown]);
 }
 
-/// A leader that lost its role and won it again owes nobody the answers of its former term.
+/// A re-elected leader sends no further responses for proposals from its earlier term.
 #[test]
 fn a_leader_of_a_later_term_answers_nothing_of_the_former_one() {
     let mut cluster = led();

@@ -1,4 +1,4 @@
-//! Claims about edges: they hold their part of the state, all of it, and never a vote.
+//! Tests for edges, which replicate their subscribed part of the state and never vote.
 
 use super::cluster::{Cluster, n};
 use crate::entry::EntryKind;
@@ -7,7 +7,7 @@ use crate::protocol::{ChangeRefusal, ReadHow, Role};
 use crate::protocols::raft::{AppendEntries, Config, Event, IgnoreReason, Message, Rule, Switches};
 use crate::types::{LogIndex, Term};
 
-/// n1 leads three voters, and n4 holds range 7. n5 belongs to nothing yet.
+/// Creates three voters led by n1, an edge n4 that subscribes to range 7, and a non-member n5.
 fn with_edge(change: impl FnOnce(&mut Config<Switches>)) -> Cluster {
     let mut cluster = Cluster::with_spares(3, 5, change);
     cluster.elect(1);
@@ -17,7 +17,7 @@ fn with_edge(change: impl FnOnce(&mut Config<Switches>)) -> Cluster {
     cluster
 }
 
-/// The edge joins, and gets its snapshot after a heartbeat.
+/// Adds an edge and runs a heartbeat so that it receives its snapshot.
 fn subscribe(cluster: &mut Cluster, edge: u32, range: u64) {
     cluster.subscribe(1, edge, range);
     cluster.deliver();
@@ -131,7 +131,7 @@ fn a_store_of_a_whole_log_takes_no_log_with_holes_before_its_snapshot() {
     assert!(!kinds(&cluster, 4).contains(&EntryKind::Elided));
 }
 
-/// A part of the state must not become the whole by the back door.
+/// A partial store must never be treated as a full replica.
 #[test]
 fn a_store_with_holes_takes_no_whole_log_and_is_never_promoted() {
     let mut cluster = with_edge(|_| {});
@@ -155,7 +155,7 @@ fn a_store_with_holes_takes_no_whole_log_and_is_never_promoted() {
     assert!(kinds(&cluster, 4).contains(&EntryKind::Elided));
 }
 
-/// An edge goes on after a restart, and a leader that is new feeds it on.
+/// An edge resumes after a restart, and a new leader continues replicating to it.
 #[test]
 fn an_edge_restarts_with_its_part_and_follows_another_leader() {
     let mut cluster = with_edge(|_| {});
@@ -170,8 +170,7 @@ fn an_edge_restarts_with_its_part_and_follows_another_leader() {
     assert_eq!(cluster.node(4).hook.restored, [], "its own snapshot is all that it needs");
 }
 
-/// A projection is made for a configuration that is committed: one that is cut from the log again leaves its node
-/// as it was.
+/// A projection is only sent for a committed configuration, so an uncommitted change leaves the node's store untouched.
 #[test]
 fn an_edge_that_never_joined_keeps_what_it_had() {
     let mut cluster = Cluster::with_spares(3, 5, |_| {});

@@ -91,7 +91,7 @@ fn a_leader_that_sees_a_higher_term_steps_down() {
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Follower, 9));
 }
 
-/// §5.1: a request with a stale term is refused, and the answer carries the newer one.
+/// §5.1: a request with a stale term is rejected, and the reply carries the newer term.
 #[test]
 fn a_candidate_of_an_older_term_is_refused_and_told_the_term() {
     let mut cluster = Cluster::with_logs(5, &[&[], &[]], |_| {});
@@ -129,7 +129,7 @@ fn election_timeouts_differ_and_stay_in_their_range() {
     assert_eq!(drawn(&Cluster::without(7, Rule::RandomizedTimeout)), 1, "the rule is what makes them differ");
 }
 
-/// Figure 2: `votedFor` is durable before the server answers.
+/// Figure 2: `votedFor` is persisted before the server replies.
 #[test]
 fn a_vote_leaves_only_after_it_is_durable() {
     for rule_on in [true, false] {
@@ -169,7 +169,7 @@ fn a_candidate_asks_and_counts_itself_only_after_its_vote_is_durable() {
     }
 }
 
-/// Thesis §9.6: a pre-candidate that cannot win raises no term.
+/// Thesis §9.6: a pre-candidate that cannot win does not increment its term.
 #[test]
 fn a_node_that_was_cut_off_does_not_raise_its_term() {
     let mut cluster = Cluster::new(3);
@@ -181,7 +181,7 @@ fn a_node_that_was_cut_off_does_not_raise_its_term() {
     assert_eq!((cluster.role(3), cluster.term(3)), (Role::PreCandidate, 1));
 }
 
-/// Thesis §9.6: nobody grants a pre-vote while it hears a leader. n3 alone hears nothing of it.
+/// Thesis §9.6: a node that has recently heard from a leader rejects pre-votes. Only n3 misses the heartbeats.
 #[test]
 fn a_healthy_leader_is_not_disturbed() {
     let mut cluster = Cluster::new(3);

@@ -1,4 +1,4 @@
-//! Claims about feeders: entries cross the border once, and nothing else changes.
+//! Tests for feeders, which forward entries so that each one crosses a zone boundary only once.
 
 use super::cluster::{Cluster, n};
 use crate::entry::EntryKind;
@@ -7,7 +7,7 @@ use crate::protocols::raft::{AppendEntries, Config, Event, IgnoreReason, Message
 use crate::snapshot::Base;
 use crate::types::{LogIndex, Span, Term};
 
-/// n1 and n2 stand here, n3 to n5 elsewhere; n1 leads n1 to n3, and n4 and n5 are spares.
+/// Puts n1 and n2 in zone 0 and n3 to n5 in zone 1. n1 leads the voters n1 to n3; n4 and n5 are not yet members.
 fn two_zones(change: impl FnOnce(&mut Config<Switches>)) -> Cluster {
     let mut cluster = Cluster::with_spares(3, 5, |config| {
         config.zones = [(1, 0), (2, 0), (3, 1), (4, 1), (5, 1)].map(|(node, zone)| (n(node), zone)).to_vec();
@@ -19,7 +19,7 @@ fn two_zones(change: impl FnOnce(&mut Config<Switches>)) -> Cluster {
     cluster
 }
 
-/// A heartbeat and its answers: feeders are chosen, then what they need is known.
+/// Runs one heartbeat round, which assigns feeders and updates the leader's progress tracking.
 fn heartbeat(cluster: &mut Cluster) {
     cluster.time_out(1);
     cluster.deliver();
@@ -90,7 +90,7 @@ fn an_edge_elsewhere_gets_its_part_of_the_entries_from_its_feeder() {
     assert!(kinds.ends_with(&[EntryKind::Elided, EntryKind::Command]), "{kinds:?}");
 }
 
-/// A follower feeds committed entries only; promotion rests on the leader's own match.
+/// A feeder forwards only committed entries. Promotion depends on the `matchIndex` that the leader tracks.
 #[test]
 fn a_learner_elsewhere_gets_what_is_committed_and_is_promoted_once_it_has_caught_up() {
     let mut cluster = two_zones(|config| config.max_entries_per_append = 1);
@@ -152,7 +152,7 @@ fn a_feeder_that_leaves_feeds_nobody() {
     assert_eq!(cluster.commit(4), cluster.commit(1));
 }
 
-/// A feeder's own log may hold what its leader has replaced.
+/// A feeder's log may contain entries that the leader has overwritten.
 #[test]
 fn a_feeder_sends_only_what_its_log_shares_with_its_leaders() {
     for rule_on in [true, false] {

@@ -1,5 +1,5 @@
-//! Bounds on what leaves, what waits and what is taken, in entries and in bytes. Each test shows that its bound is
-//! what holds: with the bound far away the same steps end differently.
+//! Tests for the entry and byte limits on batches, in-flight data and proposals. Tests also run with a very high limit,
+//! to show that the limit causes the behaviour.
 
 use proptest::prelude::*;
 
@@ -11,7 +11,7 @@ use crate::types::{NodeId, RequestNumber};
 
 const FAR: u32 = 1 << 20;
 
-/// The appends with entries on their way to `node`: the lengths of their payloads.
+/// Returns the payload lengths of each non-empty AppendEntries request in flight to `node`.
 fn on_their_way(cluster: &Cluster, node: u32) -> Vec<Vec<usize>> {
     let to = |envelope: &&super::cluster::Envelope| envelope.to == n(node);
     let appends = cluster.network.iter().filter(to).filter_map(|envelope| match &envelope.message {
@@ -68,7 +68,7 @@ fn an_entry_larger_than_the_window_goes_when_nothing_is_on_its_way() {
     assert_eq!(cluster.terms(2).len(), 4);
 }
 
-/// One note as long as the follower lags, however many entries are held back; another one for the next time.
+/// `WindowFull` is emitted once while the follower lags, and again only if it catches up and then falls behind.
 #[test]
 fn a_full_window_is_told_once() {
     let mut cluster = Cluster::with(3, |config| {
@@ -99,7 +99,7 @@ fn a_window_full_of_entries_is_told_too() {
     assert!(cluster.noted(1, |event| *event == Event::WindowFull { follower: n(3), limit: Limit::Entries(2) }));
 }
 
-/// Trap: what is counted as uncommitted must be released by the commit, or the leader refuses for ever.
+/// Known pitfall: a commit must release the uncommitted bytes, or the leader rejects proposals forever.
 #[test]
 fn too_many_uncommitted_bytes_are_refused_until_they_are_committed() {
     for (bound, expected) in [(100, vec![3]), (FAR, vec![])] {
@@ -144,7 +144,7 @@ fn a_new_leader_counts_what_it_finds_uncommitted() {
     assert_eq!((refused(&cluster, 2).len(), cluster.terms(2).len()), (1, 4));
 }
 
-/// A batch larger than a bound is taken as far as it fits, in order: refused as a whole it would be refused for ever.
+/// A prefix of an oversized batch is accepted. If the whole batch were rejected, retries could never succeed.
 #[test]
 fn a_batch_beyond_a_bound_is_taken_as_far_as_it_fits() {
     for (entries, bytes) in [(3, 100), (9, 35)] {
@@ -169,16 +169,16 @@ fn a_command_larger_than_any_entry_may_be_is_refused_for_good_and_by_itself() {
     }
 }
 
-/// Something that happens to a cluster whose leader stays.
+/// A random action on a cluster with a stable leader.
 #[derive(Clone, Debug)]
 enum Step {
     Propose(Vec<usize>),
-    /// The message at this place arrives.
+    /// Delivers the message at this position in the network queue.
     Deliver(usize),
     Lose(usize),
     Duplicate(usize),
     Heartbeat,
-    /// The leader drops most of its log.
+    /// Compacts the leader's log.
     Compact,
     Restart(u32),
 }
@@ -223,7 +223,7 @@ fn carry_out(cluster: &mut Cluster, step: &Step) {
 const WINDOW: (u64, usize) = (6, 100);
 const APPEND: (usize, usize) = (4, 70);
 
-/// Neither a window nor an append holds more than it may, or else it is one entry.
+/// Checks that every in-flight window and request is within its limits, except for a single oversized entry.
 fn holds_bounds(cluster: &Cluster) -> Result<(), TestCaseError> {
     let leader = cluster.node(1).protocol();
     for progress in leader.status().progress {
@@ -255,8 +255,8 @@ fn alone(leader: &crate::protocols::raft::Raft<crate::protocols::raft::Switches>
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(sweep::cases(400)) })]
 
-    /// Whatever is lost, doubled, late, compacted away or restarted: no bound is exceeded at any moment, and once
-    /// messages arrive again, every follower gets everything.
+    /// Limits hold under message loss, duplication and delay, compaction and restarts. Once the network recovers, every
+    /// follower catches up.
     #[test]
     fn windows_hold_and_nothing_is_lost(steps in steps()) {
         let mut cluster = Cluster::with(3, |config| {

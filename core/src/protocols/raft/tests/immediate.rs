@@ -1,4 +1,4 @@
-//! Does it matter to a cluster whether an executor that does everything at once says so with the buffer, or reports it?
+//! Tests that an immediate executor is equivalent to one that reports each completion.
 //!
 //! Two clusters run the same script. One executor reports each write, application and restore. The other uses
 //! `Effects::immediate` and reports only the results that clients wait for. After each step the nodes, the messages in
@@ -48,7 +48,7 @@ impl World {
         self.nodes[position].step(self.now, input, route).unwrap();
     }
 
-    /// One thing happens; the same draws make the same thing happen in both clusters.
+    /// Performs one random action. Equal RNG states produce the same action in both clusters.
     fn live(&mut self, rng: &mut Rng, number: u64) {
         self.now.mono = self.now.mono + Span(rng.below(3_000));
         let one = |rng: &mut Rng, of: usize| usize::try_from(rng.below(of as u64)).expect("small");

@@ -1,4 +1,4 @@
-//! Joint configurations that are not settled yet (Raft paper §6), and members that a snapshot brings.
+//! Tests for uncommitted joint configurations (Raft paper §6) and for membership learned from a snapshot.
 
 use super::cluster::{Cluster, n};
 use crate::protocol::{Protocol as _, Role};
@@ -7,7 +7,7 @@ use crate::types::{LogIndex, Span};
 
 const NONE: [u32; 0] = [];
 
-/// n1 leads n2 and n3, and has swapped them for n4 and n5. The joint entry is on its way and committed nowhere.
+/// Elects n1 and starts replacing n2 and n3 with n4 and n5. The joint entry is in flight and uncommitted.
 fn swapping(rules_off: &[Rule]) -> Cluster {
     let mut cluster = Cluster::with_spares(3, 5, |config| {
         config.rules = rules_off.iter().fold(config.rules, |rules, rule| rules.without(*rule));
@@ -32,7 +32,7 @@ fn is_joint(cluster: &Cluster, node: u32) -> bool {
 fn an_election_while_joint_needs_both_halves() {
     for (group, wins) in [(&[1, 4, 5][..], false), (&[1, 2, 3], false), (&[1, 2, 4], true)] {
         let mut cluster = swapping(&[]);
-        cluster.deliver_where(|envelope| envelope.from == n(1)); // no answer comes back
+        cluster.deliver_where(|envelope| envelope.from == n(1)); // Drop all replies.
         cluster.restart(n(1));
         assert!(is_joint(&cluster, 1), "a restart finds it in the log, committed or not");
         cluster.advance(Span::from_millis(400));
@@ -42,19 +42,19 @@ fn an_election_while_joint_needs_both_halves() {
     }
 }
 
-/// Trap: a recovered joint configuration is left before it is committed under both halves.
+/// Known pitfall: leaving a recovered joint configuration before both majorities have committed it.
 #[test]
 fn a_recovered_joint_configuration_is_left_only_once_both_halves_have_committed_it() {
     let mut cluster = swapping(&[]);
     let joint = cluster.terms(1).len() as u64;
-    // Nobody but n1 has it; n1 restarts and wins with both halves, which get nothing of its log.
+    // Only n1 has the joint entry. It restarts and wins in both configurations, but replicates nothing yet.
     cluster.network.clear();
     cluster.restart(n(1));
     cluster.advance(Span::from_millis(400));
     cluster.time_out(1);
     cluster.deliver_where(|envelope| !matches!(envelope.message, Message::AppendEntries(_)));
     assert_eq!((cluster.role(1), is_joint(&cluster, 1)), (Role::Leader, true));
-    // The new half has it, with the no-op after it, and that is not enough.
+    // Replicating the joint entry and the no-op to the new voters alone does not commit them.
     cluster.time_out(1);
     cluster.deliver_among(&[1, 4, 5]);
     assert_eq!(cluster.terms(4), cluster.terms(1));
@@ -72,7 +72,7 @@ fn a_leader_outside_of_the_new_configuration_does_not_count_itself() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.reconfigure(1, &NONE, &NONE, &[1]);
-    // The joint entry, index 2, reaches everybody; the one after it n2 alone. With n1 that would be two of three.
+    // All nodes get the joint entry (index 2), but only n2 gets the next one. Counting n1 would make that two of three.
     cluster.deliver_where(|envelope| match &envelope.message {
         Message::AppendEntries(append) => envelope.to != n(3) || append.entries.iter().all(|e| e.index < LogIndex(3)),
         _ => true,
@@ -86,8 +86,8 @@ fn a_leader_outside_of_the_new_configuration_does_not_count_itself() {
     assert!(cluster.noted(1, |e| matches!(e, Event::BecameFollower { reason: FollowerReason::Removed, .. })));
 }
 
-/// Trap: a snapshot may demote a voter. n3 was away while it was taken out and came back as a learner, and the log
-/// that says so is gone.
+/// Known pitfall: a snapshot can demote a voter. n3 is partitioned while it is removed and re-added as a learner, and
+/// those entries are then compacted.
 #[test]
 fn a_voter_that_learns_from_a_snapshot_that_it_is_a_learner_never_campaigns() {
     let mut cluster = Cluster::with_spares(4, 4, |config| config.snapshots.retained_entries = 0);
@@ -117,7 +117,7 @@ fn a_voter_that_learns_from_a_snapshot_that_it_is_a_learner_never_campaigns() {
         assert_eq!((cluster.role(3), cluster.members(3)), (Role::Learner, [vec![1, 2, 4], vec![], vec![3]]));
         cluster.advance(Span::from_secs(9));
         if cluster.node(3).protocol().next_deadline().is_some() {
-            cluster.time_out(3); // it forgets its leader, and that is all
+            cluster.time_out(3); // The timeout only clears the known leader.
         }
         assert!(cluster.network.is_empty(), "it asks nobody for a vote");
         assert_eq!(

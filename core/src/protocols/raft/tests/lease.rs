@@ -14,7 +14,7 @@ fn millis(cluster: &mut Cluster, millis: u64) {
     cluster.advance(Span::from_millis(millis));
 }
 
-/// A cluster of three under n1, with a committed entry of its term and all messages delivered.
+/// Creates three nodes led by n1, with an entry committed in its term and no messages in flight.
 fn led(change: impl FnOnce(&mut crate::protocols::raft::Config<crate::protocols::raft::Switches>)) -> Cluster {
     let mut cluster = Cluster::with(3, change);
     cluster.elect(1);
@@ -49,7 +49,7 @@ fn a_leader_that_hears_one_of_two_followers_leads_on() {
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, 1));
 }
 
-/// §6.2: clients of a leader that stepped down are told that their requests may still happen.
+/// §6.2: when the leader steps down, clients are told that the outcome of their proposals is unknown.
 #[test]
 fn a_proposal_that_waits_when_the_leader_steps_down_is_unknown() {
     let mut cluster = led(|_| {});
@@ -59,8 +59,8 @@ fn a_proposal_that_waits_when_the_leader_steps_down_is_unknown() {
     assert!(cluster.answers(1).contains(&(number, Outcome::Unknown)));
 }
 
-/// §4.2.3: a request for a vote within the minimum election timeout of hearing a leader changes neither term nor
-/// vote.
+/// §4.2.3: a RequestVote that arrives within the minimum election timeout of hearing from a leader changes neither the
+/// term nor the vote.
 #[test]
 fn a_node_that_hears_a_leader_gives_nobody_its_vote_and_keeps_its_term() {
     for rule_on in [true, false] {
@@ -91,7 +91,7 @@ fn after_the_shortest_election_timeout_a_candidate_gets_the_vote() {
     assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { pre_vote: false, refusal: None, .. })));
 }
 
-/// A promise to a leader holds even if the node learns of a higher term in another way.
+/// The vote lease holds even if the node learns of a higher term from another message.
 #[test]
 fn a_higher_term_in_another_message_does_not_end_the_silence() {
     let mut cluster = led(|_| {});
@@ -103,7 +103,8 @@ fn a_higher_term_in_another_message_does_not_end_the_silence() {
     assert_eq!(cluster.node(2).disk().hard.voted_for, None);
 }
 
-/// §6.4.1: a restart forgets what the node heard, so it is silent for as long as it could have promised.
+/// §6.4.1: a restarted node does not know when it last heard from a leader, so it withholds votes for a full vote
+/// lease.
 #[test]
 fn a_restarted_node_gives_neither_vote_nor_pre_vote_for_the_shortest_timeout() {
     let mut cluster = led(|_| {});
@@ -127,12 +128,12 @@ fn without_check_quorum_a_restarted_node_votes_at_once() {
     assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { pre_vote: false, refusal: None, .. })));
 }
 
-/// Trap 6 and 7 with all guards together: check-quorum and pre-vote never block each other for ever. A leader that
-/// lost its quorum steps down, and a node that was ahead in terms is led again.
+/// Known pitfall: check-quorum and Pre-Vote together must not deadlock. A leader without a quorum steps down, and a
+/// node with a higher term eventually rejoins.
 #[test]
 fn check_quorum_and_pre_vote_do_not_deadlock() {
     let mut cluster = led(|_| {});
-    // n3 learns of term 7 from somewhere and cannot be led by n1 in term 1.
+    // n3 moves to term 7, so it rejects n1, the leader of term 1.
     cluster.hand(2, 3, Message::RequestVoteReply(RequestVoteReply { term: Term(7), vote_granted: false }));
     for _ in 0..40 {
         let earliest =
@@ -145,7 +146,7 @@ fn check_quorum_and_pre_vote_do_not_deadlock() {
     assert!((1..=3).all(|node| cluster.term(node) == cluster.term(leaders[0])));
 }
 
-/// §6.4.1: while its lease holds, a leader answers without a message.
+/// §6.4.1: a leader with a valid lease serves reads without sending any messages.
 #[test]
 fn a_lease_read_takes_no_message_and_ends_with_the_lease() {
     let mut cluster = led(|_| {});
@@ -161,7 +162,7 @@ fn a_lease_read_takes_no_message_and_ends_with_the_lease() {
     assert_eq!(cluster.read_at(1, by_round), Some(1));
 }
 
-/// Trap 15: the lease runs from the sending of the round and not from its answer.
+/// Known pitfall: the lease must start when the round is sent, not when the replies arrive.
 #[test]
 fn answers_that_took_long_leave_a_short_lease() {
     for rule_on in [true, false] {
@@ -180,7 +181,7 @@ fn answers_that_took_long_leave_a_short_lease() {
     }
 }
 
-/// §6.4.1: a lease is shorter than the timeout by what clocks may drift.
+/// §6.4.1: the lease is shorter than the election timeout, to allow for clock drift.
 #[test]
 fn the_bound_on_drift_shortens_the_lease() {
     for rule_on in [true, false] {

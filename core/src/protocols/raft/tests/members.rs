@@ -1,4 +1,4 @@
-//! Claims about changes of members: Raft paper §6, thesis chapter 4.
+//! Tests for membership changes: Raft paper §6, thesis chapter 4.
 
 use super::cluster::{Cluster, n};
 use crate::membership::InvalidChange;
@@ -8,7 +8,7 @@ use crate::types::LogIndex;
 
 const NONE: [u32; 0] = [];
 
-/// Switches a rule off, unless it is to be on.
+/// Returns a config modifier that disables `rule` unless `on` is set.
 fn rule(rule: Rule, on: bool) -> impl FnOnce(&mut Config<Switches>) {
     move |config| {
         if !on {
@@ -33,20 +33,20 @@ fn with_learner(change: impl FnOnce(&mut Config<Switches>)) -> Cluster {
     cluster
 }
 
-/// Thesis §4.2.1: a new server gets the log and does not count yet.
+/// Thesis §4.2.1: a new server receives the log but does not count towards a majority.
 #[test]
 fn a_learner_gets_the_log_and_has_no_vote() {
     let mut cluster = with_learner(|_| {});
     assert_eq!(cluster.members(1), [vec![1, 2, 3], vec![], vec![4]]);
     assert_eq!(cluster.terms(4), cluster.terms(1));
     assert_eq!(cluster.role(4), Role::Learner);
-    // With both other voters gone the learner's copy commits nothing.
+    // With both other voters unreachable, the learner's copy is not enough to commit.
     cluster.propose(1);
     cluster.deliver_among(&[1, 4]);
     assert_eq!((cluster.terms(4).len(), cluster.commit(1)), (3, 2));
 }
 
-/// A removed node that hears nothing more must not send clients to its last leader for ever.
+/// A removed node must not keep redirecting clients to its last known leader.
 #[test]
 fn a_node_without_a_vote_forgets_a_silent_leader() {
     let mut cluster = with_learner(|_| {});
@@ -57,14 +57,14 @@ fn a_node_without_a_vote_forgets_a_silent_leader() {
     assert_eq!(cluster.node(4).protocol().next_deadline(), None);
 }
 
-/// A node outside of all configurations waits in silence.
+/// A node that is in no configuration runs no election timer.
 #[test]
 fn a_spare_node_never_runs_for_election() {
     let cluster = Cluster::with_spares(3, 4, |_| {});
     assert_eq!((cluster.role(4), cluster.node(4).protocol().next_deadline()), (Role::Learner, None));
 }
 
-/// Paper §6: from the old configuration through a joint one to the new one, by itself.
+/// Paper §6: the cluster moves automatically from the old configuration through a joint one to the new one.
 #[test]
 fn a_promotion_passes_through_a_joint_configuration_and_leaves_it() {
     let mut cluster = with_learner(|_| {});
@@ -87,7 +87,7 @@ fn a_joint_commit_needs_both_halves() {
         cluster.deliver();
         let before = cluster.commit(1);
         cluster.reconfigure(1, &NONE, &[4, 5], &[2, 3]);
-        // The new half has it, the old half hears nothing.
+        // Only the new voters receive the joint entry.
         cluster.deliver_among(&[1, 4, 5]);
         assert_eq!(cluster.commit(1) == before, rule_on, "the rule is what asks the old half");
     }
@@ -106,7 +106,7 @@ fn a_change_waits_for_the_one_before_it() {
     }
 }
 
-/// Trap: a leader changes members before it has committed in its own term.
+/// Known pitfall: starting a membership change before committing an entry in the current term.
 #[test]
 fn a_new_leader_changes_members_only_after_a_commit_of_its_own() {
     for rule_on in [true, false] {
@@ -148,7 +148,7 @@ fn a_change_that_makes_no_sense_is_refused_with_the_reason() {
     assert_eq!(refused(&cluster, 2), Some(ChangeRefusal::NotLeader { leader: Some(n(1)) }));
 }
 
-/// Thesis §4.2.2; trap: a removed leader keeps leading.
+/// Thesis §4.2.2. Known pitfall: a removed leader keeps leading.
 #[test]
 fn a_leader_steps_down_once_its_own_removal_is_committed_and_not_before() {
     let mut cluster = Cluster::new(3);
@@ -164,7 +164,7 @@ fn a_leader_steps_down_once_its_own_removal_is_committed_and_not_before() {
     cluster.elect(2);
 }
 
-/// Trap: removing one of two nodes strands the other.
+/// Known pitfall: removing one of two nodes leaves the other without a quorum.
 #[test]
 fn the_last_of_two_goes_on_alone_after_the_other_was_removed() {
     for leader in [1, 2] {
@@ -182,15 +182,15 @@ fn the_last_of_two_goes_on_alone_after_the_other_was_removed() {
     }
 }
 
-/// Thesis §4.2.2; trap: removing one of two nodes strands the other. The leader that leaves is the only one with
-/// the entry that removes it, and steps down before it is committed: nobody else can win.
+/// Thesis §4.2.2: the departing leader of a two-node cluster holds the only copy of its removal entry and restarts
+/// before that commits. No other node can win an election.
 #[test]
 fn a_node_whose_removal_is_not_committed_still_runs_for_election() {
     for rule_on in [true, false] {
         let mut cluster = Cluster::with_spares(2, 2, rule(Rule::LeavingMayCampaign, rule_on));
         cluster.elect(2);
         cluster.reconfigure(2, &NONE, &NONE, &[2]);
-        // The joint entry is committed by both; the one after it stays with n2.
+        // Both nodes store the joint entry, but only n2 has the final configuration.
         cluster.deliver_where(|envelope| match &envelope.message {
             Message::AppendEntries(append) => append.prev_log_index < LogIndex(2),
             _ => true,
@@ -208,20 +208,20 @@ fn a_node_whose_removal_is_not_committed_still_runs_for_election() {
     }
 }
 
-/// Trap: the automatic leave of a joint configuration is lost when the leader steps down.
+/// Known pitfall: the cluster stays in a joint configuration if the leader steps down before leaving it.
 #[test]
 fn the_next_leader_leaves_the_joint_configuration_of_the_one_before() {
     for rule_on in [true, false] {
         let mut cluster = with_learner(rule(Rule::AutoLeave, rule_on));
         cluster.reconfigure(1, &NONE, &[4], &NONE);
-        // The joint entry reaches everybody, and its leader hears no answer any more.
+        // All nodes receive the joint entry, but the replies are dropped.
         cluster.deliver_where(|envelope| envelope.from == n(1));
         cluster.elect(2);
         assert_eq!(cluster.members(2)[1].is_empty(), rule_on, "the rule is what leaves it");
     }
 }
 
-/// Thesis §4.1: a configuration that is cut from the log gives way to the one before it.
+/// Thesis §4.1: truncating a configuration entry restores the previous configuration.
 #[test]
 fn a_configuration_that_is_cut_off_acts_no_longer() {
     for rule_on in [true, false] {
@@ -254,8 +254,8 @@ fn a_configuration_is_found_again_after_a_crash() {
     }
 }
 
-/// The store says who the first members were, and not the settings of a later start: two nodes that were started with
-/// different ones would each have a majority of its own.
+/// The stored initial membership takes precedence over the settings at restart. Otherwise two nodes started with
+/// different settings could each form a majority.
 #[test]
 fn a_restart_with_other_settings_acts_on_the_members_of_the_store() {
     let mut cluster = Cluster::new(3);
@@ -269,14 +269,14 @@ fn a_restart_with_other_settings_acts_on_the_members_of_the_store() {
     assert_eq!(cluster.role(1), Role::PreCandidate, "it is not enough by itself");
     cluster.deliver();
     assert_eq!(cluster.role(1), Role::Leader);
-    // A newer configuration of the log counts more than either.
+    // A later configuration in the log takes precedence over both.
     cluster.reconfigure(1, &NONE, &NONE, &[3]);
     cluster.deliver();
     cluster.restart_with_voters(n(1), &[1, 2, 3]);
     assert_eq!(cluster.members(1), [vec![1, 2], vec![], vec![]]);
 }
 
-/// Trap: a learner that does not know yet that it is a voter must vote.
+/// Known pitfall: a learner must vote even if it does not yet know that it has been promoted.
 #[test]
 fn a_voter_that_takes_itself_for_a_learner_votes() {
     let mut cluster = with_learner(|_| {});
@@ -291,7 +291,7 @@ fn a_voter_that_takes_itself_for_a_learner_votes() {
     assert_eq!(cluster.role(2), Role::Leader);
 }
 
-/// A payload that is no configuration is refused as malformed, and nothing is taken over.
+/// A request with an undecodable configuration entry is ignored as malformed, and nothing is appended.
 #[test]
 fn an_append_with_a_broken_configuration_is_refused() {
     let mut cluster = Cluster::new(2);

@@ -1,7 +1,7 @@
-//! Claims of the Raft paper and the thesis, and bugs that others have shipped, as tests.
+//! Tests for the claims of the Raft paper and thesis, and for known bugs in other implementations.
 //!
-//! Each test names its section. A small cluster in one thread delivers, loses
-//! and delays by hand; the laboratory does the same at random and at length.
+//! Tests cite the relevant section. They use a small single-threaded cluster and deliver, drop or delay messages
+//! manually. The laboratory runs longer, randomized simulations.
 
 mod arbitrary;
 mod cluster;

@@ -1,4 +1,4 @@
-//! Claims about observers: they read for many, and slow nobody.
+//! Tests for observers, which serve reads without slowing down the voters.
 
 use super::cluster::{Cluster, n};
 use crate::membership::InvalidChange;
@@ -42,7 +42,7 @@ fn an_observer_counts_for_no_commit_and_gets_nothing_that_could_be_taken_back() 
     assert_eq!((cluster.commit(1), cluster.terms(4).len() as u64), (before, before));
 }
 
-/// An observer hears a deposed leader as well as a voter does, and does not know.
+/// An observer cannot tell that its leader has been deposed, so its replies must not confirm leadership.
 #[test]
 fn answers_of_observers_prove_nothing() {
     for rule_on in [true, false] {
@@ -82,7 +82,7 @@ fn an_observer_never_campaigns_and_is_never_promoted() {
 #[test]
 fn what_is_committed_while_an_answer_is_out_goes_in_one_append() {
     let mut cluster = observed(|_| {});
-    // The observers' links are slow: what is sent to them stays on its way.
+    // Simulate slow links by holding back messages to the observers.
     let mut slow = Vec::new();
     for _ in 0..8 {
         cluster.propose(1);
@@ -136,7 +136,7 @@ fn an_observer_that_needs_what_is_gone_gets_a_snapshot_with_the_observers_in_it(
     assert_eq!(cluster.commit(4), 8, "entries follow again");
 }
 
-/// Thesis §6.4: the leader is asked for the read index, and the answer waits until it is applied.
+/// Thesis §6.4: the observer gets the read index from the leader and serves the read once it has applied that index.
 #[test]
 fn an_observer_answers_reads_by_the_leaders_read_index() {
     let mut cluster = observed(|_| {});
@@ -171,7 +171,7 @@ fn a_new_leader_feeds_the_observers_of_the_one_before() {
 
 #[test]
 fn an_observer_that_leaves_learns_of_it_and_is_fed_no_more() {
-    // Alone, and in one change with a voter, which passes through a joint configuration.
+    // Remove the observer alone, and together with a voter, which requires a joint configuration.
     for leaves in [&[4][..], &[3, 4]] {
         let mut cluster = observed(|_| {});
         cluster.reconfigure(1, &[], &[], leaves);

@@ -1,4 +1,5 @@
-//! What an operator is told of changes of members (Raft paper §6, thesis chapter 4) and transfers (thesis §3.10).
+//! Tests for operator responses to membership changes (Raft paper §6, thesis chapter 4) and leadership transfers
+//! (thesis §3.10).
 
 use super::cluster::{Cluster, n};
 use crate::membership::MembershipChange;
@@ -68,7 +69,8 @@ fn a_change_that_another_leader_commits_is_told_by_the_node_that_accepted_it() {
     assert_eq!(cluster.node(1).outbox.operator, [accepted(2), over(2, ChangeFate::Committed)]);
 }
 
-/// Raft paper §7: a node that takes a snapshot in the place of its log does not know what stood there.
+/// Raft paper §7: a node whose log is replaced by a snapshot cannot tell which entry was committed at the change's
+/// index.
 #[test]
 fn a_change_that_a_snapshot_covers_is_unknown_to_the_node_that_accepted_it() {
     let mut cluster = Cluster::with_spares(3, 4, |config| config.snapshots.retained_entries = 0);
@@ -110,7 +112,7 @@ fn a_transfer_is_accepted_or_refused_and_its_end_names_who_leads() {
     assert_eq!(cluster.node(1).outbox.operator[2..], [began, over(3)]);
 }
 
-/// Thesis §4.2.1: a new server is caught up before it gets a vote; whoever promotes it has to know when.
+/// Thesis §4.2.1: a new server must catch up before it is promoted, so the operator needs to know when it has.
 #[test]
 fn a_learner_that_has_caught_up_is_told_of_once() {
     let mut cluster = led();
@@ -140,7 +142,7 @@ fn a_learner_that_has_caught_up_is_told_of_once() {
     assert_eq!(told(&cluster), [(4, 5)], "a voter that becomes a learner has the log");
 }
 
-/// Every change of voters is joint (Raft paper §6), even if one stays without its vote.
+/// Every change to the voter set uses joint consensus (Raft paper §6), including a demotion.
 #[test]
 fn a_voter_becomes_a_learner_without_leaving() {
     let mut cluster = led();
@@ -156,7 +158,7 @@ fn a_voter_becomes_a_learner_without_leaving() {
     assert!(cluster.commit(1) < cluster.extent(1).1, "a learner's copy counts for nothing");
 }
 
-/// Thesis §4.2.2: a leader without a vote goes on until that is committed, and steps down.
+/// Thesis §4.2.2: a demoted leader keeps leading until its demotion commits, then steps down.
 #[test]
 fn a_leader_that_becomes_a_learner_steps_down_and_follows() {
     let mut cluster = led();

@@ -1,4 +1,5 @@
-//! Sentences of the Raft paper about single messages: terms (§5.1), timers (§5.2), repetition (§5.5), Figures 2 and 13.
+//! Tests for the Raft paper's rules on individual messages: terms (§5.1), timers (§5.2), idempotence (§5.5), and
+//! Figures 2 and 13.
 
 use std::sync::Arc;
 
@@ -27,7 +28,7 @@ fn request(term: u64, last: (u64, u64)) -> Message {
     Message::RequestVote(RequestVote { term: Term(term), last_log_index, last_log_term, transfer: false })
 }
 
-/// The answer that a node gave last, and nothing else is on its way.
+/// Takes the reply from the network and asserts that no other message is in flight.
 fn answer(cluster: &mut Cluster) -> Message {
     let answer = cluster.network.pop_back().expect("an answer").message;
     assert!(cluster.network.is_empty(), "one answer");
@@ -65,7 +66,7 @@ fn hearing_the_leader_and_granting_a_vote_restart_the_election_timer_and_refusin
     let late = |message: Message| {
         let mut cluster = Cluster::with_logs(1, &[&[1], &[1], &[1]], |config| config.check_quorum = false);
         let before = cluster.node(2).protocol().next_deadline().expect("a timer runs");
-        // Longer than the range of timeouts is wide, so that a timer that is set anew ends later, whatever is drawn.
+        // Advance by more than the width of the timeout range, so that any reset moves the deadline later.
         cluster.advance(Span::from_millis(151));
         cluster.hand(1, 2, message);
         cluster.node(2).protocol().next_deadline().expect("a timer runs") > before
@@ -88,7 +89,7 @@ fn a_candidate_that_sees_a_higher_term_reverts_to_a_follower_without_a_vote() {
         cluster.hand(3, 1, message);
         assert_eq!((cluster.role(1), cluster.term(1)), (Role::Follower, 9));
         assert_eq!(cluster.node(1).protocol().status().voted_for, None);
-        // Votes for the term that it left make it no leader any more.
+        // Late votes from the previous term must not make it leader.
         cluster.hand(2, 1, Message::RequestVoteReply(RequestVoteReply { term: Term(2), vote_granted: true }));
         assert_eq!(cluster.role(1), Role::Follower);
     }
@@ -119,7 +120,7 @@ fn the_same_append_twice_is_answered_alike_and_appends_once() {
     assert_eq!(cluster.terms(2), [1, 1, 1]);
 }
 
-/// §5.5, for votes: the candidate has the vote already, and is told so again, also by a voter that restarted.
+/// §5.5, for votes: a repeated RequestVote is granted again without changing the stored state.
 #[test]
 fn the_same_request_for_a_vote_twice_is_granted_twice_and_is_one_vote() {
     let mut cluster = Cluster::with_logs(1, &[&[1], &[1], &[1]], |_| {});

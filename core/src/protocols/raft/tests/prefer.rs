@@ -1,11 +1,11 @@
-//! Leader preference by zone: who hands over, to whom, and when not.
+//! Tests for leader preference by zone.
 
 use super::cluster::{Cluster, Envelope, n};
 use crate::protocol::{Outcome, Role};
 use crate::protocols::raft::{Event, Message, Rule};
 use crate::types::Span;
 
-/// Heartbeats of 50 ms until four of the longest election timeouts of 300 ms are over, and one more.
+/// The number of 50 ms heartbeats in the stable period (4 × 300 ms), plus one.
 const CALM: u32 = 25;
 
 /// Three nodes, led by the first, with these zones.
@@ -24,7 +24,7 @@ fn is_order(envelope: &Envelope) -> bool {
     matches!(envelope.message, Message::TimeoutNow(_))
 }
 
-/// Lets `leader` send so many heartbeats, of which those messages arrive that are wanted, or until it leads no more.
+/// Runs up to `beats` heartbeats, delivering only `wanted` messages. Stops early if `leader` steps down.
 fn beat(cluster: &mut Cluster, leader: u32, beats: u32, wanted: impl Fn(&Envelope) -> bool) {
     for _ in 0..beats {
         if cluster.role(leader) == Role::Leader {
@@ -70,7 +70,7 @@ fn the_earliest_zone_with_a_node_that_answers_is_meant() {
     assert_eq!((cluster.role(3), cluster.term(3)), (Role::Leader, 3), "from the second zone to the first");
 }
 
-/// A node that is down would hold up every proposal for an election timeout, again and again.
+/// Each attempt to transfer to a node that is down would block proposals for an election timeout.
 #[test]
 fn a_silent_node_is_not_tried_however_much_it_is_preferred() {
     for rule_on in [true, false] {
@@ -83,7 +83,7 @@ fn a_silent_node_is_not_tried_however_much_it_is_preferred() {
     }
 }
 
-/// It answers and never takes over: one try for each calm, and the leader leads on.
+/// The target responds but never receives TimeoutNow. The leader stays in place and retries once per stable period.
 #[test]
 fn a_try_that_fails_is_given_up_and_repeated_only_after_another_calm() {
     let mut cluster = led(&[&[3]], true);

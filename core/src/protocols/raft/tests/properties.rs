@@ -1,4 +1,4 @@
-//! Log, progress, quorum and membership against plain models, on random inputs.
+//! Property tests for the log, progress tracking, quorums and membership, using simple reference models.
 
 use std::sync::Arc;
 
@@ -19,9 +19,9 @@ use crate::types::{LogIndex, NodeId, Term};
 enum Change {
     /// Appends a batch whose term is this much higher than the last one, with payloads of these lengths.
     Append(u64, Vec<usize>),
-    /// Removes everything from so far behind the base on.
+    /// Truncates the log at this offset from the base.
     Truncate(u64),
-    /// Compacts through so far behind the base; the term there is higher by so much.
+    /// Compacts through the first value, an offset from the base. The second value is added to the term at that index.
     Compact(u64, u64),
 }
 
@@ -33,7 +33,7 @@ fn change() -> impl Strategy<Value = Change> {
     ]
 }
 
-/// A log as a list, without any arithmetic on positions.
+/// A reference log: a plain list with no index arithmetic.
 #[derive(Debug, Default)]
 struct PlainLog {
     base: Base,
@@ -46,7 +46,7 @@ impl PlainLog {
         self.entries.last().map_or(self.base, of)
     }
 
-    /// All places whose term is known: the base and what follows it.
+    /// Returns the index and term of the base and of every entry.
     fn places(&self) -> Vec<Base> {
         let of = |entry: &Arc<Entry>| Base { index: entry.index, term: entry.term };
         core::iter::once(self.base).chain(self.entries.iter().map(of)).collect()
@@ -173,8 +173,7 @@ proptest! {
         prop_assert_eq!(Log::after(plain.base, &plain.entries), log);
     }
 
-    /// Whatever the answers say, in whatever order: what is known to match is not forgotten, the next entry comes
-    /// after it, and the window holds.
+    /// For any sequence of replies, `matched` never decreases, `next` stays above it, and the window is respected.
     #[test]
     fn progress_never_goes_back_behind_what_matches(list in prop::collection::vec(news(), 0..60), window in 1..20_u32) {
         const EACH: u64 = 7;
@@ -202,7 +201,8 @@ proptest! {
             let on_the_way = progress.next.0 - progress.matched.0 - 1;
             let sends = progress.mode == Mode::Replicate;
             prop_assert!(!sends || u64::from(progress.room(window)) == u64::from(window).saturating_sub(on_the_way));
-            // Bytes are let go with whole appends: what is counted is never less than what is on its way.
+            // Bytes are released per request, so the count may overestimate the bytes in flight but never
+            // underestimates them.
             let (first, _) = progress.room_bytes(u32::MAX, u32::MAX);
             let most = u64::from(u32::MAX).saturating_sub(on_the_way * EACH);
             let careful = if on_the_way == 0 { first == u64::MAX } else { first <= most };
@@ -210,7 +210,7 @@ proptest! {
         }
     }
 
-    /// Raft paper §5.2 and §6, counted by hand.
+    /// Compares the quorum rules of Raft paper §5.2 and §6 with a naive count.
     #[test]
     fn a_quorum_is_more_than_half_of_each_half(
         voters in nodes(), outgoing in nodes(), holds in prop::collection::vec(0..6_u64, 10), least in 0..7_u64,
@@ -227,8 +227,8 @@ proptest! {
         prop_assert_eq!(system.held_by_quorum(|node| LogIndex(holds[node.0 as usize])), LogIndex(held));
     }
 
-    /// A change says who is there afterwards, and any two quorums on the way from one configuration to the next
-    /// share a node.
+    /// A valid change produces the requested membership, and every joint quorum intersects every old, joint and new
+    /// quorum.
     #[test]
     fn a_change_of_members_does_what_it_says_or_nothing(
         voters in nodes(), learners in nodes(), observers in nodes(),

@@ -1,4 +1,4 @@
-//! Reads beside the log: thesis §6.4.
+//! Tests for reads that bypass the log: thesis §6.4.
 
 use super::cluster::{Cluster, n};
 use crate::protocol::{Input, Outcome, Protocol as _, ReadHow, ReadRequest, Role};
@@ -11,7 +11,7 @@ fn led() -> Cluster {
     cluster
 }
 
-/// §6.4, steps 2 and 3: the leader exchanges a round of heartbeats with a majority before it answers.
+/// §6.4, steps 2 and 3: the leader exchanges a round of heartbeats with a majority before serving a read.
 #[test]
 fn a_read_waits_for_a_round_that_a_quorum_answers() {
     let mut cluster = led();
@@ -33,7 +33,7 @@ fn a_deposed_leader_does_not_answer() {
     }
 }
 
-/// Trap 14; §6.4, step 1: a new leader's commit index may lag behind what the leader before it committed.
+/// §6.4, step 1. Known pitfall: a new leader's commit index may lag behind the previous leader's.
 #[test]
 fn a_new_leader_tells_no_read_index_before_it_has_committed_in_its_term() {
     for rule_on in [true, false] {
@@ -43,7 +43,7 @@ fn a_new_leader_tells_no_read_index_before_it_has_committed_in_its_term() {
             }
         });
         cluster.time_out(1);
-        // Elected, and its no-op is on its way; the answers to it are lost.
+        // Elect n1, but drop the replies to its no-op.
         cluster.deliver_where(|envelope| !matches!(envelope.message, Message::AppendEntriesReply(_)));
         assert_eq!((cluster.role(1), cluster.commit(1)), (Role::Leader, 0));
         let number = cluster.read(1, ReadHow::Index);
@@ -65,7 +65,7 @@ fn a_new_leader_tells_no_read_index_before_it_has_committed_in_its_term() {
     }
 }
 
-/// A round that was sent before a read came proves nothing about it: the read waits for the next one.
+/// A round sent before a read arrived cannot confirm that read, so the read waits for the next round.
 #[test]
 fn a_read_that_comes_during_a_round_waits_for_the_next() {
     let mut cluster = led();
@@ -89,7 +89,7 @@ fn a_read_that_comes_during_a_round_waits_for_the_next() {
     assert_eq!(rounds, 2, "the two that waited share a round");
 }
 
-/// An answer to a round of before the read came does not confirm it, however late it arrives.
+/// Replies to a round sent before the read arrived do not confirm it, however late they are.
 #[test]
 fn late_answers_to_older_rounds_confirm_nothing() {
     let mut cluster = led();
@@ -142,7 +142,7 @@ fn a_forwarded_read_whose_answer_is_lost_is_refused_after_an_election_timeout() 
     assert!(cluster.answers(2).contains(&(number, Outcome::NotLeader { leader: Some(n(1)) })));
 }
 
-/// A token is never used again: an answer from before a restart is of no use after it.
+/// Tokens are never reused, so a reply to a request from before a restart is ignored.
 #[test]
 fn an_answer_to_a_batch_of_before_the_restart_is_ignored() {
     let mut cluster = led();
@@ -200,7 +200,7 @@ fn a_follower_refuses_a_lease_read_and_names_the_leader() {
     assert_eq!(cluster.answers(2), [(number, Outcome::NotLeader { leader: Some(n(1)) })]);
 }
 
-/// A read is answered only from a state that has applied up to its index, also at the leader.
+/// Even the leader serves a read only after applying up to the read index.
 #[test]
 fn a_leader_with_a_slow_disk_answers_once_it_has_applied() {
     let mut cluster = led();

@@ -28,7 +28,7 @@ fn a_new_leader_commits_a_no_op_of_its_term() {
     assert_eq!((cluster.commit(1), cluster.terms(1)), (1, vec![1]));
 }
 
-/// §5.3: a command is answered once it is replicated on a majority and applied.
+/// §5.3: the client gets a response once its command is replicated on a majority and applied.
 #[test]
 fn a_command_is_answered_once_a_majority_has_it() {
     let mut cluster = Cluster::new(5);
@@ -55,7 +55,7 @@ fn followers_apply_in_log_order_what_the_leader_has_committed() {
     assert!((1..=3).all(|node| cluster.node(node).machine().applied == expected));
 }
 
-/// Figure 2, "Followers": only the leader takes commands; others name it.
+/// Figure 2, "Followers": only the leader accepts commands, and other nodes redirect to it.
 #[test]
 fn a_follower_refuses_commands_and_names_the_leader() {
     let mut cluster = Cluster::new(3);
@@ -64,7 +64,7 @@ fn a_follower_refuses_commands_and_names_the_leader() {
     assert_eq!(cluster.answers(2), [(number, Outcome::NotLeader { leader: Some(n(1)) })]);
 }
 
-/// A leader that is deposed says that the outcome of what it appended is unknown.
+/// A deposed leader reports the outcome of its pending proposals as unknown.
 #[test]
 fn what_a_deposed_leader_appended_is_told_as_unknown() {
     let mut cluster = Cluster::new(3);
@@ -109,12 +109,12 @@ fn an_append_after_an_entry_of_another_term_is_refused() {
 }
 
 /// §5.3: the leader forces followers' logs to duplicate its own, and "one AppendEntries RPC will be required for each
-/// term with conflicting entries, rather than one RPC per entry". The logs are those of Figure 7; a log that is too
-/// short costs one refusal more.
+/// term with conflicting entries, rather than one RPC per entry". Uses the logs of Figure 7. A log that is too short
+/// costs one extra rejection.
 #[test]
 fn the_leader_repairs_every_log_of_figure_7_with_one_refusal_a_conflicting_term() {
     let leader = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
-    // A refusal names the requested index, the follower's term there, and the first index of that term.
+    // A rejection contains the requested index, the follower's term at that index, and the first index of that term.
     type Refused = (u64, Option<u64>, u64);
     let followers: [(&[u64], &[Refused]); 6] = [
         (&[1, 1, 1, 4, 4, 5, 5, 6, 6], &[(10, None, 10)]),
@@ -134,7 +134,7 @@ fn the_leader_repairs_every_log_of_figure_7_with_one_refusal_a_conflicting_term(
         {
             refused.borrow_mut()[envelope.from.0 as usize].push((at.0, term.map(|term| term.0), first.0));
         }
-        // A heartbeat that crosses a refusal is refused likewise, and says nothing new.
+        // Drop heartbeats, which would only produce duplicate rejections.
         !matches!(&envelope.message, Message::AppendEntries(append) if append.entries.is_empty())
     });
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, 8));
@@ -145,7 +145,7 @@ fn the_leader_repairs_every_log_of_figure_7_with_one_refusal_a_conflicting_term(
     }
 }
 
-/// §5.3: without moving back past the conflict the same append would be refused for ever.
+/// §5.3: if the leader never lowers `nextIndex`, the same request is rejected forever.
 #[test]
 fn a_leader_that_does_not_back_up_never_repairs_a_log() {
     let logs: [&[u64]; 3] = [&[1, 2, 2], &[1, 2, 2], &[1]];
@@ -159,7 +159,7 @@ fn a_leader_that_does_not_back_up_never_repairs_a_log() {
     assert_eq!(cluster.terms(3), [1]);
 }
 
-/// Figure 2, step 3: an entry that matches stays, also when a late, shorter append comes.
+/// Figure 2, step 3: a delayed, shorter AppendEntries request does not remove matching entries.
 #[test]
 fn a_late_shorter_append_removes_nothing() {
     for rule_on in [true, false] {
@@ -184,7 +184,7 @@ fn an_older_entry_on_a_majority_is_not_committed_by_itself() {
             }
         });
         cluster.time_out(1);
-        // The no-op of term 4 is held back; the answers for index 2 arrive.
+        // Drop the no-op of term 4, then acknowledge only index 2.
         cluster.deliver_where(|envelope| match &envelope.message {
             Message::AppendEntries(append) => append.entries.is_empty(),
             _ => true,
@@ -198,7 +198,8 @@ fn an_older_entry_on_a_majority_is_not_committed_by_itself() {
     }
 }
 
-/// Thesis §10.2.1: the leader sends before its own disk has the entry, and counts itself only after.
+/// Thesis §10.2.1: the leader replicates an entry before it is durable locally, but counts its own copy only
+/// afterwards.
 #[test]
 fn a_leader_counts_its_own_copy_only_once_it_is_durable() {
     for rule_on in [true, false] {
@@ -214,7 +215,7 @@ fn a_leader_counts_its_own_copy_only_once_it_is_durable() {
     }
 }
 
-/// Trap: a commit in an unsynced log of a single node (etcd#14370).
+/// Known pitfall: a single node commits an entry before syncing it (etcd#14370).
 #[test]
 fn a_lone_leader_commits_nothing_that_its_disk_does_not_hold() {
     for rule_on in [true, false] {
@@ -233,7 +234,7 @@ fn a_lone_leader_commits_nothing_that_its_disk_does_not_hold() {
     }
 }
 
-/// Figure 2: the log is durable before the server answers.
+/// Figure 2: entries are persisted before the server replies.
 #[test]
 fn an_append_is_answered_only_after_it_is_durable() {
     for rule_on in [true, false] {
@@ -249,7 +250,7 @@ fn an_append_is_answered_only_after_it_is_durable() {
     }
 }
 
-/// A follower applies nothing that its own disk could still lose.
+/// A follower applies only entries that are durable locally.
 #[test]
 fn a_follower_applies_no_further_than_its_own_log_is_durable() {
     let mut cluster = Cluster::new(3);
@@ -264,7 +265,7 @@ fn a_follower_applies_no_further_than_its_own_log_is_durable() {
     assert_eq!(cluster.node(3).machine().applied.len(), 2);
 }
 
-/// Entries that skip an index, or claim a term above their leader's, are of no use and do no harm.
+/// Requests with non-consecutive indexes, or with an entry term above the leader's, are ignored.
 #[test]
 fn malformed_appends_are_ignored() {
     let mut cluster = Cluster::with_logs(2, &[&[], &[1]], |_| {});

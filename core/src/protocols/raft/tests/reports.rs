@@ -1,6 +1,6 @@
-//! Does it matter in which order an executor reports what it has done?
+//! Tests that the order of the executor's completion reports does not matter.
 //!
-//! A state may be ahead of the last report: the executor has applied entries and has not said so yet.
+//! The state machine may have applied entries that the executor has not reported yet.
 
 use std::collections::VecDeque;
 
@@ -13,18 +13,18 @@ use crate::protocol::{Effect, Effects, Input, Protocol as _};
 use crate::storage::DiskImage;
 use crate::types::{Digest, LogIndex, Now};
 
-/// When somebody asks for a snapshot of the state with the learner.
+/// The point at which the snapshot is requested, relative to applying the entry that adds the learner.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Asked {
-    /// After the application was reported.
+    /// After the executor has reported the entry as applied.
     Afterwards,
-    /// After the executor has applied the entry and before it has said so.
+    /// After the executor has applied the entry, but before it reports that.
     Between,
-    /// Likewise, and the snapshot is reported first.
+    /// Like `Between`, but the snapshot is reported before the applied entry.
     SnapshotFirst,
 }
 
-/// One voter, whose entry 2 adds a learner.
+/// Runs a single voter that adds a learner at index 2 and takes a snapshot. Returns its disk image.
 fn snapshot_of_the_learner(asked: Asked) -> DiskImage<HardState> {
     let mut config = Config::new(vec![n(1)], AllOn);
     config.snapshots.retained_entries = 0;
@@ -51,7 +51,7 @@ fn snapshot_of_the_learner(asked: Asked) -> DiskImage<HardState> {
                         _ if through < LogIndex(2) => inputs.push_back(report),
                         Asked::Afterwards => inputs.extend([report, Input::TakeSnapshot]),
                         Asked::Between => inputs.extend([Input::TakeSnapshot, report]),
-                        // The report comes once nothing else is left.
+                        // The `Applied` report is delivered after all other inputs.
                         Asked::SnapshotFirst => inputs.push_back(Input::TakeSnapshot),
                     }
                 }

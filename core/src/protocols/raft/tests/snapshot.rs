@@ -13,7 +13,7 @@ use crate::snapshot::{Base, SnapshotMeta};
 use crate::sweep;
 use crate::types::{Digest, LogIndex, NodeId, Span, Term, Wall};
 
-/// Snapshots by hand only, parts of three bytes, no tail.
+/// Creates a cluster with manual snapshots only, three-byte chunks and no retained entries.
 fn cluster(rules_off: &[Rule]) -> Cluster {
     Cluster::with(3, |config| {
         config.snapshots.chunk_bytes = 3;
@@ -22,7 +22,7 @@ fn cluster(rules_off: &[Rule]) -> Cluster {
     })
 }
 
-/// n1 leads; n3 heard nothing of `entries` entries, which n1 has compacted away.
+/// Elects n1, which commits and compacts `entries` entries that n3 never receives.
 fn with_a_follower_left_behind(rules_off: &[Rule], entries: u32) -> Cluster {
     let mut cluster = cluster(rules_off);
     cluster.elect(1);
@@ -84,7 +84,8 @@ fn a_newer_snapshot_takes_the_place_of_the_one_before() {
     }
 }
 
-/// §7: "take a snapshot when the log reaches a fixed size"; a tail stays for followers that are a little slow.
+/// §7: "take a snapshot when the log reaches a fixed size". A tail of entries is retained for slightly lagging
+/// followers.
 #[test]
 fn a_snapshot_is_made_at_the_threshold_and_keeps_the_retained_tail() {
     let mut cluster = Cluster::with(3, |config| {
@@ -137,7 +138,7 @@ fn a_follower_that_needs_what_is_gone_is_sent_the_snapshot_in_parts() {
     assert!(cluster.noted(1, |e| matches!(e, Event::SnapshotTransferEnded { follower: NodeId(3), .. })));
 }
 
-/// A restart finds the snapshot and the log that belongs to it, and the machine that starts from it goes on after it.
+/// After a restart, the node recovers its snapshot and log, and applies only the entries after the snapshot.
 #[test]
 fn a_restarted_node_goes_on_after_its_snapshot() {
     let mut cluster = with_a_follower_left_behind(&[], 4);
@@ -149,7 +150,7 @@ fn a_restarted_node_goes_on_after_its_snapshot() {
     assert_eq!(cluster.node(3).machine().applied, [(LogIndex(6), Term(1))]);
 }
 
-/// Trap: a restart between installing the snapshot and truncating the log.
+/// Known pitfall: a restart between installing the snapshot and truncating the log.
 #[test]
 fn a_snapshot_beside_a_log_that_it_supersedes_is_recovered_and_mended() {
     let mut cluster = with_a_follower_left_behind(&[], 4);
@@ -168,7 +169,7 @@ fn a_snapshot_beside_a_log_that_it_supersedes_is_recovered_and_mended() {
     assert_eq!((cluster.node(3).disk().log.len(), cluster.node(3).broken()), (1, None));
 }
 
-/// Entries that follow the snapshot's last entry in the store stay.
+/// Recovery keeps the log if it contains the snapshot's last entry.
 #[test]
 fn a_log_that_holds_the_snapshots_last_entry_is_recovered_whole() {
     let mut cluster = cluster(&[]);
@@ -184,7 +185,7 @@ fn a_log_that_holds_the_snapshots_last_entry_is_recovered_whole() {
     assert_eq!((cluster.extent(2), cluster.commit(2)), ((0, 6), 5));
 }
 
-/// A log whose beginning stands in no snapshot is a lost one.
+/// A compacted log without its snapshot is treated as a lost store.
 #[test]
 fn a_store_without_the_snapshot_of_its_logs_beginning_stays_silent() {
     let mut cluster = with_a_follower_left_behind(&[], 4);
@@ -221,7 +222,7 @@ fn a_log_that_conflicts_with_the_snapshot_is_discarded() {
     assert_eq!(cluster.node(2).machine().applied, [], "entries that conflict are not applied on the way");
 }
 
-/// Thesis §5.1: a snapshot that is no newer than what is committed here describes a prefix, and is ignored.
+/// Thesis §5.1: a snapshot at or below the commit index covers only a prefix of the log and is ignored.
 #[test]
 fn a_late_copy_of_an_old_snapshot_changes_nothing() {
     for rule_on in [true, false] {
@@ -235,7 +236,7 @@ fn a_late_copy_of_an_old_snapshot_changes_nothing() {
     }
 }
 
-/// Figure 13: the state is replaced once the snapshot is durable, and only then the leader hears of it.
+/// Figure 13: a follower restores and acknowledges a snapshot only once it is durable.
 #[test]
 fn a_snapshot_is_durable_before_its_receiver_says_so() {
     for rule_on in [true, false] {
@@ -243,7 +244,7 @@ fn a_snapshot_is_durable_before_its_receiver_says_so() {
         cluster.slow_disks = vec![n(2)];
         cluster.step(n(2), Input::Receive { from: n(1), message: install(0, (0, 0), b"") });
         cluster.hand(1, 2, install(1, (1, 1), b"st"));
-        cluster.sync(n(2)); // the term, which any answer waits for
+        cluster.sync(n(2)); // Persist the term first, because replies also wait for it.
         cluster.network.clear();
         cluster.hand(1, 2, install(1, (7, 1), b"state"));
         assert_eq!(cluster.network.is_empty(), rule_on, "the rule is what holds the answer back");
@@ -252,7 +253,7 @@ fn a_snapshot_is_durable_before_its_receiver_says_so() {
     }
 }
 
-/// Trap: a follower stuck in snapshot state after lost messages.
+/// Known pitfall: a follower gets stuck in the snapshot state after message loss.
 #[test]
 fn a_transfer_goes_on_after_any_part_or_answer_is_lost() {
     for rule_on in [true, false] {
@@ -267,7 +268,7 @@ fn a_transfer_goes_on_after_any_part_or_answer_is_lost() {
     }
 }
 
-/// One heartbeat whose first message of a kind is lost, and what follows from it.
+/// Runs one heartbeat round, dropping the first message that matches `kind`.
 fn heartbeats_losing_one(cluster: &mut Cluster, kind: impl Fn(&Message) -> bool) {
     let lost = std::cell::Cell::new(false);
     cluster.advance(Span::from_millis(50));
@@ -275,7 +276,7 @@ fn heartbeats_losing_one(cluster: &mut Cluster, kind: impl Fn(&Message) -> bool)
     cluster.deliver_where(|envelope| !kind(&envelope.message) || lost.replace(true));
 }
 
-/// A receiver that restarts has none of the parts, and says so.
+/// A restarted receiver has lost its buffered chunks, so the transfer starts again from offset 0.
 #[test]
 fn a_transfer_starts_over_where_the_receiver_lost_its_parts() {
     let mut cluster = with_a_follower_left_behind(&[], 4);
@@ -288,7 +289,7 @@ fn a_transfer_starts_over_where_the_receiver_lost_its_parts() {
     assert_eq!((cluster.stored_snapshot(3), cluster.extent(3)), (5, (5, 5)));
 }
 
-/// Begun anew with each newer snapshot, a slow transfer would never end.
+/// A slow transfer that restarted for every newer snapshot might never finish.
 #[test]
 fn a_newer_snapshot_does_not_abort_a_transfer() {
     let mut cluster = with_a_follower_left_behind(&[], 4);
@@ -304,7 +305,7 @@ fn a_newer_snapshot_does_not_abort_a_transfer() {
     assert_eq!(cluster.node(3).hook.restored, [LogIndex(5), LogIndex(6)]);
 }
 
-/// The same snapshot goes on under a new leader, which holds the same bytes.
+/// A new leader with an identical snapshot resumes the transfer at the follower's offset.
 #[test]
 fn a_new_leader_goes_on_where_the_old_one_stopped() {
     let mut cluster = with_a_follower_left_behind(&[], 4);
@@ -332,7 +333,7 @@ fn a_new_leader_goes_on_where_the_old_one_stopped() {
     assert_eq!((cluster.role(2), first.get(), cluster.stored_snapshot(3)), (Role::Leader, Some(6), 5));
 }
 
-/// A receiver holds no more than it was told to: memory is bounded, whatever a peer claims.
+/// A receiver enforces `max_bytes`, so a peer cannot exhaust its memory.
 #[test]
 fn a_snapshot_that_is_too_large_is_not_taken_in() {
     let mut cluster = Cluster::with(3, |config| config.snapshots.max_bytes = 4);
@@ -342,7 +343,7 @@ fn a_snapshot_that_is_too_large_is_not_taken_in() {
     assert_eq!(cluster.extent(2), (0, 0));
 }
 
-/// An append that was on its way while the snapshot overtook it neither leaves a gap nor removes anything.
+/// A delayed AppendEntries request for compacted entries neither creates a gap nor truncates the log.
 #[test]
 fn a_late_append_below_the_snapshot_is_answered_with_what_is_known() {
     let mut cluster = cluster(&[]);
@@ -359,7 +360,8 @@ fn a_late_append_below_the_snapshot_is_answered_with_what_is_known() {
         == crate::protocols::raft::AppendOutcome::Matched(LogIndex(3))));
 }
 
-/// Loss, doubles, reordering and newer snapshots in the middle: once the network is calm the follower has the state.
+/// Followers catch up once the network recovers, despite message loss, duplication, reordering and newer snapshots
+/// during the transfer.
 #[test]
 fn any_disturbed_transfer_ends_once_the_network_is_calm() {
     let mut transfers = 0;
@@ -441,7 +443,7 @@ fn a_node_learns_the_members_from_a_snapshot() {
     assert_eq!((cluster.extent(3).0, cluster.members(3)), (cluster.extent(1).0, [vec![1, 2, 3], vec![], vec![4]]));
 }
 
-/// The first bytes of a longer snapshot, or what follows them.
+/// Builds a chunk of a five-byte snapshot.
 fn part(term: u64, last: (u64, u64), offset: u64, data: &'static [u8]) -> Message {
     let Message::InstallSnapshot(mut install) = install(term, last, data) else { unreachable!("it is one") };
     (install.offset, install.total) = (offset, 5);

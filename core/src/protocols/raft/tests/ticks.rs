@@ -1,11 +1,11 @@
-//! Log time passes by entries alone (a leader with a due expiry appends a tick).
+//! Tests for tick entries, which the leader appends to advance log time when a value is due to expire.
 
 use super::cluster::{Cluster, n};
 use crate::entry::{EntryKind, TICK_INTERVAL};
 use crate::protocol::Input;
 use crate::types::{Span, Wall};
 
-/// A cluster whose leader goes on although time passes in leaps, with nobody heard in between.
+/// Creates a cluster without check-quorum, so that the leader survives large clock jumps.
 fn patient() -> Cluster {
     Cluster::with(3, |config| config.check_quorum = false)
 }
@@ -14,7 +14,7 @@ fn ticks(cluster: &Cluster, node: u32) -> usize {
     cluster.node(node).protocol().log().iter().filter(|entry| entry.kind == EntryKind::Tick).count()
 }
 
-/// A leader whose machine has something that expires 500 ms from now, told to all nodes.
+/// Elects n1 and reports an expiry 500 ms from now to every node.
 fn expecting() -> Cluster {
     let mut cluster = patient();
     cluster.elect(1);
@@ -36,7 +36,7 @@ fn a_leader_appends_one_tick_once_something_is_due_and_all_apply_it() {
     cluster.time_out(1);
     cluster.deliver();
     assert_eq!((ticks(&cluster, 1), ticks(&cluster, 2)), (1, 1));
-    // The machines have not said yet that nothing more expires, and still one tick is enough.
+    // No second tick is appended, even though the state machines have not cleared the expiry yet.
     cluster.advance(Span::from_millis(60));
     cluster.time_out(1);
     cluster.deliver();

@@ -11,7 +11,7 @@ fn led() -> Cluster {
     cluster
 }
 
-/// §3.10: the target of a transfer wins although all others still hear the leader.
+/// §3.10: the transfer target wins even though the other nodes have recently heard from the leader.
 #[test]
 fn leadership_goes_to_the_target_at_once() {
     let mut cluster = led();
@@ -66,7 +66,7 @@ fn a_transfer_to_a_silent_node_is_given_up_after_an_election_timeout() {
     }
 }
 
-/// Trap 19: the flag does not survive a step-down.
+/// Known pitfall: the transfer state must be cleared when the leader steps down.
 #[test]
 fn a_leader_that_is_elected_again_takes_proposals() {
     let mut cluster = led();
@@ -81,7 +81,7 @@ fn a_leader_that_is_elected_again_takes_proposals() {
     assert_eq!(cluster.terms(1).len(), before + 1);
 }
 
-/// Trap 15: a lease does not survive the order to campaign, even if the transfer is given up.
+/// Known pitfall: sending TimeoutNow must end the lease, even if the transfer is later aborted.
 #[test]
 fn a_leader_that_ordered_a_campaign_has_no_lease_in_that_term() {
     for rule_on in [true, false] {
@@ -93,7 +93,7 @@ fn a_leader_that_ordered_a_campaign_has_no_lease_in_that_term() {
         cluster.network.clear();
         let number = cluster.read(1, ReadHow::Lease);
         assert_eq!(cluster.read_at(1, number).is_none(), rule_on, "the rule is what ends it");
-        // Given up, and a quorum answers again: still no lease.
+        // The lease stays revoked after the transfer is aborted and a quorum responds again.
         for _ in 0..8 {
             cluster.deliver_among(&[1, 2]);
             cluster.time_out(1);
@@ -104,7 +104,7 @@ fn a_leader_that_ordered_a_campaign_has_no_lease_in_that_term() {
     }
 }
 
-/// Trap 9: a heartbeat of the old leader does not make the target fall back.
+/// Known pitfall: a delayed heartbeat from the old leader must not revert the target to follower.
 #[test]
 fn a_late_heartbeat_of_the_old_leader_does_not_stop_the_target() {
     let mut cluster = led();

@@ -1,4 +1,4 @@
-//! Bugs that others have shipped, each with the guard that keeps it out.
+//! Regression tests for known bugs in other Raft implementations.
 
 use std::sync::Arc;
 
@@ -18,8 +18,8 @@ fn pre_vote(term: u64, index: u64, last_term: u64) -> Message {
     })
 }
 
-/// A pre-vote of a lower term is answered with the newer term, not dropped: a node that fell behind would never
-/// catch up, and with two such nodes there would never be a leader.
+/// A pre-vote with a stale term is rejected with the current term, not dropped. Otherwise a lagging node would never
+/// catch up, and two such nodes could block elections forever.
 #[test]
 fn a_pre_vote_of_a_lower_term_is_answered_with_the_newer_one() {
     let mut cluster = Cluster::with_logs(5, &[&[], &[]], |_| {});
@@ -28,7 +28,7 @@ fn a_pre_vote_of_a_lower_term_is_answered_with_the_newer_one() {
     assert_eq!(reply.term(), Term(5));
 }
 
-/// A long log of a low term and a short log of a high term must not block each other for ever.
+/// A node with a longer log and a node with a higher term must not block each other's election forever.
 #[test]
 fn a_long_log_of_a_low_term_still_wins() {
     let mut cluster = Cluster::with_logs(1, &[&[1, 1, 1], &[1], &[]], |_| {});
@@ -43,7 +43,7 @@ fn a_long_log_of_a_low_term_still_wins() {
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, 8));
 }
 
-/// Granting a pre-vote is not hearing from a leader: the granter's timer runs on.
+/// Granting a pre-vote does not count as leader contact, so it does not reset the election timer.
 #[test]
 fn granting_a_pre_vote_restarts_no_timer() {
     let mut cluster = Cluster::new(3);
@@ -63,8 +63,8 @@ fn following_the_leader_of_the_same_term_keeps_the_vote() {
     }
 }
 
-/// A follower commits no further than this append has verified: behind it, its own log may still differ. Here the
-/// append with n1's entry is lost on its way to n3, and the heartbeat after it is not.
+/// A follower commits only up to the index that the request verified, because later entries may differ from the
+/// leader's. Here n3 misses the request with n1's entry but receives the next heartbeat.
 #[test]
 fn a_heartbeat_commits_only_the_verified_prefix() {
     for rule_on in [true, false] {
@@ -83,8 +83,8 @@ fn a_heartbeat_commits_only_the_verified_prefix() {
     }
 }
 
-/// Acknowledgements of asynchronous writes: a confirmation that began in an older term says nothing, and the first write
-/// of a new term attests anew what the log still holds.
+/// A write issued in an earlier term does not advance the durable index. The first write of the new term does, and
+/// covers the entries still in the log.
 #[test]
 fn the_first_write_of_a_new_term_attests_again_what_was_on_its_way() {
     for rule_on in [true, false] {
@@ -94,7 +94,7 @@ fn the_first_write_of_a_new_term_attests_again_what_was_on_its_way() {
         cluster.propose(1);
         cluster.deliver();
         cluster.advance(crate::types::Span::from_millis(400));
-        // A candidate of term 2 with a worse log: n2 writes the term down, and nothing of its log changes.
+        // A term 2 candidate with an outdated log makes n2 persist the new term without changing its log.
         let stray = RequestVote { term: Term(2), last_log_index: LogIndex(0), last_log_term: Term(0), transfer: false };
         cluster.hand(3, 2, Message::RequestVote(stray));
         let durable = |cluster: &Cluster| cluster.node(2).protocol().status().durable.0;
@@ -106,7 +106,8 @@ fn the_first_write_of_a_new_term_attests_again_what_was_on_its_way() {
     }
 }
 
-/// A node that lost its disk neither votes nor acknowledges: amnesia is lying.
+/// A node that has lost its store neither votes nor acknowledges entries, because it could contradict its earlier
+/// replies.
 #[test]
 fn a_node_without_its_store_stays_silent() {
     for rule_on in [true, false] {
@@ -127,7 +128,7 @@ fn a_node_without_its_store_stays_silent() {
     }
 }
 
-/// A leader that is told to replace what it knows to be committed halts instead of doing it.
+/// A follower halts if a leader tries to overwrite a committed entry.
 #[test]
 fn a_node_halts_rather_than_replace_a_committed_entry() {
     let mut cluster = Cluster::new(3);
@@ -163,8 +164,8 @@ fn a_follower_that_lost_a_window_of_appends_catches_up() {
     assert_eq!(cluster.terms(3).len(), 11);
 }
 
-/// A probe that was lost is made up for by the answer to the next heartbeat, which carries no entries itself: a match
-/// sends them at once, a refusal sends them from further back.
+/// The reply to the next empty heartbeat recovers from a lost probe. After a match the leader sends the entries
+/// immediately; after a rejection it sends them from an earlier index.
 #[test]
 fn a_follower_whose_first_append_was_lost_catches_up_after_one_heartbeat() {
     for log in [&[1, 1][..], &[1], &[], &[1, 2, 2], &[2]] {
@@ -185,7 +186,7 @@ fn carries_no_entries(message: &Message) -> bool {
     matches!(message, Message::AppendEntries(append) if append.entries.is_empty())
 }
 
-/// Neither the lost appends, nor the lost heartbeats, nor the lost answers to both leave a follower behind for good.
+/// A follower eventually catches up despite random loss of entries, heartbeats and replies.
 #[test]
 fn a_follower_that_loses_every_third_message_by_chance_catches_up() {
     for seed in crate::sweep::seeds(0..100) {
@@ -204,7 +205,7 @@ fn a_follower_that_loses_every_third_message_by_chance_catches_up() {
     }
 }
 
-/// A refusal because of a live leader is no refusal for ever.
+/// The vote lease expires, so pre-votes are granted again once the leader stops sending heartbeats.
 #[test]
 fn a_pre_vote_is_granted_again_once_the_leader_is_silent() {
     let mut cluster = Cluster::new(3);
