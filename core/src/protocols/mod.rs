@@ -1,7 +1,7 @@
 //! The protocols and their registry.
 //!
-//! Each protocol has one folder. [`with_protocols!`](crate::with_protocols) is the registry: every `Any…` type and every
-//! dispatch over protocols comes from it.
+//! Each protocol has its own directory. [`with_protocols!`](crate::with_protocols) is the registry: every `Any…` type
+//! and every dispatch over protocols is generated from it.
 
 pub mod hotstuff;
 pub mod hybrid;

@@ -1,6 +1,7 @@
-//! Which rules exist?
+//! The registry of all rules.
 //!
-//! One table joins the rules of all protocols, of sessions, epochs and clocks. The compiler checks their numbers.
+//! Merges the rules of all protocols, sessions, epochs and clocks into one table. Rule numbers are checked for gaps and
+//! duplicates at compile time.
 
 use core::fmt;
 
@@ -53,7 +54,7 @@ impl Rule {
         all
     };
 
-    /// The rule of this name.
+    /// Looks up a rule by name.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|rule| rule.name() == name)
@@ -65,7 +66,7 @@ impl Rule {
         TABLE[usize::from(self.0)].0
     }
 
-    /// What its absence breaks.
+    /// Returns the kind of property that is violated if this rule is disabled.
     #[must_use]
     pub fn kind(self) -> RuleKind {
         TABLE[usize::from(self.0)].1
@@ -80,7 +81,7 @@ impl fmt::Debug for Rule {
 }
 
 impl Switches {
-    /// The rules that are off.
+    /// Returns the disabled rules.
     pub fn off(self) -> impl Iterator<Item = Rule> {
         Rule::ALL.into_iter().filter(move |rule| !self.on(*rule))
     }

@@ -1,17 +1,17 @@
-//! What does an acceptor promise, and what does it accept?
+//! The acceptor role: promising ballots and accepting values.
 //!
-//! Phases 1b and 2b (§2.2). A node answers even if it is not a voter in its own view: the proposer knows the members of
-//! each instance, and counts only those.
+//! Implements phases 1b and 2b (§2.2). A node responds even if it does not consider itself a voter, because the
+//! proposer knows the membership of each instance and counts only members.
 
 use super::{Ballot, Body, Effects, Event, Paxos, Vote};
 use crate::rules::{Rule, Rules};
 use crate::types::{LogIndex, NodeId};
 
 impl<R: Rules> Paxos<R> {
-    /// Phase 1b. The answer waits for the disk: an acceptor that forgot its promise could help a lower ballot to choose
-    /// a value that this proposer never hears of.
+    /// Phase 1b. The promise is persisted before the response is sent. An acceptor that forgot its promise could help a
+    /// lower ballot choose a value that this proposer never learns of.
     pub(super) fn on_prepare(&mut self, from: NodeId, ballot: Ballot, chosen: LogIndex, out: &mut Effects) {
-        // A node that missed its own removal must not depose the leader. The answer makes it catch up.
+        // A node that missed its own removal must not depose the leader. The rejection prompts it to catch up.
         if chosen < self.chosen() && !self.membership().is_voter(from) {
             out.note(|| Event::RejectedNonVoter(ballot));
             return self.send(from, self.hard.promised, Body::Rejected, None, out);
@@ -25,10 +25,12 @@ impl<R: Rules> Paxos<R> {
         self.send(from, ballot, Body::Promise(votes), self.durable_first(Rule::PaxosPersistPromise), out);
     }
 
-    /// Phase 2b. The answer waits for the disk: the next proposer must find a chosen value in every quorum.
+    /// Phase 2b. The vote is persisted before the response is sent, because later proposers must find a chosen value in
+    /// every quorum.
     pub(super) fn on_accept(&mut self, from: NodeId, vote: Vote, chosen: LogIndex, out: &mut Effects) {
         let (ballot, instance) = (vote.ballot, vote.value.index);
-        // An acceptor that is far behind catches up first. This bounds its votes, and so the size of a promise.
+        // An acceptor that is far behind must catch up first. This bounds the number of stored votes, and therefore the
+        // size of a Promise.
         if !self.follow(from, ballot, chosen, out) || instance.0 > self.chosen().0 + 2 * self.window() {
             return;
         }
@@ -40,7 +42,8 @@ impl<R: Rules> Paxos<R> {
         self.send(from, ballot, Body::Accepted(instance), self.durable_first(Rule::PaxosPersistAccepted), out);
     }
 
-    /// Confirms that it has promised no higher ballot. A crash cannot make that false, so the answer does not wait.
+    /// Confirms that this acceptor has not promised a higher ballot. A crash cannot invalidate that, so the response
+    /// does not wait for the disk.
     pub(super) fn on_heartbeat(
         &mut self,
         from: NodeId,
@@ -54,10 +57,10 @@ impl<R: Rules> Paxos<R> {
         }
     }
 
-    /// Takes any message of a leader. Returns whether its ballot is admitted.
+    /// Runs the ballot check shared by all messages from a leader. Returns whether the ballot is admitted.
     ///
-    /// The acceptor may have missed the Prepare, so it promises now. Otherwise a late Accept of a lower ballot could
-    /// replace its vote.
+    /// The acceptor may have missed the Prepare, so it promises the ballot here. Otherwise a delayed Accept with a
+    /// lower ballot could overwrite its vote.
     pub(super) fn follow(&mut self, from: NodeId, ballot: Ballot, chosen: LogIndex, out: &mut Effects) -> bool {
         if !self.admit(from, ballot, out) {
             return false;
@@ -74,7 +77,8 @@ impl<R: Rules> Paxos<R> {
         true
     }
 
-    /// Rejects a ballot below the promise (P1a). The proposer of any other ballot gets time to finish.
+    /// Rejects a ballot below the promised one (P1a). Otherwise resets the election timer to give the proposer time to
+    /// finish.
     fn admit(&mut self, from: NodeId, ballot: Ballot, out: &mut Effects) -> bool {
         if ballot.node != from {
             return false;
@@ -83,7 +87,8 @@ impl<R: Rules> Paxos<R> {
         let promised = self.hard.promised;
         if ballot < promised {
             out.note(|| Event::Rejected(ballot, promised));
-            // A node whose disk hangs cannot use its own ballot, and must not depose a leader with it.
+            // Wait until the promise is durable: a node with a stalled disk cannot use its own ballot, and must not
+            // depose a leader with it.
             self.send(from, promised, Body::Rejected, self.persist.promise(), out);
             return false;
         }

@@ -1,7 +1,8 @@
-//! How does a node get the chosen values that it has missed?
+//! Catch-up for lagging nodes, and snapshots.
 //!
-//! It fetches them from any node that names a longer chosen prefix, one request at a time. If that node has compacted
-//! them, it sends its snapshot in parts. Chosen values never change, so ballots play no part here.
+//! A node fetches missing values from any peer that reports a longer chosen prefix, one request at a time. If the peer
+//! has compacted those values, it sends its snapshot in chunks. Chosen values never change, so catch-up ignores
+//! ballots.
 
 use std::sync::Arc;
 
@@ -12,13 +13,14 @@ use crate::rules::Rules;
 use crate::snapshot::{Assembly, Base, Snapshot, SnapshotMeta, Taken};
 use crate::types::{LogIndex, Mono, NodeId};
 
-/// One answer carries at most this many values, however short they are.
+/// Maximum number of values in one fetch response, regardless of their size.
 const MAX_VALUES: u32 = 256;
 
-/// While a node serves fetches, its log may grow to this many snapshot thresholds. A new snapshot restarts a transfer.
+/// Multiplier for the snapshot threshold while a node is serving its snapshot. A new snapshot would restart the
+/// transfer.
 const SERVING_THRESHOLDS: u64 = 4;
 
-/// Snapshots and fetches of one node.
+/// A node's snapshot and fetch state.
 #[derive(Clone, Debug, Default)]
 pub(super) struct CatchUp {
     pub snapshot: Option<Arc<Snapshot>>,
@@ -26,9 +28,9 @@ pub(super) struct CatchUp {
     pub snapshot_wanted: bool,
     taking: bool,
     incoming: Option<Assembly>,
-    /// It waits until then for the answer to its fetch.
+    /// The timeout of the outstanding fetch. No new fetch is sent before then.
     fetching_until: Mono,
-    /// It expects another request for its snapshot until then.
+    /// The time until which a peer is assumed to be still fetching this node's snapshot.
     serving_until: Mono,
 }
 
@@ -53,7 +55,8 @@ impl<R: Rules> Paxos<R> {
         self.send(from, self.hard.promised, Body::Fetch { snapshot, offset }, None, out);
     }
 
-    /// A member without a vote or a leader asks a random voter. It may have missed that it replaces the voters.
+    /// Fetches from a random voter. A non-voter without a leader does this because it may have missed a membership
+    /// change in which it replaces the voters.
     pub(super) fn poll(&mut self, out: &mut Effects) {
         let drawn = self.rng.below(self.membership().voters.len() as u64);
         if let Some(voter) = self.membership().voters.get(drawn as usize).filter(|_| self.is_member()) {
@@ -72,7 +75,7 @@ impl<R: Rules> Paxos<R> {
                 self.catch_up.serving_until = self.now.mono + self.settings.election_timeout.1;
                 let total = snapshot.data.len() as u64;
                 let offset = if index == snapshot.meta.index { offset.min(total) } else { 0 };
-                // If the part is not at hand, the peer asks again.
+                // If the chunk is not available, the peer retries.
                 let Some(data) = snapshot.data.part(offset, self.settings.chunk_bytes) else { return };
                 Body::Chunk { meta: Box::new(snapshot.meta.clone()), total, offset, data }
             }
@@ -110,7 +113,7 @@ impl<R: Rules> Paxos<R> {
         let Some(mut parts) = known.or_else(|| Assembly::new(meta, total, self.settings.max_snapshot_bytes)) else {
             return;
         };
-        // Only a new part triggers the next request. Otherwise each duplicate would double the traffic.
+        // Only a new chunk triggers the next request. Otherwise each duplicate would double the traffic.
         if offset == parts.offset() {
             self.catch_up.fetching_until = self.now.mono;
         }
@@ -119,7 +122,7 @@ impl<R: Rules> Paxos<R> {
             self.catch_up.incoming = Some(parts);
         } else if let Some(snapshot) = parts.finish() {
             let base = snapshot.meta.base();
-            // A snapshot does not tell a leader whether its own values won.
+            // A leader cannot tell from a snapshot whether its own proposals were chosen.
             if self.leads() {
                 self.become_follower(StepDown::Overtaken, out);
             }
@@ -140,7 +143,8 @@ impl<R: Rules> Paxos<R> {
         }
     }
 
-    /// A snapshot names one configuration, so it cannot end inside the window of a change.
+    /// A snapshot records a single configuration, so it cannot be taken while a membership change is chosen but not yet
+    /// in effect.
     fn can_snapshot(&self, index: LogIndex) -> bool {
         index > self.catch_up.snapshot_index() && !self.members.is_changing(index, self.window())
     }

@@ -1,4 +1,4 @@
-//! Which settings does a Multi-Paxos node take?
+//! Multi-Paxos configuration and its validation.
 
 use crate::rules::AllOn;
 use crate::types::{NodeId, Span};
@@ -6,35 +6,37 @@ use crate::types::{NodeId, Span};
 /// The configuration of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config<R = AllOn> {
-    /// The first voters. A node takes them from its store once that is formatted.
+    /// The initial voters. Once its store is formatted, a node reads the membership from there instead.
     pub voters: Vec<NodeId>,
-    /// Timers and bounds.
+    /// Timeouts and limits.
     pub settings: Settings,
-    /// Which guards hold.
+    /// The safety and liveness rules that are enabled.
     pub rules: R,
 }
 
-/// Timers and bounds.
+/// Timeouts and limits for a Multi-Paxos node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// A voter that hears no leader starts a ballot after a random time in this range.
+    /// The range of the random timeout after which a voter that has not heard from a leader starts a ballot.
     pub election_timeout: (Span, Span),
-    /// A leader sends heartbeats and repeats unanswered messages this often.
+    /// The interval at which the leader sends heartbeats and retransmits unacknowledged messages.
     pub heartbeat: Span,
-    /// α (§3): a leader proposes at most this many instances beyond what it has executed, and a change of members takes
-    /// effect this many instances later. It must be equal on all nodes, for the life of the cluster.
+    /// The pipeline depth α (§3), from 1 to 1024. A leader proposes at most this many instances beyond the last
+    /// executed one, and a membership change takes effect this many instances after it is chosen. Must be the same on
+    /// all nodes for the life of the cluster.
     pub window: u32,
-    /// At most this many commands, and as many reads, wait at a proposer. It refuses more as overloaded.
+    /// Maximum number of queued commands at a proposer, and separately of queued reads. Further requests are rejected
+    /// as overloaded.
     pub max_queued: u32,
-    /// A proposer refuses a longer command for good.
+    /// Maximum size of a command, in bytes. Larger commands are permanently rejected.
     pub max_entry_bytes: u32,
-    /// A node takes a snapshot after it has executed this many instances; 0 for never.
+    /// Number of executed instances between snapshots. Zero disables automatic snapshots.
     pub snapshot_threshold: u32,
-    /// This many entries before a snapshot stay in the log.
+    /// Number of entries to keep in the log before a snapshot's index.
     pub retained_entries: u32,
-    /// One message carries at most this many bytes of a snapshot, or of fetched values after the first.
+    /// Maximum bytes of snapshot data or fetched values in one message. A single larger value is still sent.
     pub chunk_bytes: u32,
-    /// A node does not fetch a longer snapshot.
+    /// Maximum size of an incoming snapshot, in bytes.
     pub max_snapshot_bytes: u32,
 }
 
@@ -55,10 +57,10 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// Refuses settings that cannot work.
+    /// Validates the settings.
     ///
     /// # Errors
-    /// The first such setting.
+    /// Returns the first invalid setting.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let (low, high) = self.election_timeout;
         if self.heartbeat == Span(0) || self.heartbeat >= low || low > high {
@@ -77,16 +79,17 @@ impl Settings {
     }
 }
 
-/// Settings that cannot work.
+/// An invalid Multi-Paxos configuration.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    /// Followers would time out between two heartbeats.
+    /// `heartbeat` is zero or not below the minimum election timeout, or the `election_timeout` range is empty.
     #[error("heartbeat must be above zero and below the shortest election timeout")]
     Timers,
-    /// Each change of members fills one window with no-ops, and a promise carries up to two windows.
+    /// `window` is not between 1 and 1024. It is capped because each membership change fills one window with no-ops,
+    /// and a Promise carries up to two windows of votes.
     #[error("window must be between 1 and 1024")]
     Window,
-    /// A bound of zero would stop the cluster.
+    /// The named limit is zero, which would prevent progress.
     #[error("{0} must be at least 1")]
     Zero(&'static str),
 }

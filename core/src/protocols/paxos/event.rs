@@ -1,4 +1,4 @@
-//! What does a node tell observers?
+//! Events and status reported by a Multi-Paxos node.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,7 +7,7 @@ use crate::membership::Membership;
 use crate::protocol::ChangeRefusal;
 use crate::types::{LogIndex, NodeId};
 
-/// Something that a node did. The wire format numbers the variants, so new ones go last.
+/// An action of a Multi-Paxos node. Variant order defines the wire tags, so add new variants at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Event {
     /// The proposer started this ballot.
@@ -18,13 +18,13 @@ pub enum Event {
     Rejected(Ballot, Ballot),
     /// The acceptor rejected this ballot because its proposer is no longer a voter.
     RejectedNonVoter(Ballot),
-    /// These acceptors, a quorum, promised the ballot.
+    /// The proposer became leader after this quorum of acceptors promised its ballot.
     BecameLeader(Ballot, Vec<NodeId>),
     /// The leader proposed a value for an instance.
     Proposed(Ballot, LogIndex, Origin),
     /// The acceptor accepted a value for an instance.
     Accepted(Ballot, LogIndex),
-    /// The leader heard that these acceptors, a quorum, accepted its value for an instance.
+    /// The leader's value for an instance was chosen, because this quorum of acceptors accepted it.
     Chosen(Ballot, LogIndex, Vec<NodeId>),
     /// The replica learned the values up to this instance from another node.
     Learned(LogIndex, NodeId),
@@ -32,62 +32,62 @@ pub enum Event {
     Followed(Ballot),
     /// The proposer gave up its ballot.
     SteppedDown(Ballot, StepDown),
-    /// A quorum confirmed the leader. A waiting read sees the state at this instance or later.
+    /// A quorum confirmed leadership for a pending read, which will see the state at this instance or later.
     ReadConfirmed(LogIndex),
-    /// A change of members took a step.
+    /// A membership change made progress.
     Change(Change),
-    /// The replica replaced its log up to this instance by a snapshot.
+    /// The replica took a snapshot at this instance and compacted its log.
     Compacted(LogIndex),
     /// The replica received a snapshot up to this instance from another node.
     SnapshotInstalled(LogIndex, NodeId),
 }
 
-/// A step of a change of members.
+/// A stage of a membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Change {
-    /// The node refused it.
+    /// The node rejected the change.
     Refused(ChangeRefusal),
-    /// The leader proposed it for this instance.
+    /// The leader proposed the change for this instance.
     Proposed(LogIndex),
-    /// The replica learned that these members decide from this instance on.
+    /// The replica learned that this membership takes effect at this instance.
     Learned(LogIndex, Box<Membership>),
-    /// The leader that proposed it has executed it.
+    /// The leader that proposed the change has executed it.
     Executed,
-    /// That leader's ballot ended first. A later ballot may still choose the change.
+    /// The leader's ballot ended before it executed the change. A later ballot may still choose it.
     Abandoned,
 }
 
-/// Where a proposed value comes from.
+/// The source of a proposed value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Origin {
     /// No promise reported a value, so the leader proposes its own.
     Free,
-    /// A promise reported it with this ballot.
+    /// The value was adopted from a promise, which reported it as accepted in this ballot.
     Adopted(Ballot),
-    /// A no-op fills a gap, or the window after a change of members.
+    /// The value is a no-op that fills a gap or the window after a membership change.
     Filler,
 }
 
-/// Why a proposer gave up its ballot.
+/// The reason that a proposer abandoned its ballot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum StepDown {
-    /// It saw this higher ballot.
+    /// The proposer saw this higher ballot.
     Preempted(Ballot),
-    /// Another ballot decided an instance in which it had proposed.
+    /// Another ballot decided an instance in which this proposer had proposed a value.
     Overtaken,
-    /// No quorum answered for an election timeout.
+    /// No quorum responded within an election timeout.
     NoQuorum,
-    /// Its disk is an election timeout behind.
+    /// The node's disk has fallen an election timeout behind.
     DiskHangs,
-    /// It is no longer a voter.
+    /// The node is no longer a voter.
     Removed,
 }
 
-/// What a node shows beside the status that all protocols share.
+/// The Paxos-specific part of a node's status.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Replica {
-    /// The members of its next instance.
+    /// The membership of the first instance after the chosen prefix.
     pub members: Membership,
-    /// Instances after a gap that it knows to be chosen.
+    /// Instances beyond a gap that the node knows to be chosen.
     pub ahead: Vec<LogIndex>,
 }

@@ -1,4 +1,4 @@
-//! How does a leader stay in place, serve reads, and give way?
+//! Leader duties: heartbeats, reads and stepping down.
 //!
 //! Heartbeats keep the other voters from starting ballots (§2.4). Their replies confirm reads, as ReadIndex does in
 //! Raft. A leader that cannot serve clients stops its heartbeats, so another voter takes over.
@@ -11,23 +11,23 @@ use crate::protocol::{Outcome, ReadHow, ReadRequest, TimerKind};
 use crate::rules::{Rule, Rules};
 use crate::types::{LogIndex, Mono, NodeId};
 
-/// A read that waits at the leader.
+/// A pending read at the leader.
 #[derive(Clone, Debug)]
 pub(super) struct Read {
     pub request: ReadRequest,
-    /// The first heartbeat that leaves after the read arrived.
+    /// The number of the first heartbeat sent after the read arrived.
     beat: u64,
-    /// The chosen prefix when a quorum had answered that heartbeat.
+    /// The read index: the end of the chosen prefix when a quorum had acknowledged `beat`.
     index: Option<LogIndex>,
 }
 
-/// What a leader must achieve within one election timeout.
+/// The progress that a leader must make within one election timeout to remain leader.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Check {
     due: Mono,
-    /// A quorum answers a heartbeat after this one.
+    /// A quorum must acknowledge a heartbeat later than this one.
     beat: u64,
-    /// Its own disk holds the log up to here, if the disks of a quorum do.
+    /// The leader's log must be durable up to this instance, if a quorum's logs are.
     chosen: LogIndex,
 }
 
@@ -45,7 +45,7 @@ impl<R: Rules> Paxos<R> {
 
     fn reason_to_step_down(&mut self) -> Option<StepDown> {
         let (check, next) = (self.proposer.as_ref()?.check, self.chosen().next());
-        // A removed leader stays until a quorum of the new members can go on without the old ones.
+        // A removed leader steps down only once a quorum of the new members can proceed without the old ones.
         let handed_over = self.quorum_of(next, &|peer| peer.durable >= self.members.newest_from().previous());
         if handed_over && !self.membership().is_voter(self.id) {
             return Some(StepDown::Removed);
@@ -78,7 +78,8 @@ impl<R: Rules> Paxos<R> {
         }
     }
 
-    /// Repeats unanswered Accepts with the same value. It may be chosen although no answer came.
+    /// Retransmits unacknowledged Accepts. The value must stay the same, because it may have been chosen even though no
+    /// response arrived.
     fn repeat_accepts(&mut self, out: &mut Effects) {
         let Some(mut proposer) = self.proposer.take() else { return };
         for slot in proposer.slots.iter_mut().filter(|slot| !slot.chosen) {
@@ -118,7 +119,7 @@ impl<R: Rules> Paxos<R> {
         }
     }
 
-    /// Any node serves a stale read. All other reads wait for a heartbeat of the leader.
+    /// Handles a client read. Any node serves stale reads; other reads wait for the leader's next heartbeat round.
     pub(super) fn on_read(&mut self, request: ReadRequest, out: &mut Effects) {
         if request.how == ReadHow::Stale {
             return out.read(request, self.applied, ReadHow::Stale);
@@ -131,8 +132,11 @@ impl<R: Rules> Paxos<R> {
         out.answer(request.client, request.number, refusal);
     }
 
-    /// A read is current if no node had executed the next instance when the read arrived. No lower ballot chose a value
-    /// there, because the promises report none. No higher ballot did, because a quorum answered a later heartbeat.
+    /// Serves the reads that are confirmed and applied.
+    ///
+    /// A read is linearizable if no node had executed the next instance when the read arrived. No lower ballot chose a
+    /// value there, because the promises report none. No higher ballot did, because a quorum acknowledged a later
+    /// heartbeat.
     pub(super) fn serve_reads(&mut self, out: &mut Effects) {
         let chosen = self.chosen();
         let Some(proposer) = self.proposer.as_mut().filter(|proposer| !proposer.reads.is_empty()) else { return };
@@ -151,7 +155,7 @@ impl<R: Rules> Paxos<R> {
                 None => waiting.push(read),
             }
         }
-        // Reads that arrive while a heartbeat is on its way share the next one.
+        // Reads that arrive while a heartbeat is in flight share the next one.
         if waiting.last().is_some_and(|read| read.beat > last_beat) && answered(last_beat) {
             self.send_heartbeats(out);
         }

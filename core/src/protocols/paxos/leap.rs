@@ -1,8 +1,9 @@
-//! Which log time does a chosen value get?
+//! Log time for chosen values.
 //!
-//! A proposer does not know the entry before its value, so each replica corrects the value's log time in the same way.
-//! An ordinary value moves log time by [`TICK_INTERVAL`] at most. Stored votes and replicas of earlier releases rely on
-//! that. After a longer downtime the leader first proposes a *leap*: a marked tick without that limit.
+//! A proposer does not know which entry will precede its value, so every replica adjusts the value's log time
+//! deterministically. An ordinary value advances log time by at most [`TICK_INTERVAL`]. Stored votes and replicas of
+//! earlier releases rely on that limit. After a longer downtime, the leader first proposes a *leap*: a specially marked
+//! tick that is exempt from the limit.
 
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use crate::types::{LogIndex, Wall};
 /// The payload of a leap. Other ticks have none.
 const LEAP: &[u8] = &[1];
 
-/// The log time of a chosen value after an entry of `previous`.
+/// Returns the log time of a chosen value, given the log time of the preceding entry, if any.
 #[must_use]
 pub fn log_time_after(previous: Option<Wall>, value: &Entry) -> Wall {
     let Some(previous) = previous else { return value.log_time };
@@ -30,8 +31,8 @@ fn is_leap(value: &Entry) -> bool {
 }
 
 impl<R: Rules> Paxos<R> {
-    /// A leap for this instance, if an ordinary value would get a log time in the past. The next entry would then end
-    /// a session that the value opens.
+    /// Returns a leap for `instance` if an ordinary value would get a log time far in the past. Without the leap, a
+    /// session opened by that value would expire at the next entry.
     pub(super) fn leap_if_due(&self, instance: LogIndex) -> Option<Arc<Entry>> {
         let is_far = |time: Wall| self.now.wall - (time + TICK_INTERVAL) > TOLERANCE;
         let mut proposed = self.proposer.as_ref()?.slots.iter().map(|slot| &slot.value);

@@ -1,7 +1,7 @@
-//! How does a node learn that a value is chosen?
+//! The learner role: detecting and executing chosen values.
 //!
-//! The leader is the distinguished learner (§2.3): it counts votes and tells the others. Each replica appends chosen
-//! values to its log in order, and executes them once they are on its disk.
+//! The leader is the distinguished learner (§2.3): it counts votes and notifies the other nodes. Each replica appends
+//! chosen values to its log in order, and executes them once they are durable.
 
 use std::sync::Arc;
 
@@ -29,7 +29,8 @@ impl<R: Rules> Paxos<R> {
         }
     }
 
-    /// The leader appends its chosen proposals up to the first gap, and tells the members, also those that now leave.
+    /// Appends the leader's chosen proposals up to the first gap and notifies all members, including those being
+    /// removed.
     pub(super) fn learn_from_slots(&mut self, out: &mut Effects) {
         let before = self.chosen();
         while let Some(proposer) = &self.proposer
@@ -45,7 +46,8 @@ impl<R: Rules> Paxos<R> {
         }
     }
 
-    /// A leader's chosen prefix confirms the votes of its own ballot. A vote of another ballot may hold a value that lost.
+    /// Learns values from local votes within the leader's chosen prefix. Only votes in the leader's ballot qualify,
+    /// because a vote in another ballot may be for a value that was not chosen.
     pub(super) fn learn_from_votes(&mut self, ballot: Ballot, chosen: LogIndex, out: &mut Effects) {
         let before = self.chosen();
         while self.chosen() < chosen
@@ -62,7 +64,8 @@ impl<R: Rules> Paxos<R> {
     /// Appends the value of the next instance.
     pub(super) fn learn(&mut self, value: &Arc<Entry>, out: &mut Effects) {
         let entry = self.next_entry(value);
-        // If this leader went on, its chosen prefix would confirm votes for its own value, which lost.
+        // Step down if another value was chosen. Otherwise followers would take this leader's chosen prefix as
+        // confirmation of their votes for its losing value.
         let own = self.proposer.as_ref().and_then(|proposer| proposer.slot(entry.index));
         if own.is_some_and(|slot| self.next_entry(&slot.value) != entry) {
             self.become_follower(StepDown::Overtaken, out);
@@ -75,8 +78,8 @@ impl<R: Rules> Paxos<R> {
         self.persist.append(entry.into());
     }
 
-    /// A value as the next entry of the log. Its proposer did not know the entry before it, so each replica corrects
-    /// the log time here, in the same way.
+    /// Converts a chosen value into the next log entry. The proposer did not know the preceding entry, so every replica
+    /// adjusts the log time here, deterministically.
     fn next_entry(&self, value: &Arc<Entry>) -> Arc<Entry> {
         let (index, log_time) = (self.chosen().next(), log_time_after(self.log_time(), value));
         if (index, log_time) == (value.index, value.log_time) {
@@ -90,7 +93,7 @@ impl<R: Rules> Paxos<R> {
         self.log.last().map(|entry| entry.log_time).or(of_snapshot)
     }
 
-    /// Hands the durable part of the log to the state machine, after a fetched snapshot if there is one.
+    /// Applies the durable part of the log to the state machine, first restoring a fetched snapshot if there is one.
     pub(super) fn execute(&mut self, out: &mut Effects) {
         let (durable, snapshot) = (self.persist.durable(), self.catch_up.snapshot_index());
         if durable < snapshot {
@@ -106,7 +109,7 @@ impl<R: Rules> Paxos<R> {
         }
     }
 
-    /// The leader answers the clients whose commands it has proposed.
+    /// Advances the applied index and, on the leader, responds to the clients whose commands it proposed.
     pub(super) fn on_applied(&mut self, through: LogIndex, results: Vec<Applied>, out: &mut Effects) {
         self.applied = self.applied.max(through);
         let Some(proposer) = &mut self.proposer else { return };

@@ -1,7 +1,7 @@
 //! Membership changes.
 //!
-//! A configuration that is chosen in instance i names the members from instance i + α on (§3). So each instance has one
-//! set of acceptors, and any set may follow any other. The leader fills the instances between with no-ops.
+//! A configuration chosen in instance i takes effect at instance i + α (§3). Each instance therefore has exactly one
+//! set of acceptors, and consecutive sets need not overlap. The leader fills the instances in between with no-ops.
 
 use super::{Change, Effects, Event, Origin, Paxos};
 use crate::entry::{EntryKind, EntryRef};
@@ -21,9 +21,10 @@ impl Members {
         Self(vec![(snapshot.next(), members)])
     }
 
-    /// Takes a chosen entry. Returns the configuration that it adds.
+    /// Records a chosen entry. Returns the new configuration and its first instance, if the entry adds one.
     pub(super) fn learn(&mut self, entry: EntryRef<'_>, window: u32) -> Option<&(LogIndex, Membership)> {
-        // A change inside the window of another one was computed without it, and would undo it.
+        // Ignore a change inside the window of another: it was based on the old membership and would undo the first
+        // change.
         if entry.kind != EntryKind::Configuration || entry.index < self.newest_from() {
             return None;
         }
@@ -53,7 +54,7 @@ impl Members {
         self.0.last().map_or(LogIndex::ZERO, |(from, _)| *from)
     }
 
-    /// Whether the log up to `index` holds a change that is not in effect in the instance after it.
+    /// Whether the log up to `index` contains a membership change that is not yet in effect at the next instance.
     pub(super) fn is_changing(&self, index: LogIndex, window: u64) -> bool {
         self.0.iter().any(|(from, _)| index.next() < *from && from.0 <= index.0 + window)
     }
@@ -73,7 +74,7 @@ pub(super) fn refuse_change(refusal: ChangeRefusal, out: &mut Effects) {
 }
 
 impl<R: Rules> Paxos<R> {
-    /// The members of the first instance whose value it does not know.
+    /// Returns the membership of the first instance after the chosen prefix.
     #[must_use]
     pub fn membership(&self) -> &Membership {
         self.members.at(self.chosen().next())
@@ -88,7 +89,7 @@ impl<R: Rules> Paxos<R> {
     }
 
     pub(super) fn on_reconfigure(&mut self, change: &MembershipChange, out: &mut Effects) {
-        // Queued commands would take each instance that opens, so the change waits in front of them.
+        // Queued commands would take every instance that opens, so the change is queued ahead of them.
         if self.leads()
             && self.open_instance().is_none()
             && let Some(proposer) = &mut self.proposer
@@ -111,8 +112,8 @@ impl<R: Rules> Paxos<R> {
         }
     }
 
-    /// The instance for a change, and the members after it. Each step ends with all reported values proposed as far as
-    /// the window allows, so an open instance is free.
+    /// Validates a change and returns its instance and the resulting membership. An open instance is always free,
+    /// because every step ends by re-proposing all reported values that fit in the window.
     fn check_change(&self, change: &MembershipChange) -> Result<(LogIndex, Membership), ChangeRefusal> {
         let leader = self.leader;
         let proposer = self.proposer.as_ref().filter(|_| self.leads()).ok_or(ChangeRefusal::NotLeader { leader })?;
@@ -120,7 +121,8 @@ impl<R: Rules> Paxos<R> {
         let pending = next < newest || proposer.slots.iter().any(|slot| slot.value.kind == EntryKind::Configuration);
         let instance = self.open_instance().filter(|_| !pending).ok_or(ChangeRefusal::Pending { index: next })?;
         let members = self.membership().after(change).map_err(ChangeRefusal::Invalid)?;
-        // A learner within one window has stored that it is a member, so it polls if the leader fails.
+        // A learner within one window of the leader has persisted its own membership, so it will poll the voters if the
+        // leader fails.
         let needed = LogIndex(next.0.saturating_sub(self.window()));
         match change.promote.iter().find(|node| !proposer.has(**node, &|peer| peer.durable >= needed)) {
             Some(node) => Err(ChangeRefusal::NotCaughtUp(*node)),

@@ -1,4 +1,4 @@
-//! What do nodes send, and what do they store?
+//! Multi-Paxos messages and persistent state.
 
 use core::fmt;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ impl fmt::Display for Ballot {
 /// A value that an acceptor has accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Vote {
-    /// The ballot in which it accepted the value.
+    /// The ballot in which the value was accepted.
     pub ballot: Ballot,
     /// The value. Its index is the instance, and its term is the round of its first proposal.
     pub value: Arc<Entry>,
@@ -38,9 +38,10 @@ pub struct Vote {
 /// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Message {
-    /// The ballot of a request or of its answer. Rejections and catch-up carry the sender's promise.
+    /// The ballot of the request, or of the request being responded to. Rejections and catch-up messages carry the
+    /// sender's promised ballot instead.
     pub ballot: Ballot,
-    /// The sender knows the chosen value of each instance up to this one.
+    /// The end of the sender's chosen prefix: it knows the chosen value of every instance up to this one.
     pub chosen: LogIndex,
     /// The content.
     pub body: Body,
@@ -61,46 +62,46 @@ pub enum Body {
     Rejected,
     /// The leader's chosen prefix has grown.
     Chosen,
-    /// The leader is alive. It numbers the heartbeats of its ballot.
+    /// A heartbeat from the leader, with a sequence number that is local to its ballot.
     Heartbeat(u64),
-    /// The sender has promised no higher ballot.
+    /// Acknowledges a heartbeat, confirming that the sender has not promised a higher ballot.
     HeartbeatReply {
         /// The heartbeat's number.
         beat: u64,
-        /// The sender's log is durable up to here.
+        /// The highest durable index in the sender's log.
         durable: LogIndex,
     },
     /// Asks for the values after the sender's chosen prefix.
     Fetch {
         /// The index of the snapshot that the sender is receiving, or 0.
         snapshot: LogIndex,
-        /// How many bytes of it the sender has.
+        /// Number of bytes of that snapshot received so far.
         offset: u64,
     },
     /// Chosen values of consecutive instances.
     Values(Entries),
-    /// A part of a snapshot, in place of values that were compacted away.
+    /// A snapshot chunk, sent if the requested values have been compacted.
     Chunk {
-        /// The snapshot.
+        /// The snapshot's metadata.
         meta: Box<SnapshotMeta>,
-        /// Its length in bytes.
+        /// Size of the complete snapshot, in bytes.
         total: u64,
-        /// Where the part begins.
+        /// Byte offset of this chunk in the snapshot.
         offset: u64,
-        /// The part.
+        /// The chunk's data.
         #[serde(with = "crate::readable")]
         data: Bytes,
     },
 }
 
-/// What an acceptor must not forget (§2.5). A write carries only the new votes.
+/// The acceptor state that must survive a restart (§2.5). Each write contains only the new votes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct HardState {
-    /// It accepts no lower ballot.
+    /// The highest promised ballot. Lower ballots are rejected.
     pub promised: Ballot,
-    /// The log holds the chosen values up to here, and replaces the votes for these instances.
+    /// The end of the chosen prefix. Votes up to this instance are discarded, because the log holds the chosen values.
     pub chosen: LogIndex,
-    /// Its last vote in each later instance.
+    /// The latest vote in each instance after `chosen`.
     pub accepted: Vec<Vote>,
 }
 

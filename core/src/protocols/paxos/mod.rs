@@ -1,21 +1,21 @@
 //! Multi-Paxos: consensus on a log, one instance for each index.
 //!
-//! Multi-Paxos, after Lamport's "Paxos Made Simple" (cited by section) and van Renesse and Altinbuken's "Paxos Made
-//! Moderately Complex". Each voter is proposer, acceptor and learner.
+//! The implementation follows Lamport's "Paxos Made Simple" (cited by section) and van Renesse and Altinbuken's "Paxos
+//! Made Moderately Complex". Each voter is a proposer, an acceptor and a learner.
 //!
 //! Each index of the log is one *instance* of single-decree Paxos. A proposer picks a *ballot* and collects *promises*
 //! from a quorum (phase 1). Then it asks the acceptors to *accept* a value (phase 2): the value of the highest ballot
 //! that the promises report, or its own if they report none. A value is *chosen* once a quorum has accepted it in one
 //! ballot. One phase 1 covers all later instances, so a stable leader needs only phase 2 (§3).
 //!
-//! Choices that the papers leave open:
+//! This implementation makes the following choices:
 //! * The log holds only chosen values, without gaps. Accepted values are hard state.
-//! * Acceptors answer only the leader. The leader tells replicas and clients.
-//! * Each message names its sender's chosen prefix. A node that is behind fetches the rest.
-//! * A node sends messages to itself as to any other, so its own votes also wait for its disk.
-//! * A node whose store is lost stays silent, because it has forgotten its promises.
+//! * Acceptors respond only to the leader, which notifies replicas and clients.
+//! * Every message carries its sender's chosen prefix. A node that is behind fetches the missing values.
+//! * A node sends messages to itself as it does to any peer, so its own votes also count only once they are durable.
+//! * A node that has lost its store sends no messages, because it no longer knows its promises.
 //!
-//! Left out: leases, pre-votes, leadership transfer, early answers, and partial state for edges.
+//! Not implemented: leases, Pre-Vote, leadership transfer, early acknowledgements, and partial state for edges.
 //!
 //! Read `acceptor` next, then `proposer`, `learner`, `leader`, `members` and `catch_up`.
 
@@ -52,7 +52,8 @@ use proposer::Proposer;
 
 type Effects = protocol::Effects<Message, HardState, Event>;
 
-/// A node drops messages after this many arrived while its disk completed nothing. Each could add a write.
+/// Maximum number of messages to handle while no write completes. Further messages are dropped, because each could
+/// queue another write.
 const MAX_BACKLOG: u32 = 16_384;
 
 /// One Multi-Paxos node.
@@ -66,18 +67,18 @@ pub struct Paxos<R: Rules = AllOn> {
     hard: HardState,
     log: Log,
     members: Members,
-    /// Present while the node runs a ballot of its own.
+    /// Proposer state, present while this node is running its own ballot.
     proposer: Option<Box<Proposer>>,
     leader: Option<NodeId>,
-    /// The highest round in any message.
+    /// The highest round seen in any message.
     highest_round: Term,
-    /// The executor was asked to apply the log up to here.
+    /// The highest index passed to the executor to apply.
     apply_asked: LogIndex,
     applied: LogIndex,
     catch_up: CatchUp,
     persist: Persist<HardState>,
     backlog: u32,
-    /// Messages to itself, each with the write that it waits for.
+    /// Messages to this node itself, each with the write that must complete before delivery.
     loopback: Vec<(Option<Ticket>, Message)>,
     store_lost: bool,
     /// The state machine's next expiry.
@@ -192,7 +193,7 @@ impl<R: Rules> Paxos<R> {
     /// Checks the settings, then starts `node` by [`Protocol::recover`].
     ///
     /// # Errors
-    /// The first setting that cannot work.
+    /// Returns the first invalid setting in `config`.
     pub fn recover(
         config: &Config<R>,
         node: NodeId,
@@ -204,7 +205,7 @@ impl<R: Rules> Paxos<R> {
         Ok(Protocol::recover(config, node, image, seed, now))
     }
 
-    /// What it does. A proposer in phase 1 is a candidate.
+    /// Returns this node's role. A proposer in phase 1 is reported as a candidate.
     #[must_use]
     pub fn role(&self) -> Role {
         match &self.proposer {
@@ -216,13 +217,13 @@ impl<R: Rules> Paxos<R> {
         }
     }
 
-    /// The highest ballot that it has promised.
+    /// Returns the highest ballot that this node has promised.
     #[must_use]
     pub fn promised(&self) -> Ballot {
         self.hard.promised
     }
 
-    /// The chosen values that it knows.
+    /// Returns the log of chosen values known to this node.
     #[must_use]
     pub fn log(&self) -> &Log {
         &self.log
@@ -266,7 +267,7 @@ impl<R: Rules> Paxos<R> {
         self.backlog = 0;
     }
 
-    /// Does all that the input has made possible, and ends the step's write.
+    /// Runs the work that the input has triggered, then issues this step's write.
     fn settle(&mut self, out: &mut Effects) {
         loop {
             self.lead(out);
@@ -290,7 +291,8 @@ impl<R: Rules> Paxos<R> {
         }
     }
 
-    /// The write that a message waits for under this rule.
+    /// Returns the write that must complete before a message is sent, or `None` if none is pending or `rule` is
+    /// disabled.
     fn durable_first(&self, rule: Rule) -> Option<Ticket> {
         self.persist.promise().filter(|_| self.rules.on(rule))
     }
@@ -299,7 +301,7 @@ impl<R: Rules> Paxos<R> {
         self.timer = Timer { kind, armed: self.now.mono, deadline: self.now.mono + after };
     }
 
-    /// Leaves the other proposers a random time to finish (§2.4).
+    /// Resets the election timer with a random timeout, giving other proposers time to finish (§2.4).
     fn back_off(&mut self) {
         let timeout = self.rng.span(self.settings.election_timeout);
         self.arm(TimerKind::Election, timeout);

@@ -1,4 +1,4 @@
-//! How does a proposer get a value chosen?
+//! The proposer role: running ballots and proposing values.
 //!
 //! Phases 1a and 2a (§2.2), for many instances at once (§3). A proposer keeps the promises of its ballot. It proposes
 //! in an instance once they cover a quorum of that instance's members.
@@ -24,39 +24,39 @@ pub(super) struct Proposer {
     pub peers: Vec<Peer>,
     /// The highest instance that a promise reported.
     pub reported: LogIndex,
-    /// Its proposals that are not executed yet, in order; at most α.
+    /// Proposals that have not been executed yet, in instance order. At most α.
     pub slots: Vec<Slot>,
     /// Commands that wait for an instance.
     pub queue: Vec<Proposal>,
-    /// A change of members that waits for an instance.
+    /// A membership change waiting for a free instance.
     pub queued_change: Option<MembershipChange>,
     pub reads: Vec<Read>,
     /// The number of the last heartbeat.
     pub beat: u64,
     pub check: Check,
-    /// The instance of the change of members that an operator waits for.
+    /// The instance of the membership change whose outcome an operator is waiting for.
     pub change: Option<LogIndex>,
 }
 
-/// What one node, perhaps the proposer itself, has answered in this ballot.
+/// The responses of one node, possibly the proposer itself, in this ballot.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Peer {
     pub node: NodeId,
-    /// Its promise reports its votes in all instances after this one.
+    /// The node's promise covers all instances after this one. `None` if it has not promised.
     pub promised_after: Option<LogIndex>,
     pub votes: Vec<Vote>,
-    /// The last heartbeat that it answered.
+    /// The latest heartbeat that the node acknowledged.
     pub beat: u64,
     pub durable: LogIndex,
 }
 
-/// One proposal.
+/// A proposal for one instance, and the votes for it.
 #[derive(Clone, Debug)]
 pub(super) struct Slot {
     pub value: Arc<Entry>,
     pub accepted_by: Vec<NodeId>,
     pub chosen: bool,
-    /// The next heartbeat repeats its Accept.
+    /// Whether to retransmit the Accept on the next heartbeat.
     pub overdue: bool,
 }
 
@@ -68,7 +68,7 @@ impl Proposer {
         self.peers.iter_mut().find(|peer| peer.node == node)
     }
 
-    /// Whether the node has answered, and passes the test.
+    /// Whether `node` has responded in this ballot and satisfies `test`.
     pub(super) fn has(&self, node: NodeId, test: &dyn Fn(&Peer) -> bool) -> bool {
         self.peers.iter().any(|peer| peer.node == node && test(peer))
     }
@@ -87,7 +87,7 @@ impl Proposer {
 }
 
 impl<R: Rules> Paxos<R> {
-    /// The node has heard no leader, or its own phase 1 has found no quorum.
+    /// Handles an election timeout: no leader has been heard from, or this node's phase 1 did not reach a quorum.
     pub(super) fn on_election_timer(&mut self, out: &mut Effects) {
         self.leader = None;
         self.back_off();
@@ -95,7 +95,7 @@ impl<R: Rules> Paxos<R> {
             self.become_follower(StepDown::Removed, out);
             self.poll(out);
         } else if self.persist.promise().is_some() {
-            // A single voter has no one to give way to.
+            // A sole voter does not step down, because no other node could take over.
             if self.membership().voters.len() > 1 {
                 self.become_follower(StepDown::DiskHangs, out);
             }
@@ -104,7 +104,8 @@ impl<R: Rules> Paxos<R> {
         }
     }
 
-    /// Phase 1a. Prepare waits for the disk: a proposer that forgot its ballot could use it again for another value.
+    /// Phase 1a. The ballot is persisted before Prepare is sent, because a proposer that forgot its ballot could reuse
+    /// it for a different value.
     fn become_candidate(&mut self, out: &mut Effects) {
         self.highest_round = self.highest_round.next();
         let ballot = Ballot { round: self.highest_round, node: self.id };
@@ -117,7 +118,8 @@ impl<R: Rules> Paxos<R> {
         }
     }
 
-    /// Keeps a promise. The acceptor has dropped its votes up to `chosen`, so the promise does not count there.
+    /// Records a promise. The acceptor has discarded its votes up to `chosen`, so the promise does not count for those
+    /// instances.
     pub(super) fn on_promise(&mut self, from: NodeId, ballot: Ballot, chosen: LogIndex, votes: Vec<Vote>) {
         let after = if self.rules.on(Rule::PaxosTrimmedIsChosen) { chosen } else { LogIndex::ZERO };
         let Some(proposer) = self.proposer_of(ballot) else { return };
@@ -133,13 +135,13 @@ impl<R: Rules> Paxos<R> {
             || self.quorum_of(instance, &|peer| peer.promised_after.is_some_and(|after| after < instance))
     }
 
-    /// Whether a quorum of an instance's members passes the test.
+    /// Whether a quorum of the instance's members satisfies `test`.
     pub(super) fn quorum_of(&self, instance: LogIndex, test: &dyn Fn(&Peer) -> bool) -> bool {
         let Some(proposer) = &self.proposer else { return false };
         is_quorum(self.members.at(instance), &|node| proposer.has(node, test))
     }
 
-    /// Takes the ballot as far as the answers allow.
+    /// Advances the ballot: becomes leader once phase 1 completes, then proposes values and serves reads.
     pub(super) fn lead(&mut self, out: &mut Effects) {
         let Some(proposer) = &self.proposer else { return };
         if !self.leads() {
@@ -168,18 +170,20 @@ impl<R: Rules> Paxos<R> {
         self.send_heartbeats(out);
     }
 
-    /// The first instance without a proposal of this ballot or a known value.
+    /// Returns the instance that follows both the chosen prefix and this ballot's proposals.
     pub(super) fn next_instance(&self) -> LogIndex {
         let last = self.proposer.as_ref().and_then(|proposer| proposer.slots.last());
         last.map_or(LogIndex::ZERO, |slot| slot.value.index).max(self.chosen()).next()
     }
 
-    /// The next instance, if the leader may propose in it. Beyond the window it does not know the members.
+    /// Returns the next instance if the leader may propose in it. The membership of instances beyond the window is not
+    /// yet known.
     pub(super) fn open_instance(&self) -> Option<LogIndex> {
         Some(self.next_instance()).filter(|next| next.0 <= self.applied.0 + self.window() && self.is_prepared(*next))
     }
 
-    /// P2c: if any value may be chosen already, it is that of the highest reported ballot.
+    /// Selects the value to propose. By P2c, the reported value with the highest ballot takes precedence, because it
+    /// may already be chosen.
     fn pick_value(&mut self, instance: LogIndex) -> Option<(Arc<Entry>, Origin)> {
         let proposer = self.proposer.as_mut()?;
         let highest_wins = self.rules.on(Rule::PaxosHighestBallotWins);
@@ -204,12 +208,13 @@ impl<R: Rules> Paxos<R> {
         Arc::new(Entry { index, term, kind, log_time, client, number, class, tags, payload })
     }
 
-    /// A value that no client asked for.
+    /// Builds an internal value, such as a no-op or tick, that has no client.
     pub(super) fn own_value(&self, instance: LogIndex, kind: EntryKind, payload: Bytes) -> Arc<Entry> {
         self.value(instance, kind, Proposal::new(ClientId(0), RequestNumber(0), payload))
     }
 
-    /// Phase 2a. Votes for the same value in earlier ballots do not count: a ballot between them can still win.
+    /// Phase 2a. Votes for the same value in earlier ballots do not count, because an intermediate ballot's value could
+    /// still be chosen.
     pub(super) fn propose(&mut self, value: Arc<Entry>, origin: Origin, out: &mut Effects) {
         let Some(proposer) = &mut self.proposer else { return };
         let ballot = proposer.ballot;
@@ -231,7 +236,7 @@ impl<R: Rules> Paxos<R> {
         }
     }
 
-    /// Queues a client's command. A proposer does so already in phase 1.
+    /// Queues a client's command. Commands are also queued during phase 1.
     pub(super) fn on_propose(&mut self, proposal: Proposal, out: &mut Effects) {
         let (bytes, limit) = (proposal.payload.len() as u64, self.settings.max_entry_bytes);
         let refusal = match &mut self.proposer {
@@ -247,7 +252,7 @@ impl<R: Rules> Paxos<R> {
         self.proposer.as_deref_mut().filter(|proposer| proposer.ballot == ballot)
     }
 
-    /// Gives way to a higher ballot. Two proposers that try again at once can outbid each other for ever (§2.4).
+    /// Steps down if `ballot` is higher. Retrying immediately could livelock two duelling proposers (§2.4).
     pub(super) fn yield_to(&mut self, ballot: Ballot, out: &mut Effects) {
         if self.proposer.as_ref().is_some_and(|proposer| proposer.ballot < ballot) {
             self.become_follower(StepDown::Preempted(ballot), out);
@@ -266,7 +271,8 @@ impl<R: Rules> Paxos<R> {
         }
     }
 
-    /// Answers all who wait for a ballot that ends. A later ballot may still choose a value that was proposed.
+    /// Responds to all pending requests when a ballot ends. A value that was already proposed may still be chosen by a
+    /// later ballot.
     fn refuse_waiting(&self, out: &mut Effects) {
         let Some(proposer) = &self.proposer else { return };
         if proposer.queued_change.is_some() {

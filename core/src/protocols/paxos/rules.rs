@@ -1,4 +1,4 @@
-//! Which guards does Multi-Paxos have?
+//! The safety and liveness rules of Multi-Paxos, which the laboratory can disable individually.
 //!
 //! Each has a witness in `tests/scenarios/witness`.
 
@@ -13,11 +13,11 @@ crate::rules::rules! {
     98 PaxosHighestBallotWins = "paxos.highest-ballot-wins", Safety;
     /// An acceptor that accepts a ballot also promises it (scylladb#6139).
     99 PaxosAcceptPromises = "paxos.accept-promises", Safety;
-    /// Only votes of one ballot add up to a quorum (§2.2).
+    /// Only votes from the same ballot count towards a quorum (§2.2).
     100 PaxosCountOneBallot = "paxos.count-one-ballot", Safety;
-    /// A leader proposes one value for an instance in a ballot (Moderately Complex, C1).
+    /// A leader proposes at most one value per instance and ballot (Moderately Complex, C1).
     101 PaxosOneValueABallot = "paxos.one-value-a-ballot", Safety;
-    /// "Chosen up to here" confirms only values that were accepted in the sender's ballot (§2.3).
+    /// A leader's chosen prefix confirms only values that were accepted in that leader's ballot (§2.3).
     102 PaxosChosenNamesBallot = "paxos.chosen-names-ballot", Safety;
     /// A promise does not count for instances whose votes the acceptor has dropped (Moderately Complex, §4.2).
     103 PaxosTrimmedIsChosen = "paxos.trimmed-is-chosen", Safety;

@@ -1,6 +1,6 @@
-//! Do the claims of "Paxos Made Simple" hold, and do the bounds?
+//! Tests for the claims of "Paxos Made Simple" and for resource limits.
 //!
-//! The tests deliver messages by hand. The laboratory covers random faults, and has a witness for each rule.
+//! The tests deliver messages manually. The laboratory covers random faults and has a witness for each rule.
 
 use std::collections::VecDeque;
 
@@ -18,7 +18,7 @@ use crate::types::{ClientId, LogIndex, NodeId, Now, RequestNumber, Span, Term};
 const WINDOW: u32 = 3;
 const ALL: &[u32] = &[1, 2, 3, 4, 5];
 
-/// Five nodes with instant disks. The first ones vote.
+/// Five nodes whose writes complete immediately. The lowest IDs are the voters.
 struct Cluster {
     config: Config,
     nodes: Vec<TestNode<Paxos, Journal>>,
@@ -28,7 +28,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// n1 has finished phase 1.
+    /// Creates a cluster in which n1 has completed phase 1.
     fn led(voters: u32) -> Self {
         let settings =
             Settings { window: WINDOW, max_queued: 8, retained_entries: 0, chunk_bytes: 4, ..Settings::default() };
@@ -54,7 +54,7 @@ impl Cluster {
         entries.map(|entry| if entry.kind == EntryKind::Command { char::from(entry.payload[0]) } else { '-' }).collect()
     }
 
-    /// Each message so far, and whether it waited for a write.
+    /// Returns every message sent so far, and whether it waited for a write.
     fn sent(&self) -> impl Iterator<Item = (&Body, bool)> {
         self.nodes.iter().flat_map(|node| &node.hook.sent).map(|(message, waited)| (&message.body, *waited))
     }
@@ -95,7 +95,7 @@ impl Cluster {
         self
     }
 
-    /// Delivers all messages to these nodes, and loses the others.
+    /// Delivers all messages addressed to `reachable` nodes and drops the rest.
     fn run(&mut self, reachable: &[u32]) -> &mut Self {
         while let Some((from, to, message)) = self.mail.pop_front() {
             if reachable.contains(&to.0) {
@@ -105,7 +105,7 @@ impl Cluster {
         self
     }
 
-    /// n4 becomes a learner, and n1 proposes that it replaces all three voters.
+    /// Creates a cluster in which n1 has just proposed replacing all three voters with the learner n4.
     fn replacing() -> Self {
         let mut cluster = Self::led(3);
         let add = MembershipChange { add: vec![NodeId(4)], ..MembershipChange::default() };
