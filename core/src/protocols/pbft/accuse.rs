@@ -1,8 +1,8 @@
-//! Detection and accusation of Byzantine replicas.
+//! Detection and reporting of Byzantine replicas.
 //!
-//! A replica checks verified messages for [`evidence`](crate::replica::evidence). It forwards what it finds, and the
-//! cluster orders it like a request. A convicted replica keeps its vote and its turns, because an instance has fixed
-//! members.
+//! A replica scans verified messages for [`evidence`](crate::replica::evidence) of misbehaviour. It broadcasts any
+//! evidence that it finds, and the cluster orders the evidence like a client request. A convicted replica still votes
+//! and still becomes primary in turn, because the membership of an instance is fixed.
 
 use super::{Assigned, Config, Effects, Message, NewView, Pbft, Subject, ViewChange};
 use crate::quorum::Byzantine;
@@ -17,7 +17,7 @@ pub(super) fn accuser<R: Rules>(config: &Config<R>, me: NodeId) -> Accuser {
 }
 
 impl<R: Rules> Pbft<R> {
-    /// Checks the attestations in a verified message.
+    /// Scans the attestations in a verified message for misbehaviour.
     pub(super) fn listen(&mut self, from: NodeId, message: &Message) {
         let quorum = &self.quorum;
         self.accuser.listen(0, |mut take| attestations_in_pbft(message, from, quorum, &mut take));

@@ -1,12 +1,13 @@
-//! Catch-up: retransmission of what a replica has missed.
+//! Retransmission of messages to lagging replicas.
 //!
-//! A waiting replica periodically reports its progress ([`StatusReport`]). Its peers answer with exactly what it lacks:
-//! the new view, view changes, pre-prepares, their own prepares and commits, committed batches with proof, or a
-//! checkpoint certificate. If only the state is left, the replica fetches that. PBFT's own library does the same
-//! (Castro's thesis §5.2). Answers carry their own proofs, so any peer may send them.
+//! A replica that is waiting for messages periodically broadcasts a [`StatusReport`]. Its peers respond with the
+//! messages that it is missing: the new-view message, view changes, pre-prepares, their own prepares and commits,
+//! committed batches with their certificates, or a checkpoint certificate. If the batches have been discarded, the
+//! replica falls back to state transfer. The original PBFT library works the same way (Castro's thesis §5.2). Responses
+//! are self-certifying, so any peer may send them.
 //!
-//! A replica answers each peer at most twice in a retransmission interval, with a bounded number of messages. An idle
-//! replica reports rarely.
+//! A replica responds to each peer at most twice per retransmission interval, with a bounded number of messages. Idle
+//! replicas send status reports at a lower rate.
 
 use std::sync::Arc;
 
@@ -18,27 +19,27 @@ use crate::replica::Bundle;
 use crate::rules::Rules;
 use crate::types::{NodeId, Now, Sequence, Span};
 
-/// The most sequence numbers in one answer.
+/// Maximum number of sequence numbers covered by one status report or response.
 const PER_ANSWER: usize = 32;
 
-/// The most bundles that are relayed again at once.
+/// Maximum number of bundles that one poll forwards to the primary again.
 const RELAYED_AGAIN: usize = 16;
 
 /// After this many polls without progress, a replica asks the primary to order its pending requests again.
 const ANEW_AFTER: u64 = 3;
 
-/// With up to this many voters, every peer answers. In larger clusters they take turns.
+/// In clusters up to this size, every peer responds to a status report. In larger clusters, peers take turns.
 const ALL_ANSWER: usize = 7;
 
 impl<R: Rules> Pbft<R> {
-    /// Whether this replica waits for its peers.
+    /// Whether this replica needs messages from its peers to make progress.
     pub(super) fn waits(&self) -> bool {
         let behind = self.executed < self.low() || self.snapshots.fetching().is_some();
         let unfinished = || self.slots.following(self.executed).any(|(_, slot)| !slot.is_blank());
         self.changing || behind || !self.kernel.pool.is_empty() || unfinished()
     }
 
-    /// Reports its progress and requests missing data.
+    /// Broadcasts a status report and requests missing data.
     pub(super) fn ask_around(&mut self, out: &mut Effects) {
         if self.waits() {
             out.note(|| Event::AskedForMissing { executed: self.executed }.into());
@@ -68,7 +69,7 @@ impl<R: Rules> Pbft<R> {
         self.go_on_with_transfer(out);
     }
 
-    /// Asks all peers for the missing bodies of the new view's pre-prepares.
+    /// Requests the missing bodies of the new view's pre-prepares from all peers.
     fn ask_for_bodies(&self, out: &mut Effects) {
         let lacks = |slot: &super::slots::Slot| {
             let hash = slot.accepted_in(self.view)?.hash;
@@ -78,8 +79,9 @@ impl<R: Rules> Pbft<R> {
         self.ask_for_values(missing, None, out);
     }
 
-    /// Relays the oldest requests to the primary again (§4.1). After several polls without progress it asks to have
-    /// them ordered again, because they may have been executed before this replica's cached replies begin.
+    /// Forwards the oldest pending requests to the primary again (§4.1). After `ANEW_AFTER` polls without progress,
+    /// also asks the primary to order them again: they may have been executed earlier than this replica's reply cache
+    /// goes back.
     fn relay_again(&self, out: &mut Effects) {
         let anew = self.timers.rounds >= ANEW_AFTER;
         self.relay(self.kernel.pool.waiting().take(RELAYED_AGAIN).cloned().collect(), anew, out);
@@ -96,8 +98,8 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// Asks f+1 signers of `prepared` for bodies, so that an honest holder is among them. Without `prepared`, asks all
-    /// peers.
+    /// Requests missing bodies from f+1 signers of `prepared`, so that at least one is honest and has them. If
+    /// `prepared` is `None`, sends the request to all peers.
     pub(super) fn ask_for_values(
         &self,
         mut missing: Vec<(Sequence, Hash256)>,
@@ -120,7 +122,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// Whether it is this replica's turn to answer `from`.
+    /// Whether this replica should respond to `from` now, given the rotation of responders and the rate limit.
     fn answers(&mut self, now: Now, from: NodeId, round: u64) -> bool {
         let (Some(own), Some(place)) = (self.place_of(self.kernel.id), self.place_of(from)) else { return false };
         let voters = self.quorum.voters().len();

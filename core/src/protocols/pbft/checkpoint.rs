@@ -1,12 +1,13 @@
-//! Checkpoints and garbage collection.
+//! Checkpoints and garbage collection (PBFT §4.3).
 //!
-//! PBFT §4.3. After a fixed number of sequence numbers, a replica hashes its state and signs the hash. A quorum of
-//! matching signatures makes the checkpoint *stable*. The replica then replaces everything before it with the snapshot.
-//! The window of usable numbers, (h, h+L], moves with the stable checkpoint. The snapshot includes the sessions and the
-//! results that clients received (trap 30).
+//! Every `checkpoint_interval` sequence numbers, a replica hashes its state and signs the hash. A quorum of matching
+//! signatures makes the checkpoint *stable*. The replica then replaces the log up to the checkpoint with the snapshot,
+//! and advances the window (h, h+L] of usable sequence numbers. The snapshot includes the client sessions and their
+//! cached results (trap 30).
 //!
-//! Choices that the paper leaves open: a checkpoint's state is the executor's snapshot, taken one at a time. The
-//! committed batches of one interval before the stable checkpoint stay in memory for slightly slow replicas.
+//! Implementation choices that the paper leaves open: the checkpoint state is the executor's snapshot, and only one
+//! snapshot is taken at a time. Committed batches from the last interval before the stable checkpoint stay in memory,
+//! so that slightly lagging replicas can catch up without a state transfer.
 
 use std::sync::Arc;
 
@@ -20,7 +21,7 @@ use crate::snapshot::{Snapshot, Taken};
 use crate::types::{NodeId, Now};
 
 impl<R: Rules> Pbft<R> {
-    /// This replica's newest stable snapshot, durable or being written.
+    /// Returns the snapshot of the latest stable checkpoint that this replica holds. It may not be durable yet.
     #[must_use]
     pub fn snapshot(&self) -> Option<&Arc<Snapshot>> {
         self.snapshots.newest().map(|(_, snapshot)| snapshot)
@@ -36,8 +37,8 @@ impl<R: Rules> Pbft<R> {
             return self.snapshots.keep(&mut self.kernel, made, proven, out);
         }
         self.snapshots.pending.push(made);
-        // Sign no checkpoint at the end of the instance. A node that fetched this state without the value would not
-        // know that it is the last, and would execute void batches.
+        // Do not sign a checkpoint at the last sequence number of the instance. A node that fetched this state without
+        // the final value would not know that the instance has ended, and would execute batches ordered after the end.
         let is_last = self.ended == Some(sequence) && (self.is_over() || self.successors.is_some());
         let Some(signer) = self.kernel.signer.as_ref().filter(|_| self.snapshots.is_checkpoint(sequence) && !is_last)
         else {
@@ -61,7 +62,7 @@ impl<R: Rules> Pbft<R> {
             return self.ignore(from, Ignored::NotNeeded, out);
         }
         if !self.is_in_window(sequence) {
-            // The sender is far ahead, or lies. Polling the peers shows which.
+            // The sender is either far ahead or Byzantine. Poll the peers to find out.
             self.timers.hurry(now);
             return self.ignore(from, Ignored::OutsideWindow, out);
         }

@@ -1,7 +1,6 @@
-//! PBFT's settings and their validation.
+//! PBFT configuration and its validation.
 //!
-//! [`Settings`] are plain data, for scenario files; [`Config`] adds the rules and
-//! the keys.
+//! [`Settings`] is plain data, as used in scenario files. [`Config`] adds the rule switches and the signing keys.
 
 use std::sync::Arc;
 
@@ -12,48 +11,50 @@ use crate::replica::{Signers, Tolerance};
 use crate::rules::{AllOn, Rules};
 use crate::types::{NodeId, Span};
 
-/// Settings of a cluster, the same at all its replicas.
+/// Cluster-wide settings. All replicas must use the same values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// The cluster's unique id.
     pub cluster: u64,
-    /// The number of the configuration.
+    /// The configuration number, part of the signature domain. It increases with each membership change.
     pub configuration: u64,
-    /// The protocol instance. It increases with each switch.
+    /// The protocol instance number, part of the signature domain. It increases with each protocol switch or epoch.
     pub instance: u64,
-    /// The voters, sorted and distinct. They stay the same within an instance.
+    /// The voters, sorted and without duplicates. The set is fixed for the lifetime of an instance.
     pub voters: Vec<NodeId>,
-    /// The most requests in a batch. A batch of one bundle may exceed it.
+    /// Maximum number of requests per batch. A batch that consists of a single bundle may exceed this limit.
     pub max_batch_requests: u32,
-    /// The most payload bytes in a batch. A batch of one bundle may exceed it.
+    /// Maximum payload size of a batch, in bytes. A batch that consists of a single bundle may exceed this limit.
     pub max_batch_bytes: u32,
-    /// At most this many batches ordered and not executed yet.
+    /// Maximum number of batches in flight: proposed but not yet executed.
     pub pipeline: u32,
-    /// The sequence numbers between two checkpoints (§4.3: K).
+    /// The number of sequence numbers between checkpoints (K in §4.3).
     pub checkpoint_interval: u32,
-    /// How many sequence numbers after a stable checkpoint may be used (§4.3: L).
+    /// The number of usable sequence numbers after the stable checkpoint (L in §4.3). Must be at least twice
+    /// `checkpoint_interval`.
     pub window: u32,
-    /// The base and the cap of the time that a request may wait before its replica starts a view change. The time
-    /// doubles with each consecutive view change (§4.5.2).
+    /// The initial and the maximum request timeout. A replica starts a view change if a request is not executed in
+    /// time. The timeout doubles with each consecutive view change (§4.5.2).
     pub request_timeout: (Span, Span),
-    /// A waiting replica asks for what it lacks at this interval.
+    /// The initial interval between status reports while a replica is waiting for messages. Must be shorter than the
+    /// initial request timeout.
     pub retransmit: Span,
-    /// An idle replica reports its progress at this interval.
+    /// The interval between status reports while a replica is idle.
     pub idle_status: Span,
-    /// The log times that a replica accepts.
+    /// Bounds on the timestamps that a replica accepts from the primary.
     pub tolerance: Tolerance,
     /// The limits on pending requests and cached replies.
     pub limits: Limits,
-    /// At most this many bytes of a snapshot in one message.
+    /// Maximum size of a snapshot chunk, in bytes.
     pub chunk_bytes: u32,
-    /// The largest snapshot that a replica fetches. A transfer is held in memory.
+    /// Maximum size of a snapshot that a replica fetches, in bytes. The whole snapshot is buffered in memory.
     pub max_snapshot_bytes: u32,
-    /// Whether replicas look for evidence of lies, pass it on and ask for convictions.
+    /// Whether replicas detect Byzantine behaviour, broadcast the evidence and submit it for ordering.
     pub evidence: bool,
 }
 
 impl Settings {
-    /// Defaults for these voters.
+    /// Returns the default settings for `voters`, which are sorted and deduplicated.
     #[must_use]
     pub fn new(cluster: u64, voters: Vec<NodeId>) -> Self {
         Self {
@@ -84,10 +85,10 @@ impl Settings {
         Domain { cluster, configuration, instance, family: Family::Pbft }
     }
 
-    /// Refuses settings that cannot work.
+    /// Validates the settings.
     ///
     /// # Errors
-    /// The first combination that is invalid.
+    /// Returns a `ConfigError` for the first invalid setting.
     pub fn validate(&self) -> Result<(), ConfigError> {
         if self.voters.is_empty() {
             return Err(ConfigError::NoVoters);
@@ -127,16 +128,16 @@ impl Settings {
     }
 }
 
-/// Settings, rules and keys.
+/// The configuration of a replica: settings, rule switches and signing keys.
 #[derive(Clone, Debug)]
 pub struct Config<R = AllOn> {
-    /// Plain data.
+    /// The cluster-wide settings.
     pub settings: Settings,
-    /// The rules that are on.
+    /// The enabled protocol rules.
     pub rules: R,
-    /// The signing keys that this process has.
+    /// The signing keys available to this process.
     pub signers: Arc<dyn Signers>,
-    /// Set if the instance is one epoch of a cluster whose voters change.
+    /// `Some` if the instance runs as one epoch of a cluster that supports membership changes.
     pub epoch: Option<Epoch>,
 }
 
@@ -151,7 +152,7 @@ impl<R: Rules> Config<R> {
     /// Validates the settings and builds the configuration.
     ///
     /// # Errors
-    /// Settings that cannot work.
+    /// Returns a `ConfigError` if `Settings::validate` fails.
     pub fn new(settings: Settings, rules: R, signers: Arc<dyn Signers>) -> Result<Self, ConfigError> {
         settings.validate()?;
         Ok(Self { settings, rules, signers, epoch: None })
@@ -164,43 +165,45 @@ impl<R: Rules> Config<R> {
     }
 }
 
-/// Settings that cannot work.
+/// An error returned for invalid `Settings`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     /// The list of voters is empty.
     #[error("a cluster needs at least one voter")]
     NoVoters,
-    /// The list is not sorted, or names a voter twice.
+    /// The list of voters is unsorted or contains duplicates.
     #[error("voters must be sorted and named once each")]
     VotersUnsorted,
-    /// A limit of zero would stop everything.
+    /// A limit or interval that must be positive is zero.
     #[error("{name} must be at least 1")]
     Zero {
         /// The setting's name.
         name: &'static str,
     },
-    /// Replicas would wait at each checkpoint until all know that it is stable.
+    /// The window is smaller than two checkpoint intervals. Replicas would stall at each checkpoint until it is stable
+    /// everywhere.
     #[error("window ({window}) must be at least twice the checkpoint_interval ({interval})")]
     Window {
-        /// L.
+        /// The configured window size (L).
         window: u32,
-        /// K.
+        /// The configured checkpoint interval (K).
         interval: u32,
     },
-    /// The range is empty or starts at zero.
+    /// The initial request timeout is zero or exceeds the maximum.
     #[error("request_timeout must be above zero and not above its cap, and is {base} to {cap} microseconds")]
     RequestTimeout {
-        /// The first timeout.
+        /// The initial request timeout.
         base: Span,
-        /// The longest timeout.
+        /// The maximum request timeout.
         cap: Span,
     },
-    /// A lost message would cost a view.
+    /// The retransmission interval is not shorter than the request timeout, so one lost message could trigger a view
+    /// change.
     #[error("retransmit ({retransmit} µs) must be below the shortest request_timeout ({base} µs)")]
     Retransmit {
-        /// The interval.
+        /// The retransmission interval.
         retransmit: Span,
-        /// The shortest timeout.
+        /// The initial request timeout.
         base: Span,
     },
 }

@@ -1,8 +1,8 @@
-//! PBFT as one epoch of a cluster whose voters change.
+//! Support for running PBFT as one epoch of a cluster with membership changes.
 //!
-//! An instance ends with the batch that holds the first valid membership change, and executes that whole batch. The
-//! next instance uses the final state, its *root*, as its stable checkpoint. A replica without that state fetches it.
-//! [`epoch`](crate::replica::epoch) connects the instances.
+//! An instance ends with the batch that contains the first valid membership change, and executes that whole batch. The
+//! next instance uses the final state, called its *root*, as its stable checkpoint. A replica that lacks this state
+//! fetches it. [`epoch`](crate::replica::epoch) handles the transition between instances.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use crate::types::{Incarnation, LogIndex, NodeId, Sequence, Ticket};
 in_epochs!(Message::Later, HardState);
 
 impl Settings {
-    /// The settings that epochs need, with this signature domain.
+    /// Extracts the settings for the epoch layer, with the given signature domain.
     pub(crate) fn for_epochs(&self, domain: Domain, signers: &Arc<dyn Signers>) -> Setting {
         let Self { retransmit, idle_status, chunk_bytes, .. } = *self;
         Setting { domain, signers: Arc::clone(signers), pause: retransmit, idle: idle_status, chunk_bytes }
@@ -117,12 +117,13 @@ impl<R: Rules> Pbft<R> {
         (self.ended, self.successors) = (Some(sequence), Some(members));
     }
 
-    /// The end of the epoch, as each write records it.
+    /// The last sequence number and the next membership, if the epoch has ended. Every write includes them.
     pub(super) fn ended_with(&self) -> Option<Box<(Sequence, Membership)>> {
         Some(Box::new((self.ended?, self.successors.clone()?)))
     }
 
-    /// The step of a non-voter. It sends nothing, but tracks completed work, because it may become a voter later.
+    /// Handles an input on a replica without a signer. Such a replica sends nothing, but still tracks completed writes
+    /// and applied entries, because it may become a voter later.
     pub(super) fn step_silently(&mut self, input: Input<Message>, out: &mut Effects) {
         match input {
             Input::Written(ticket) => self.kernel.persist.complete(ticket),

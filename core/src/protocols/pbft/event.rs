@@ -1,66 +1,66 @@
-//! The events of a PBFT replica.
+//! Events emitted by a PBFT replica.
 //!
-//! Typed events in the past tense with the values that decided, as in
-//! [`event`](crate::event). Dropping every one changes nothing else.
+//! Each event records a decision and the values that led to it; see [`event`](crate::event). Events are informational:
+//! discarding them does not affect the protocol.
 
 use serde::{Deserialize, Serialize};
 
 use crate::crypto::Hash256;
 use crate::types::{LogIndex, NodeId, Sequence, Span, Term};
 
-/// Something that a replica did or noticed.
+/// An event emitted by a PBFT replica.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Event {
-    /// The replica started from its store.
+    /// The replica started from its persisted state.
     Recovered {
-        /// Its view.
+        /// The recovered view.
         view: Term,
-        /// Whether it was changing views.
+        /// Whether a view change was in progress.
         changing: bool,
-        /// Its stable checkpoint.
+        /// The sequence number of the stable checkpoint.
         stable: Sequence,
-        /// The last sequence number whose entries are in its log.
+        /// The last executed sequence number.
         executed: Sequence,
     },
-    /// A backup passed requests on to the primary (§4.1).
+    /// A backup forwarded client requests to the primary (§4.1).
     RequestsRelayed {
         /// The primary.
         primary: NodeId,
-        /// How many bundles.
+        /// The number of bundles forwarded.
         bundles: u64,
     },
-    /// The primary gave a batch its sequence number (§4.2).
+    /// The primary assigned a sequence number to a batch (§4.2).
     Proposed {
-        /// In this view.
+        /// The view of the proposal.
         view: Term,
         /// The sequence number.
         sequence: Sequence,
-        /// The hash of batch and view.
+        /// The hash of the value: the batch and its view.
         hash: Hash256,
-        /// How many requests it holds.
+        /// The number of requests in the batch.
         requests: u64,
     },
     /// A backup accepted a pre-prepare and sent its prepare (§4.2).
     PrePrepareAccepted {
-        /// In this view.
+        /// The view of the pre-prepare.
         view: Term,
         /// The sequence number.
         sequence: Sequence,
         /// The value's hash.
         hash: Hash256,
     },
-    /// A backup refused a pre-prepare (§4.2).
+    /// A backup rejected a pre-prepare (§4.2).
     PrePrepareRefused {
-        /// In this view.
+        /// The view of the pre-prepare.
         view: Term,
         /// The sequence number.
         sequence: Sequence,
-        /// The reason.
+        /// The reason for the rejection.
         reason: Refusal,
     },
-    /// The replica has a pre-prepare and enough prepares (§4.2: `prepared`).
+    /// The replica collected a prepare certificate: a pre-prepare and enough matching prepares (`prepared` in §4.2).
     Prepared {
-        /// In this view.
+        /// The view in which the value was prepared.
         view: Term,
         /// The sequence number.
         sequence: Sequence,
@@ -71,9 +71,9 @@ pub enum Event {
         /// The quorum size.
         needed: u32,
     },
-    /// The replica has enough commits (§4.2: `committed-local`).
+    /// The replica collected a quorum of matching commits (`committed-local` in §4.2).
     Committed {
-        /// In this view.
+        /// The view in which the value was committed.
         view: Term,
         /// The sequence number.
         sequence: Sequence,
@@ -82,106 +82,106 @@ pub enum Event {
         /// The signers.
         by: Vec<NodeId>,
     },
-    /// The replica executed the next batch in order: its entries are in the log.
+    /// The replica executed the next batch by appending its entries to the log.
     Executed {
         /// The sequence number.
         sequence: Sequence,
-        /// How many entries.
+        /// The number of entries appended.
         entries: u64,
-        /// The log's last index after it.
+        /// The last log index after the batch.
         last: LogIndex,
     },
-    /// Another replica proved that a value is committed (the message was missed).
+    /// The replica caught up on a missed value by receiving it from a peer with a commit certificate.
     CaughtUp {
         /// The sequence number.
         sequence: Sequence,
         /// The sender.
         from: NodeId,
     },
-    /// The state at a checkpoint was hashed and signed (§4.3).
+    /// The replica took a snapshot for a checkpoint and hashed it (§4.3).
     CheckpointTaken {
         /// The sequence number.
         sequence: Sequence,
-        /// The last entry in it.
+        /// The index of the last entry in the snapshot.
         index: LogIndex,
         /// The hash of the snapshot.
         snapshot: Hash256,
     },
-    /// A quorum has signed a checkpoint: the log before it may be discarded (§4.3).
+    /// A quorum has signed a checkpoint, so the log up to it can be discarded (§4.3).
     CheckpointStable {
         /// The sequence number.
         sequence: Sequence,
         /// The signers.
         by: Vec<NodeId>,
-        /// Whether this replica has the state.
+        /// Whether this replica has its own snapshot of the checkpoint.
         held: bool,
     },
-    /// The timer of the oldest request was set (§4.5.2).
+    /// The request timer was started (§4.5.2).
     RequestTimerSet {
-        /// Its length.
+        /// The duration of the timer.
         timeout: Span,
-        /// The number of view changes in a row so far.
+        /// The number of consecutive view changes so far.
         attempts: u32,
     },
-    /// The replica left its view (§4.4).
+    /// The replica started a view change (§4.4).
     ViewChangeBegan {
-        /// The view that it left.
+        /// The previous view.
         from: Term,
-        /// The one that it asks for.
+        /// The target view.
         to: Term,
-        /// The reason.
+        /// The trigger of the view change.
         reason: ViewChangeReason,
     },
-    /// A view change arrived (§4.4).
+    /// The replica recorded a view-change message (§4.4).
     ViewChangeCounted {
-        /// For this view.
+        /// The target view of the message.
         view: Term,
         /// The sender.
         from: NodeId,
-        /// How many there are for the replica's own view.
+        /// The number of view-change messages recorded for the replica's current view.
         count: u32,
         /// The quorum size.
         needed: u32,
     },
-    /// The new primary has enough view changes and made a new view of them (§4.4).
+    /// The new primary built a new-view message from a quorum of view-change messages (§4.4).
     NewViewMade {
-        /// The view.
+        /// The new view.
         view: Term,
-        /// The senders of the view changes that it cites.
+        /// The senders of the included view-change messages.
         by: Vec<NodeId>,
-        /// min-s: it begins after this checkpoint.
+        /// The sequence number of the latest stable checkpoint (min-s in the paper).
         after: Sequence,
-        /// max-s: it orders again up to this number.
+        /// The highest sequence number that is proposed again (max-s in the paper).
         through: Sequence,
     },
-    /// A new view was refused (§4.4).
+    /// The replica rejected a new-view message (§4.4).
     NewViewRefused {
-        /// The view.
+        /// The view of the rejected message.
         view: Term,
-        /// The reason.
+        /// The reason for the rejection.
         reason: NewViewRefusal,
     },
-    /// The replica takes part in a new view (§4.4).
+    /// The replica entered a new view (§4.4).
     ViewEntered {
-        /// The view.
+        /// The new view.
         view: Term,
-        /// Its primary.
+        /// The primary of the new view.
         primary: NodeId,
-        /// How many values it orders again.
+        /// The number of values that the new view proposes again.
         reordered: u64,
-        /// How many of their bodies the replica lacks.
+        /// The number of those values whose bodies the replica still has to fetch.
         missing: u64,
     },
-    /// The replica began to fetch the state of a checkpoint.
+    /// The replica started a state transfer.
     TransferBegan {
         /// The checkpoint's sequence number.
         sequence: Sequence,
-        /// The peer that serves it.
+        /// The peer that serves the snapshot.
         from: NodeId,
-        /// How many bytes there are.
+        /// The size of the snapshot, in bytes.
         bytes: u64,
     },
-    /// A snapshot did not have the proven hash and was thrown away.
+    /// A fetched snapshot did not match the certified hash and was discarded.
     TransferSpoilt {
         /// The checkpoint's sequence number.
         sequence: Sequence,
@@ -192,80 +192,80 @@ pub enum Event {
     Transferred {
         /// The checkpoint's sequence number.
         sequence: Sequence,
-        /// The last entry in it.
+        /// The index of the last entry in the snapshot.
         index: LogIndex,
     },
-    /// The replica waits for something and asked for what is missing.
+    /// The replica is waiting for messages and requested retransmission with a status report.
     AskedForMissing {
-        /// The last sequence number that it has executed.
+        /// The replica's last executed sequence number.
         executed: Sequence,
     },
     /// A message had an invalid signature.
     Forged {
-        /// The peer on whose channel it arrived.
+        /// The peer that delivered the message.
         from: NodeId,
     },
     /// The replica ignored a message.
     Ignored {
         /// The sender.
         from: NodeId,
-        /// The reason.
+        /// The reason for ignoring the message.
         reason: Ignored,
     },
 }
 
-/// Why a pre-prepare is refused.
+/// The reason for rejecting a pre-prepare.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Refusal {
-    /// The primary has ordered another value at this sequence number in this view.
+    /// The replica has already accepted a different value for this view and sequence number.
     OtherDigest {
         /// The hash of the value accepted earlier.
         accepted: Hash256,
     },
-    /// The log time is outside the tolerance.
+    /// The batch's timestamp is outside the configured tolerance.
     LogTime,
-    /// No honest primary makes such a batch.
+    /// The batch is malformed. An honest primary would not have proposed it.
     Malformed,
     /// Another value is committed at this sequence number.
     Decided,
 }
 
-/// Why a replica leaves a view.
+/// The reason for starting a view change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ViewChangeReason {
-    /// A request waited this long.
+    /// A request was not executed within this timeout.
     RequestWaited(Span),
-    /// The new view did not begin within this time.
+    /// No valid new-view message arrived within this timeout.
     NewViewMissing(Span),
-    /// f+1 others, at least one honest among them, have left it (§4.5.2).
+    /// At least f+1 other replicas, and therefore at least one honest replica, have moved to higher views (§4.5.2).
     OthersLeft {
-        /// How many.
+        /// The number of replicas that have moved to higher views.
         others: u32,
     },
 }
 
-/// Why a new view is refused.
+/// The reason for rejecting a new-view message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum NewViewRefusal {
-    /// Its view changes are not of a quorum, or not for this view, or malformed.
+    /// The included view-change messages do not form a quorum, are for another view, or are malformed.
     ViewChanges,
-    /// It does not follow from its view changes.
+    /// The pre-prepares differ from those computed from the included view-change messages.
     DoesNotFollow,
 }
 
-/// Why a message is ignored.
+/// The reason for ignoring a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Ignored {
-    /// Its sender does not vote.
+    /// The sender is not one of the other voters.
     NotAVoter,
-    /// No honest replica sends it.
+    /// The message is malformed. An honest replica would not have sent it.
     Malformed,
-    /// It is about a view that is over.
+    /// The message belongs to an earlier view.
     OldView,
-    /// It belongs to a later view. Replicas now buffer such messages; only older traces hold this reason.
+    /// The message belongs to a later view. Only found in older traces: replicas now buffer such messages.
     LaterView,
-    /// Its sequence number lies outside of the window.
+    /// The sequence number is outside the watermarks.
     OutsideWindow,
-    /// It was not asked for, or is known.
+    /// The message is unsolicited, redundant or rate-limited.
     NotNeeded,
 }

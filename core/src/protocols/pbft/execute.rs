@@ -1,12 +1,12 @@
 //! Execution of committed batches.
 //!
-//! Replicas execute batches in sequence order (PBFT §4.2). A batch without a gap before it counts as *executed* once
-//! its entries are in the log. The replica applies the entries once they are durable, and signs a reply for each
-//! request. The client accepts f+1 matching replies. All honest replicas have the same entries, because an entry's term
-//! is the view in which its batch was first proposed.
+//! Replicas execute batches in sequence order (PBFT §4.2). A batch counts as *executed* once its entries are appended
+//! to the log, which requires all earlier batches to be executed. The replica applies the entries once they are
+//! durable, and signs a reply for each request. The client waits for f+1 matching replies. All honest replicas have
+//! identical entries, because an entry's term is the view in which its batch was first proposed.
 //!
-//! Application pauses at each checkpoint until the replica has asked the executor for a snapshot (§4.3). Read
-//! `checkpoint` next.
+//! The replica stops applying entries at each checkpoint until it has requested a snapshot from the executor (§4.3).
+//! See `checkpoint`.
 
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// Stores the commit certificate and the log's new end, in the same write as the entries.
+    /// Persists the commit certificate and the new last log index in the same write as the entries.
     fn remember_executed(&mut self, sequence: Sequence, last: LogIndex, value: &Arc<super::Value>) {
         let low = self.low();
         let Some(slot) = self.slots.get_mut(sequence) else { return };

@@ -1,8 +1,8 @@
-//! Durable state.
+//! The persistent state of a PBFT replica.
 //!
-//! A replica stores its view, its stable checkpoint, and the accepted, prepared and executed values after it (the
-//! message log of PBFT §4.2–§4.4). It stores each before it sends a message that depends on it, so it never contradicts
-//! itself after a restart. A write carries only the changes, and each value is written once.
+//! A replica persists its view, its stable checkpoint, and the accepted, prepared and executed values after that
+//! checkpoint (the message log of PBFT §4.2–§4.4). Each item is persisted before any message that depends on it is
+//! sent, so a replica never equivocates after a restart. Writes are incremental, and each value is written once.
 
 use std::sync::Arc;
 
@@ -19,15 +19,15 @@ use crate::types::{LogIndex, Sequence, Term};
 /// The durable state of one sequence number.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct HardSlot {
-    /// The newest pre-prepare that it has accepted, and the primary's signature.
+    /// The most recently accepted pre-prepare, with the primary's signature.
     pub accepted: Option<(Subject, Signature)>,
     /// The prepare certificate of the highest view.
     pub prepared: Option<Arc<Prepared>>,
     /// The commit certificate.
     pub decided: Option<Arc<Decided>>,
-    /// The log's last index after this batch; `None` until it is executed.
+    /// The last log index after this batch, or `None` if the batch has not been executed.
     pub last: Option<LogIndex>,
-    /// The bodies of these values that the replica has.
+    /// The bodies of the accepted, prepared and committed values, as far as the replica has received them.
     pub values: SmallVec<[Arc<Value>; 1]>,
 }
 
@@ -68,20 +68,20 @@ impl HardSlot {
     }
 }
 
-/// A replica's durable state apart from its log. A write holds only the changes.
+/// The persistent state of a replica, excluding the log. A write contains only the changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct HardState {
-    /// Its view.
+    /// The current view.
     pub view: Term,
-    /// Whether it waits for that view to start. It takes no part in earlier views.
+    /// Whether a view change to `view` is in progress. The replica no longer participates in earlier views.
     pub changing: bool,
     /// The last sequence number whose entries are in the log.
     pub executed: Sequence,
-    /// The proof of its stable checkpoint; `None` before the first.
+    /// The latest stable checkpoint with its certificate, or `None` before the first one.
     pub stable: Option<Arc<StableCheckpoint>>,
-    /// The new-view message that started its view; `None` in the first view.
+    /// The most recently accepted new-view message, or `None` before the first one.
     pub new_view: Option<Arc<NewView>>,
-    /// By sequence number, after the stable checkpoint.
+    /// The slots after the stable checkpoint, sorted by sequence number.
     pub slots: Vec<(Sequence, HardSlot)>,
     /// The epoch, and whether it has ended. The other fields belong to that epoch.
     pub epoch: epoch::HardState,

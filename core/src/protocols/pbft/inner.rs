@@ -1,8 +1,8 @@
-//! The interface for a protocol that embeds PBFT.
+//! The interface for protocols that embed PBFT.
 //!
-//! The outer protocol can start an instance after an existing log, read its decisions with their proofs, and name the
-//! values that end it. The instance executes nothing after the first such value. It snapshots its state there and hands
-//! over its pending requests.
+//! The outer protocol can start an instance on top of an existing log, read committed values with their certificates,
+//! and define which values end the instance. The instance executes nothing after the first such value. It takes a
+//! snapshot at that point and exposes its pending requests to its successor.
 
 use std::sync::Arc;
 
@@ -18,8 +18,8 @@ use crate::types::{LogIndex, Sequence};
 pub type Ending = fn(&Value, &Byzantine) -> bool;
 
 impl<R: Rules> Pbft<R> {
-    /// Resumes with a state machine that has applied the log through `applied`. `held`: part of the log is missing, so
-    /// nothing executes until a snapshot replaces it.
+    /// Resumes with a state machine that has applied the log through `applied`. If `held` is true, part of the log is
+    /// missing, and execution is suspended until a snapshot is installed.
     pub fn resume(&mut self, applied: LogIndex, held: bool) {
         (self.kernel.apply_asked, self.kernel.applied) = (applied, applied);
         self.held = held;
@@ -30,7 +30,7 @@ impl<R: Rules> Pbft<R> {
         self.held = true;
     }
 
-    /// The committed value at a sequence number with its proof, if the replica has both.
+    /// Returns the committed value at `sequence` with its commit certificate, if the replica has both.
     #[must_use]
     pub fn committed(&self, sequence: Sequence) -> Option<Committed> {
         let slot = self.slots.get(sequence)?;
@@ -38,19 +38,20 @@ impl<R: Rules> Pbft<R> {
         Some(Committed { value, decided: Arc::clone(slot.hard.decided.as_ref()?) })
     }
 
-    /// Its number among the instances of a cluster.
+    /// Returns the instance number within the cluster.
     #[must_use]
     pub fn instance(&self) -> u64 {
         self.kernel.domain.instance
     }
 
-    /// The proof of its stable checkpoint.
+    /// Returns the latest stable checkpoint with its certificate.
     #[must_use]
     pub fn stable_checkpoint(&self) -> Option<&Arc<StableCheckpoint>> {
         self.stable.as_ref()
     }
 
-    /// Sets which values end the instance. After a restart, `ended` is where one already did.
+    /// Sets the predicate for values that end the instance. If the instance had already ended before a restart, `ended`
+    /// is its last sequence number.
     pub fn ends_with(&mut self, ending: Ending, ended: Option<Sequence>) {
         (self.ending, self.ended) = (Some(ending), ended);
     }
@@ -88,7 +89,7 @@ impl<R: Rules> Pbft<R> {
         Some((made.checkpoint, Arc::clone(&made.snapshot)))
     }
 
-    /// The pending requests that this replica does not know to be executed.
+    /// Returns the pending requests, oldest first.
     pub fn waiting(&self) -> impl Iterator<Item = &Arc<Bundle>> {
         self.kernel.pool.waiting()
     }

@@ -1,10 +1,10 @@
-//! PBFT's messages and their signatures.
+//! PBFT messages (§4.2–§4.4) and their signatures.
 //!
-//! The messages of PBFT §4.2–§4.4. The sender signs each (BFT-PK), so it also serves as proof inside another message. A
-//! signature covers a batch by the hash of its [`Value`]. Bodies travel with the pre-prepare and on request. Catch-up
-//! requests and replies promise nothing and are unsigned, but the statements in them are signed.
+//! Protocol messages are signed by their sender (BFT-PK), so they can be embedded in other messages as proof. A
+//! signature covers a batch through the hash of its [`Value`]. The value itself, called the *body*, is sent with the
+//! pre-prepare and on request. Catch-up requests and responses are unsigned, but the statements inside them are signed.
 //!
-//! Read `view_change` for the rules of a new view.
+//! See `view_change` for how a new view is built and validated.
 
 use std::sync::Arc;
 
@@ -18,14 +18,14 @@ use crate::replica::evidence::Evidence;
 use crate::replica::{Bundle, Certificate, Checkpoint, Chunk, FetchChunk, StableCheckpoint};
 use crate::types::{NodeId, Sequence, Term};
 
-/// A primary orders a value (§4.2).
+/// A pre-prepare, with which the primary assigns a sequence number to a value (§4.2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct PrePrepare {
-    /// In this view.
+    /// The view of the proposal.
     pub view: Term,
     /// The sequence number.
     pub sequence: Sequence,
-    /// The value.
+    /// The proposed value.
     pub value: Arc<Value>,
     /// The signature of the view's primary.
     pub signature: Signature,
@@ -39,124 +39,125 @@ impl PrePrepare {
     }
 }
 
-/// A prepare or a commit (§4.2). The message variant tells which.
+/// The payload of a prepare or commit message (§4.2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Vote {
-    /// The value that it votes for.
+    /// The view, sequence number and value hash being voted for.
     pub subject: Subject,
     /// The sender's signature.
     pub signature: Signature,
 }
 
-/// Proof that a value is committed: commits of a quorum (§4.2).
+/// A commit certificate: matching commits from a quorum (§4.2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Decided {
-    /// The committed value.
+    /// The view, sequence number and hash of the committed value.
     pub subject: Subject,
-    /// Commits.
+    /// The commit signatures.
     pub certificate: Certificate,
 }
 
-/// A value with the proof that it is committed, for a node that has missed it.
+/// A committed value with its commit certificate, sent to a replica that missed it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Committed {
-    /// The value.
+    /// The committed value.
     pub value: Arc<Value>,
-    /// The proof.
+    /// The commit certificate.
     pub decided: Arc<Decided>,
 }
 
 /// A replica's progress at one sequence number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Stage {
-    /// It has the view's pre-prepare, with the body.
+    /// Whether the replica has the current view's pre-prepare, including the body.
     pub accepted: bool,
-    /// It is prepared in this view.
+    /// Whether the value is prepared in the current view.
     pub prepared: bool,
-    /// It is committed.
+    /// Whether the value is committed.
     pub decided: bool,
 }
 
-/// A replica's progress. A peer that is ahead answers with what the replica lacks.
+/// A summary of a replica's progress. Peers respond by retransmitting the messages that the replica is missing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct StatusReport {
-    /// Its view.
+    /// The sender's current view.
     pub view: Term,
-    /// Whether it waits for the new view's beginning.
+    /// Whether the sender is waiting for the new-view message of `view`.
     pub changing: bool,
-    /// Its stable checkpoint.
+    /// The sequence number of the sender's stable checkpoint.
     pub stable: Sequence,
-    /// Its last executed sequence number.
+    /// The sender's last executed sequence number.
     pub executed: Sequence,
-    /// Its polls without progress. In large clusters this selects the peers that answer.
+    /// The number of polls since the sender last made progress. In large clusters, this selects which peers respond.
     pub round: u64,
-    /// Its progress at the sequence numbers after `executed`.
+    /// The sender's progress at each consecutive sequence number after `executed`.
     pub stages: Vec<Stage>,
 }
 
-/// A proof of a checkpoint for a node that has fallen behind.
+/// A stable checkpoint, sent to a lagging replica.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Stable {
-    /// The proof.
+    /// The checkpoint with its certificate.
     pub proof: Arc<StableCheckpoint>,
-    /// Whether the sender has pruned what the receiver needs next. The receiver should then fetch the state.
+    /// Whether the sender has discarded the next batch that the receiver needs. If so, the receiver should start a
+    /// state transfer.
     pub gone: bool,
 }
 
-/// Requests that a backup passes on.
+/// Client requests that a backup forwards to the primary.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Relayed {
     /// The bundles, unchanged.
     pub bundles: Vec<Arc<Bundle>>,
-    /// The backup still waits for these requests. The primary should order them even if it has executed them, because
-    /// the backup does not know that. Sessions execute them only once.
+    /// Asks the primary to order the requests even if it has already executed them, because the backup is still waiting
+    /// for them. Client sessions deduplicate the second execution.
     pub anew: bool,
 }
 
 /// A message between replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
-    /// Requests of clients for the primary (§4.1).
+    /// Client requests forwarded to the primary (§4.1).
     Requests(Relayed),
-    /// §4.2.
+    /// The primary's assignment of a sequence number to a value (§4.2).
     PrePrepare(PrePrepare),
-    /// §4.2.
+    /// A backup's vote that it has accepted a pre-prepare (§4.2).
     Prepare(Vote),
-    /// §4.2.
+    /// A replica's vote that a value is prepared (§4.2).
     Commit(Vote),
-    /// §4.3.
+    /// A replica's signed checkpoint (§4.3).
     Checkpoint(Box<(Checkpoint, Signature)>),
-    /// §4.4.
+    /// A replica's request to move to a new view (§4.4).
     ViewChange(Arc<ViewChange>),
-    /// §4.4.
+    /// The new primary's announcement of its view (§4.4).
     NewView(Arc<NewView>),
-    /// Reports the sender's progress, so that peers send what it lacks.
+    /// The sender's progress. Peers respond by retransmitting missing messages.
     #[serde(rename = "Standing")]
     StatusReport(Box<StatusReport>),
-    /// Answers a status report with a committed value.
+    /// A committed value, in response to a status report.
     Committed(Box<Committed>),
-    /// Answers a status report with a checkpoint certificate.
+    /// A checkpoint certificate, in response to a status report.
     Stable(Box<Stable>),
-    /// Asks for the bodies of these values.
+    /// A request for the bodies of the values with these sequence numbers and hashes.
     FetchValues(Vec<(Sequence, Hash256)>),
-    /// A body.
+    /// The body of a value, in response to `FetchValues`.
     Body(Sequence, Arc<Value>),
-    /// Asks for a part of a snapshot.
+    /// A request for a snapshot chunk.
     FetchChunk(FetchChunk),
-    /// A part of a snapshot.
+    /// A snapshot chunk, in response to `FetchChunk`.
     Chunk(Box<Chunk>),
-    /// Evidence that a node has lied.
+    /// Evidence of Byzantine behaviour.
     Evidence(Arc<Evidence>),
-    /// A message of an epoch after the first. Wrappers do not nest. [`epoch`](crate::replica::epoch) handles this
-    /// variant and the next.
+    /// An envelope for a message from an epoch after the first. Envelopes cannot be nested.
+    /// [`epoch`](crate::replica::epoch) handles this variant and `Epoch`.
     Later {
-        /// The epoch.
+        /// The epoch of the wrapped message.
         epoch: u64,
         /// The wrapped message.
         #[serde(deserialize_with = "flat")]
         message: Box<Message>,
     },
-    /// A message about epochs.
+    /// A control message of the epoch layer.
     Epoch(Box<epoch::Message>),
 }
 
@@ -210,7 +211,7 @@ impl Message {
         }
     }
 
-    /// Lists the signatures to verify.
+    /// Appends the signatures that must be verified for this message to `claims`.
     pub fn claims(&self, domain: &Domain, quorum: &Byzantine, from: NodeId, claims: &mut Vec<Claim>) {
         let mut said = |by: NodeId, statement: Statement, signature: Signature| {
             claims.push(Claim { by: Identity::Node(by), statement, signature });
@@ -236,7 +237,7 @@ impl Message {
             Self::Stable(stable) => stable.proof.claims(domain, claims),
             Self::Body(_, value) => value.batch().claims(domain.cluster, claims),
             Self::Evidence(evidence) => claims.extend(evidence.claims(domain.cluster)),
-            // An instance never receives the last two: `Epochs` looks into them.
+            // `Later` and `Epoch` never reach an instance, because `Epochs` unwraps them.
             Self::StatusReport(_)
             | Self::FetchValues(_)
             | Self::FetchChunk(_)

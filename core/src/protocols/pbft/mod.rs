@@ -1,29 +1,31 @@
-//! PBFT: Byzantine consensus in three phases.
+//! Practical Byzantine Fault Tolerance (PBFT).
 //!
-//! Practical Byzantine Fault Tolerance, after Castro and Liskov (OSDI '99), with
-//! the view change of §4.4, in which every message is signed.
+//! This module follows Castro and Liskov (OSDI '99), including the view change of §4.4, in which every message is
+//! signed.
 //!
-//! Time is divided into *views*; the *primary* of a view gives batches of requests their sequence numbers, and three
-//! phases make sure that no two honest replicas ever execute different batches under one number: *pre-prepare* and
-//! *prepare* within a view, *prepare* and *commit* across views (§4.2). If requests time out, the replicas move to the
-//! next view with proofs of every batch that may have been committed (§4.4). Checkpoints that a quorum has signed let
-//! them discard old messages (§4.3).
+//! The protocol proceeds in *views*. The *primary* of a view assigns sequence numbers to batches of requests. Three
+//! phases ensure that honest replicas never execute different batches at the same sequence number: *pre-prepare* and
+//! *prepare* order batches within a view, and *prepare* and *commit* order them across views (§4.2). If a request times
+//! out, the replicas move to the next view and carry over a certificate for every batch that may have been committed
+//! (§4.4). Stable checkpoints allow replicas to discard old messages (§4.3).
 //!
-//! Choices that the paper leaves open:
-//! * A replica stores each statement before it sends it. The paper's replicas never forget, but ours restart.
-//! * A sequence number orders a [`Value`]: a batch and the view in which it was first proposed. That view is the term
-//!   of its entries at all replicas.
-//! * Replicas accept pre-prepares in sequence order, because they check each log time against the previous one.
-//! * A node that missed committed batches receives them with their proof. A node far behind receives a state that a
-//!   quorum has signed.
-//! * No reads bypass the log: f+1 slow replicas and f liars can agree on a stale answer (§5.1.3 needs a quorum; it is
-//!   left out).
+//! Implementation choices that the paper leaves open:
+//! - A replica persists each signed statement before sending it. The paper assumes that replicas never lose state, but
+//!   these replicas can crash and restart.
+//! - The unit of ordering is a [`Value`]: a batch and the view in which it was first proposed. All replicas use that
+//!   view as the term of the batch's log entries.
+//! - Replicas accept pre-prepares in sequence order, because they validate each log time against the previous one.
+//! - A replica that missed committed batches receives them with their commit certificates. A replica that is too far
+//!   behind fetches the snapshot of a stable checkpoint.
+//! - All reads go through the log, because f+1 lagging replicas and f Byzantine ones can agree on a stale result. The
+//!   read-only optimization of §5.1.3, which needs a quorum of replies, is not implemented.
 //!
-//! Left out: change of members within an instance ([`epoch`](crate::replica::epoch) runs one after the other), and MACs (§5).
+//! Not implemented: MACs (§5), and membership changes within an instance. To change members,
+//! [`epoch`](crate::replica::epoch) starts a new instance.
 //!
-//! Read `message` and `normal_case` next, then `execute`, `checkpoint`,
-//! `view_change`, `timers`, `catch_up` and `state_transfer`; `receive` and `recall`
-//! for what comes in; `accuse` for what follows from lies.
+//! Start with `message` and `normal_case`, then read `execute`, `checkpoint`, `view_change`, `timers`, `catch_up` and
+//! `state_transfer`. `receive` dispatches messages, `recall` recovers after a restart, and `accuse` detects Byzantine
+//! replicas.
 
 mod accuse;
 mod catch_up;
@@ -98,19 +100,19 @@ pub struct Pbft<R: Rules = AllOn> {
     order: Order,
     executed: Sequence,
 
-    /// Its own commits whose prepare certificates are not durable yet.
+    /// This replica's commit votes whose prepare certificates are not durable yet, each with the write it waits for.
     own_commits: VecDeque<(Ticket, Vote)>,
     timers: Timers,
     progress: timers::Progress,
-    /// Rate limits for each peer's status reports and requests for bodies.
+    /// Per-peer rate limits for responses to status reports (`answered`) and to `FetchValues` (`bodies`).
     answered: Pace,
     bodies: Pace,
     accuser: Accuser,
-    /// Whether it has made a step.
+    /// Whether the first step has run and emitted `Event::Recovered`.
     has_begun: bool,
-    /// Whether execution waits for a snapshot.
+    /// Whether execution is suspended until a snapshot is installed.
     held: bool,
-    /// The test for a value that ends the instance, and the sequence number at which one did.
+    /// The predicate for values that end the instance. `ended` is the sequence number of the first such value.
     ending: Option<Ending>,
     ended: Option<Sequence>,
     /// The members of the next epoch, if a membership change has ended this one.
@@ -126,7 +128,7 @@ impl<R: Rules> Protocol for Pbft<R> {
 
     fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, _seed: u64, now: Now) -> Self {
         let settings = &config.settings;
-        // The members in the store take precedence over the settings.
+        // The stored membership takes precedence over the settings.
         let members = image.first_members().cloned().unwrap_or_else(|| Membership::of(settings.voters.clone()));
         let quorum = Byzantine::of(&members.voters, !config.rules.on(Rule::PbftQuorum));
         let speaks = image.format.is_some() && quorum.is_voter(node);
@@ -142,7 +144,7 @@ impl<R: Rules> Protocol for Pbft<R> {
             view_changes: ViewChanges::default(),
             stable: hard.stable.clone(),
             snapshots: Snapshots::new(settings.checkpoint_interval, image.snapshot.as_deref()),
-            // Nothing before its root is ordered in this instance.
+            // An instance with a root orders nothing before that root.
             slots: Slots::after(if config.root().is_some() { hard.low() } else { hard.low().min(hard.executed) }),
             order: Order::default(),
             executed: hard.executed,
@@ -183,7 +185,8 @@ impl<R: Rules> Protocol for Pbft<R> {
             Input::Convicted(convictions) => drop(self.accuser.decided(&convictions, out)),
             Input::Forged { from } => out.note(|| Event::Forged { from }.into()),
             Input::Propose(_) | Input::Read(_) => refuse_unsigned(&input, out),
-            // PBFT snapshots only at checkpoints, has fixed members, and changes its primary only by view change.
+            // PBFT takes snapshots only at checkpoints, has a fixed membership, and replaces its primary only by a view
+            // change.
             Input::TakeSnapshot
             | Input::Reconfigure(_)
             | Input::Projected { .. }
@@ -212,49 +215,49 @@ impl<R: Rules> Protocol for Pbft<R> {
 }
 
 impl<R: Rules> Pbft<R> {
-    /// The replica's id.
+    /// Returns this replica's node ID.
     #[must_use]
     pub fn id(&self) -> NodeId {
         self.kernel.id
     }
 
-    /// Its view.
+    /// Returns the current view.
     #[must_use]
     pub fn view(&self) -> Term {
         self.view
     }
 
-    /// Its view as a term that rises across instances.
+    /// Returns the current view as a term that increases monotonically across instances.
     #[must_use]
     pub fn term(&self) -> Term {
         self.view.in_instance(self.kernel.domain.instance)
     }
 
-    /// The last sequence number that it has executed.
+    /// Returns the last executed sequence number.
     #[must_use]
     pub fn executed(&self) -> Sequence {
         self.executed
     }
 
-    /// Its log in memory.
+    /// Returns the in-memory log.
     #[must_use]
     pub fn log(&self) -> &Log {
         &self.kernel.log
     }
 
-    /// The primary of its view (§4.1).
+    /// Returns the primary of the current view (§4.1).
     #[must_use]
     pub fn primary(&self) -> Option<NodeId> {
         self.quorum.in_turn(self.view)
     }
 
-    /// How many slots, view changes and checkpoint votes it holds.
+    /// Returns the numbers of slots, view changes and checkpoint votes in memory.
     #[cfg(test)]
     fn held(&self) -> (usize, usize, usize) {
         (self.slots.len(), self.view_changes.len(), self.snapshots.votes.len())
     }
 
-    /// The view of the pre-prepare that waits for its turn at this number.
+    /// Returns the view of the pre-prepare that is buffered at `sequence`, if any.
     #[cfg(test)]
     fn early(&self, sequence: Sequence) -> Option<Term> {
         self.slots.get(sequence)?.early.as_ref().map(|early| early.view)
@@ -268,24 +271,24 @@ impl<R: Rules> Pbft<R> {
         self.config.rules.on(rule)
     }
 
-    /// h: the sequence number of the stable checkpoint (§4.3).
+    /// The low watermark h: the sequence number of the stable checkpoint (§4.3).
     fn low(&self) -> Sequence {
         self.stable.as_ref().map_or(Sequence(0), |stable| stable.checkpoint.sequence)
     }
 
-    /// L (§4.3).
+    /// The window size L: the distance between the low and high watermarks (§4.3).
     fn window(&self) -> u64 {
         u64::from(self.config.settings.window)
     }
 
-    /// Whether a sequence number may be used now (§4.2: between h and H).
+    /// Whether `sequence` lies between the watermarks h and H (§4.2).
     fn is_in_window(&self, sequence: Sequence) -> bool {
         let low = self.low();
         low < sequence && sequence.0 - low.0 <= self.window() && sequence < Sequence::MAX
     }
 
-    /// Whether messages for this number are kept: it is in the window, or will be after the next checkpoint, which
-    /// peers may already know to be stable.
+    /// Whether messages for `sequence` are retained. The range extends one checkpoint interval beyond the window,
+    /// because peers may already consider the next checkpoint stable.
     fn keeps(&self, sequence: Sequence) -> bool {
         let interval = u64::from(self.config.settings.checkpoint_interval);
         self.low() < sequence && sequence.0 - self.low().0 <= self.window() + interval && sequence < Sequence::MAX
@@ -306,7 +309,8 @@ impl<R: Rules> Pbft<R> {
         out.note(|| Event::Ignored { from, reason }.into());
     }
 
-    /// Ends every step. With an immediate executor, it repeats while completed work allows more.
+    /// Runs at the end of every step to order, execute, apply and persist whatever is ready. With an immediate
+    /// executor, completed work can enable more, so this loops until nothing is left.
     fn follow_up(&mut self, now: Now, out: &mut Effects) {
         self.accuse(now, out);
         loop {
@@ -314,7 +318,7 @@ impl<R: Rules> Pbft<R> {
             self.count_own_commits(out);
             self.execute_ready(out);
             self.order_ready(now, out);
-            // The only replica of a cluster commits what it proposes.
+            // In a single-replica cluster, a proposal commits immediately.
             self.execute_ready(out);
             self.install_ready(out);
             let low = self.low();

@@ -1,17 +1,18 @@
-//! Normal-case operation: pre-prepare, prepare and commit.
+//! Normal-case operation: pre-prepare, prepare and commit (PBFT §4.2).
 //!
-//! PBFT §4.2. The primary gives a batch a sequence number (pre-prepare); backups accept it and say so to all (prepare).
-//! A batch is *prepared* at a replica that has a quorum of prepares, counting the pre-prepare as the primary's. No
-//! other batch can then be prepared at that number in this view. The replica broadcasts a commit. With commits of a
-//! quorum the batch is *committed*: every later view will find it. Batches are executed in order.
+//! The primary assigns a sequence number to a batch in a pre-prepare. Each backup that accepts it broadcasts a prepare.
+//! The batch is *prepared* at a replica once the replica has a quorum of matching prepares, with the pre-prepare
+//! counting as the primary's prepare. No other batch can then be prepared at that sequence number in this view, and the
+//! replica broadcasts a commit. With a quorum of matching commits the batch is *committed*, and every later view
+//! preserves it. Batches are executed in sequence order.
 //!
-//! Choices that the paper leaves open: replicas accept pre-prepares in sequence order, because they check each log time
-//! against the previous one. A replica that has committed a batch still votes for it in a later view, to help replicas
-//! that lack it.
+//! Implementation choices that the paper leaves open: replicas accept pre-prepares in sequence order, because they
+//! validate each log time against the previous one. A replica that has committed a batch still votes for it in later
+//! views, so that other replicas can commit it too.
 //!
-//! Messages can overtake each other. A replica buffers those for a later view or the next window, one for each voter
-//! and number. An honest primary may see a checkpoint first and must not lose its view for that (trap 27). Meanwhile
-//! the replica requests the missing proof.
+//! Messages can be reordered. A replica therefore buffers messages for a later view or the next window, at most one per
+//! voter and sequence number. This prevents a view change when an honest primary sees a checkpoint become stable before
+//! its backups do (trap 27). Meanwhile, the replica requests the missing certificate.
 
 use std::sync::Arc;
 
@@ -26,14 +27,14 @@ use crate::types::{NodeId, Now, Sequence, Term, Wall};
 /// The gapless prefix of accepted pre-prepares in the current view.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Order {
-    /// Its last sequence number.
+    /// The last sequence number of the prefix.
     pub(super) through: Sequence,
-    /// Log time after it; `None` before the first.
+    /// The log time at the end of the prefix, or `None` before the first batch.
     pub(super) time: Option<Wall>,
 }
 
 impl Order {
-    /// Resets for a new view, in which older pre-prepares do not count.
+    /// Resets the prefix for a new view, in which earlier pre-prepares no longer count.
     pub(super) fn start_over(&mut self) {
         *self = Self::default();
     }
@@ -65,7 +66,7 @@ impl<R: Rules> Pbft<R> {
         self.propose_ready(now, out);
     }
 
-    /// The primary proposes pending requests while the pipeline and the window allow it (§4.2).
+    /// On the primary, proposes pending requests until the pipeline or the window is full (§4.2).
     fn propose_ready(&mut self, now: Now, out: &mut Effects) {
         if !self.leads() || self.is_over() {
             return;
@@ -78,7 +79,7 @@ impl<R: Rules> Pbft<R> {
         self.tick_if_due(now, out);
     }
 
-    /// Whether the next sequence number is free and may be used.
+    /// Whether the next sequence number is unassigned and within both the pipeline limit and the window.
     pub(super) fn may_propose(&self) -> bool {
         let next = self.order.through.next();
         let flying = self.order.through.0.saturating_sub(self.executed.0);
@@ -86,8 +87,8 @@ impl<R: Rules> Pbft<R> {
         flying < u64::from(self.config.settings.pipeline) && self.is_in_window(next) && free
     }
 
-    /// Gives a batch of these bundles the next sequence number. The pre-prepare is durable before it is sent: a primary
-    /// that forgot it would give the number to another batch.
+    /// Proposes `bundles` as one batch at the next sequence number. The pre-prepare is persisted before it is sent;
+    /// otherwise a restarted primary could assign the same sequence number to another batch.
     pub(super) fn propose(&mut self, now: Now, bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
         let Some(signer) = self.kernel.signer.clone() else { return };
         let tolerance = &self.config.settings.tolerance;
@@ -112,7 +113,7 @@ impl<R: Rules> Pbft<R> {
             return self.ignore(from, Ignored::OldView, out);
         }
         if view > self.view || !self.is_in_window(sequence) {
-            // The sender is ahead, or lies. Polling the peers shows which.
+            // The sender is either ahead or Byzantine. Poll the peers to find out.
             self.timers.hurry(now);
         }
         if !self.keeps(sequence) || view > Term::MAX {
@@ -139,7 +140,7 @@ impl<R: Rules> Pbft<R> {
         match slot.accepted_in(view) {
             Some(accepted) if accepted.hash != hash && one_digest => {
                 // §4.2: "it has not accepted a pre-prepare for view v and sequence number n containing a different
-                // digest". Otherwise a primary could have two batches prepared under one number.
+                // digest". Otherwise a primary could get two batches prepared at the same sequence number.
                 out.note(|| refused(Refusal::OtherDigest { accepted: accepted.hash }));
             }
             Some(accepted) if accepted.hash != hash => {
@@ -156,8 +157,8 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// Whether an honest primary could have made the batch, judged by the message alone. The values of a new view come
-    /// from an older view, and may be null.
+    /// Checks the batch without regard to the replica's state. Values proposed again by a new view originate in an
+    /// older view, and may be null.
     fn may_be_proposed(&self, pre_prepare: &PrePrepare) -> bool {
         let (batch, settings) = (pre_prepare.value.batch(), &self.config.settings);
         let fits = batch.bundles().len() <= 1
@@ -187,7 +188,8 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// Whether a stamp is valid after the accepted batches. The very first stamp is checked against the clock alone.
+    /// Whether `stamp` is a valid log time after the accepted batches. The first timestamp is only checked against the
+    /// local clock.
     fn believes(&self, clock: Wall, stamp: Wall) -> bool {
         let timeout = self.timers.request_timeout(self.on(Rule::PbftTimerGrows));
         self.config.settings.tolerance.believes(clock, timeout, self.order.time, stamp)
@@ -264,8 +266,9 @@ impl<R: Rules> Pbft<R> {
         self.broadcast(&Message::Commit(vote), after, out);
     }
 
-    /// Counts this replica's own commits once their prepare certificates are durable, as for any replica. Otherwise it
-    /// could execute, lose the certificate in a crash, and help a new view order another value there.
+    /// Counts this replica's own commits once their prepare certificates are durable, which is also when peers receive
+    /// them. Otherwise the replica could execute the batch, lose the certificate in a crash, and help a new view commit
+    /// a different value at the same sequence number.
     pub(super) fn count_own_commits(&mut self, out: &mut Effects) {
         let (Some(place), voters) = (self.place_of(self.kernel.id), self.quorum.voters().len()) else { return };
         while let Some((_, vote)) =
@@ -314,7 +317,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// Checks whether the value has become prepared or committed.
+    /// Advances the slot at `sequence` to prepared or committed if it has enough votes.
     pub(super) fn advance(&mut self, sequence: Sequence, out: &mut Effects) {
         if let Some(prepared) = self.newly_prepared(sequence) {
             let subject = prepared.subject;
@@ -368,7 +371,7 @@ impl<R: Rules> Pbft<R> {
         })
     }
 
-    /// `committed-local(m, v, n, i)` (§4.2): prepared here, and commits of a quorum for it.
+    /// `committed-local(m, v, n, i)` (§4.2): the value is prepared locally and has a quorum of matching commits.
     fn newly_committed(&self, sequence: Sequence) -> Option<Decided> {
         let slot = self.slots.get(sequence).filter(|slot| slot.hard.decided.is_none())?;
         let subject = match &slot.hard.prepared {

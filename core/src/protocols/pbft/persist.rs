@@ -1,6 +1,6 @@
-//! The hard state in a PBFT replica's writes. [`crate::replica::persist`] has the shared part.
+//! Helpers that add PBFT's hard state to the current write. See [`crate::replica::persist`] for the shared part.
 //!
-//! A message that makes a promise waits for the replica's newest write, which ensures that the promise is durable.
+//! A message that depends on persistent state is held back until the replica's latest write is durable.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::types::Sequence;
 pub(super) type Persist = persist::Persist<HardState>;
 
 impl Persist {
-    /// Forces a write. Every write holds the view and whether it is changing.
+    /// Forces a write. Every write includes the current view and the `changing` flag.
     pub(super) fn view_changed(&mut self) {
         self.hard();
     }

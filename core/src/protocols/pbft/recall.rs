@@ -1,8 +1,8 @@
 //! Recovery after a restart.
 //!
-//! The store holds every promise of the replica. It signs its own votes again, which gives the same signatures, and
-//! asks its peers for theirs. Entries that follow its snapshot are applied again, and the state of a checkpoint among
-//! them is hashed again.
+//! The store contains the state behind every vote that the replica has sent. The replica signs its own votes again,
+//! which yields the same signatures, and requests the other votes from its peers. It reapplies the entries after its
+//! snapshot and recomputes any checkpoints among them.
 
 use std::sync::Arc;
 
@@ -33,7 +33,8 @@ impl<R: Rules> Pbft<R> {
             if let (Some(last), Some(decided)) = (hard.last, &hard.decided)
                 && sequence <= executed
             {
-                // The log may begin with entries of an earlier instance, so only the batch tells which are its own.
+                // The log may begin with entries from an earlier instance, so derive the batch's first index from its
+                // length.
                 let hash = decided.subject.hash;
                 let before = hard.value(hash).map(|value| LogIndex(last.0.saturating_sub(value.batch().len() as u64)));
                 self.snapshots.executed(&mut self.kernel, Execution { sequence: *sequence, last, hash }, before);

@@ -13,8 +13,9 @@ use crate::rules::Rules;
 use crate::types::{NodeId, Now, Sequence, Term};
 
 impl<R: Rules> Pbft<R> {
-    /// Handles client requests (§4.1). A backup relays them, because their client has not heard from the primary. It
-    /// drops those that it is about to answer: no primary orders them again, so an honest one would lose its view.
+    /// Handles client requests (§4.1). A backup forwards them, because the client got no reply from the primary. It
+    /// drops requests that are executed but not yet replied to: the primary would not order them again, so they would
+    /// time out and depose an honest primary.
     pub(super) fn on_requests(&mut self, now: Now, mut bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
         if !self.leads() {
             bundles.retain(|bundle| !self.is_being_answered(&bundle.hash()));
@@ -29,7 +30,7 @@ impl<R: Rules> Pbft<R> {
         self.relay(new.into_iter().filter(waits).collect(), false, out);
     }
 
-    /// Handles requests that a peer relays.
+    /// Handles requests forwarded by a peer.
     fn on_relayed(&mut self, now: Now, Relayed { bundles, anew }: Relayed) {
         for bundle in bundles {
             if anew {
@@ -69,9 +70,9 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// Whether a message is obsolete, so its signatures need no verification. It stays obsolete until it is delivered,
-    /// because views, checkpoints and execution only advance. An executor never delivers a message that it checked
-    /// before a restart.
+    /// Whether a message is obsolete, so that its signatures need not be verified. An obsolete message is still
+    /// obsolete on delivery, because the view, the stable checkpoint and execution only advance. An executor never
+    /// delivers a message that it checked before a restart.
     pub(super) fn is_moot(&self, message: &Message) -> bool {
         let is_over = |sequence: Sequence| !(self.low() < sequence && sequence < Sequence::MAX);
         let left = |view: Term| view < self.view || (view == self.view && !self.changing);

@@ -1,8 +1,8 @@
 //! The state of each sequence number in the window.
 //!
-//! Each sequence number has one slot. A slot keeps one vote per voter and kind, that of the highest view. A flooding
-//! voter displaces only its own votes, so the window bounds the memory (trap: messages of far views). Read
-//! `normal_case` for how the votes are used.
+//! Each sequence number has one slot. A slot keeps at most one prepare and one commit per voter, from the highest view.
+//! A voter that floods the replica, for example with messages for far-future views, only overwrites its own votes, so
+//! the window size bounds memory use. See `normal_case` for how the votes are counted.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,11 +13,10 @@ use super::{Subject, Value};
 use crate::crypto::{Hash256, Signature};
 use crate::types::{Sequence, Term};
 
-/// Votes of one kind for one sequence number, indexed like the voters.
+/// The prepares or commits for one sequence number, indexed by position in the voter list.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Votes(Vec<Option<SlotVote>>);
 
-/// One voter's vote.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SlotVote {
     pub(super) view: Term,
@@ -56,12 +55,12 @@ impl Votes {
     }
 }
 
-/// One sequence number.
+/// The protocol state of one sequence number.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Slot {
     /// The part that is durable or being written.
     pub(super) hard: HardSlot,
-    /// A buffered pre-prepare that waits for its view, its window or an earlier number.
+    /// A pre-prepare that is buffered until its view starts, the window advances, or its predecessor is accepted.
     pub(super) early: Option<Box<PrePrepare>>,
     pub(super) prepares: Votes,
     pub(super) commits: Votes,
@@ -80,7 +79,7 @@ impl Slot {
         self.hard.value(hash)
     }
 
-    /// Whether something is prepared in this view.
+    /// Whether the slot has a prepare certificate from `view`.
     pub(super) fn is_prepared_in(&self, view: Term) -> bool {
         self.hard.prepared.as_ref().is_some_and(|prepared| prepared.subject.view == view)
     }
@@ -90,8 +89,8 @@ impl Slot {
         self.hard.value(self.hard.decided.as_ref()?.subject.hash)
     }
 
-    /// Buffers an early pre-prepare. The lowest view from the current one on wins, so a later primary cannot displace
-    /// it.
+    /// Buffers a pre-prepare that cannot be accepted yet. The one with the lowest view at or above `present` is kept,
+    /// so the primary of a later view cannot evict it.
     pub(super) fn keep_early(&mut self, pre_prepare: PrePrepare, present: Term) {
         let counts_less = |early: &PrePrepare| early.view < present || early.view > pre_prepare.view;
         if self.early.as_deref().is_none_or(counts_less) {
@@ -99,7 +98,8 @@ impl Slot {
         }
     }
 
-    /// Forgets the votes, so that the replica can vote for another value in this view. Only the laboratory uses this.
+    /// Clears the votes, so that the replica can vote for another value in this view. Only used if the rule
+    /// `PbftOneDigestPerSlot` is disabled.
     pub(super) fn forget(&mut self) {
         (self.prepares, self.commits, self.hard.prepared) = (Votes::default(), Votes::default(), None);
     }
@@ -112,16 +112,16 @@ impl Slot {
     }
 }
 
-/// A row of slots.
+/// The slots of a contiguous range of sequence numbers.
 #[derive(Clone, Debug)]
 pub(super) struct Slots {
-    /// The sequence number of the first.
+    /// The sequence number of `row[0]`.
     first: Sequence,
     row: VecDeque<Slot>,
 }
 
 impl Slots {
-    /// An empty row that begins after `low`.
+    /// Creates an empty range that starts after `low`.
     pub(super) fn after(low: Sequence) -> Self {
         Self { first: low.next(), row: VecDeque::new() }
     }
@@ -130,18 +130,17 @@ impl Slots {
         usize::try_from(sequence.0.checked_sub(self.first.0)?).ok()
     }
 
-    /// The slot, if it exists.
     pub(super) fn get(&self, sequence: Sequence) -> Option<&Slot> {
         self.row.get(self.place(sequence)?)
     }
 
-    /// Like `get`, but mutable.
     pub(super) fn get_mut(&mut self, sequence: Sequence) -> Option<&mut Slot> {
         let place = self.place(sequence)?;
         self.row.get_mut(place)
     }
 
-    /// The slot, created if missing. The caller has checked that it lies in the window. `None` before the first slot.
+    /// Returns the slot, creating it if necessary, or `None` if `sequence` precedes the first slot. The caller must
+    /// bound `sequence` by the window.
     pub(super) fn at(&mut self, sequence: Sequence) -> Option<&mut Slot> {
         let place = self.place(sequence)?;
         if place >= self.row.len() {
@@ -173,7 +172,6 @@ impl Slots {
         (self.first.0 + skip as u64..).map(Sequence).zip(self.row.range(skip..))
     }
 
-    /// The number of slots.
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
         self.row.len()

@@ -28,7 +28,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// Repeats the request for a chunk, to the next peer if the last one is silent.
+    /// Retries the chunk request, switching to the next peer if the current one has not responded.
     pub(super) fn go_on_with_transfer(&mut self, out: &mut Effects) {
         self.fetch_root(out);
         self.request_chunk(self.timers.rounds > 0, out);

@@ -1,7 +1,7 @@
-//! A replica's observable status.
+//! The externally visible status of a replica.
 //!
-//! The status is read-only. [`Replica`] extends [`Status`](crate::protocol::Status) with what the lanes show: which
-//! replica has voted for each sequence number.
+//! [`Replica`] extends [`Status`](crate::protocol::Status) with PBFT details for the UI, such as which replicas have
+//! voted at each sequence number.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,16 +15,16 @@ use crate::types::{NodeId, Sequence, Term};
 /// A replica's current activity.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Phase {
-    /// It takes part in its view.
+    /// The replica is in normal-case operation.
     #[default]
     Normal,
-    /// It has left one view, and the next has not begun.
+    /// The replica is waiting for a new view to start.
     ViewChange,
-    /// It fetches or installs a snapshot.
+    /// The replica is fetching or installing a snapshot.
     StateTransfer,
 }
 
-/// One sequence number.
+/// The status of one sequence number.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SlotStatus {
     /// The sequence number.
@@ -33,34 +33,34 @@ pub struct SlotStatus {
     pub hash: Option<Hash256>,
     /// The number of requests, if the replica has the body.
     pub requests: Option<u64>,
-    /// The replicas that have sent a prepare, and the primary.
+    /// The replicas that have sent a prepare, plus the primary if its pre-prepare was accepted.
     pub prepares: Vec<NodeId>,
     /// The replicas that have sent a commit.
     pub commits: Vec<NodeId>,
-    /// Whether it is prepared here, in this view.
+    /// Whether the value is prepared at this replica in the current view.
     pub prepared: bool,
-    /// Whether it is committed.
+    /// Whether the value is committed.
     pub decided: bool,
-    /// Whether it is executed.
+    /// Whether the value has been executed.
     pub executed: bool,
 }
 
-/// A replica.
+/// The PBFT-specific status of a replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Replica {
-    /// Its view.
+    /// The current view.
     pub view: Term,
-    /// Its current activity.
+    /// The replica's current activity.
     pub phase: Phase,
-    /// The primary of that view.
+    /// The primary of `view`.
     pub primary: Option<NodeId>,
-    /// Its stable checkpoint.
+    /// The sequence number of the stable checkpoint.
     pub stable: Sequence,
-    /// The last sequence number that it has executed.
+    /// The last executed sequence number.
     pub executed: Sequence,
     /// The number of pending requests.
     pub waiting: u64,
-    /// The replicas that have asked for the view that it waits for.
+    /// The replicas that have sent a view-change message for `view`. Empty unless a view change is in progress.
     pub view_changes: Vec<NodeId>,
     /// The slots after the stable checkpoint.
     pub slots: Vec<SlotStatus>,
@@ -80,7 +80,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// The replica's role. The primary leads while its view is active.
+    /// Returns the replica's role. The primary is the leader unless a view change is in progress.
     #[must_use]
     pub fn role(&self) -> Role {
         match self.kernel.signer {
@@ -104,7 +104,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// The status that the lanes show.
+    /// Returns the PBFT-specific status, as shown in the UI.
     #[must_use]
     pub fn replica(&self) -> Replica {
         let changes = self.view_changes.of(self.view).map(|change| change.replica);

@@ -1,14 +1,14 @@
-//! Timers.
+//! The request timer and the polling timer (PBFT §4.5.2).
 //!
-//! PBFT §4.5.2. The timer runs for the oldest request that waits. It doubles with each view change that follows another
-//! without that request being executed, up to a cap, so that in the end a view lasts long enough. Only the execution of
-//! *that* request resets it, so a primary that starves one client is replaced (trap 31). While views change the timer
-//! runs once a quorum has asked for the view, so that no replica runs far ahead.
+//! The request timer tracks the oldest pending request. Its timeout doubles with each consecutive view change that
+//! fails to execute the request, up to a maximum, so that a view eventually lasts long enough. Only executing *that*
+//! request resets the timer, so a primary that starves one client is replaced (trap 31). During a view change, the
+//! timer starts only once a quorum has requested the view, so that no replica runs far ahead of the others.
 //!
-//! A primary whose disk hangs is replaced like a crashed one. Its pre-prepares wait for the disk, so requests time out
-//! at the backups.
+//! A primary with a stalled disk is replaced like a crashed one: its pre-prepares wait for the disk, so requests time
+//! out at the backups.
 //!
-//! A second, much faster timer polls the peers for missing data. Read `catch_up` for that.
+//! A second, much shorter timer polls the peers for missing data. See `catch_up`.
 
 use super::event::{Event, ViewChangeReason};
 use super::{Effects, Pbft};
@@ -16,7 +16,8 @@ use crate::crypto::Hash256;
 use crate::rules::{Rule, Rules};
 use crate::types::{Now, Sequence, Term};
 
-/// A replica has made progress when one of these values changes.
+/// The view, the `changing` flag, the last executed sequence number and the snapshot bytes received. A change in any of
+/// them counts as progress.
 pub(super) type Progress = (Term, bool, Sequence, u64);
 
 impl<R: Rules> Pbft<R> {
@@ -35,14 +36,14 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// Starts the request timer for a bundle, or with `None` for a new view.
+    /// Starts the request timer for the bundle `awaited`, or for the new-view message if `awaited` is `None`.
     pub(super) fn arm_timer(&mut self, now: Now, awaited: Option<Hash256>, out: &mut Effects) {
         self.timers.awaited = awaited;
         let timeout = self.timers.arm(now, self.on(Rule::PbftTimerGrows));
         out.note(|| Event::RequestTimerSet { timeout, attempts: self.timers.attempts }.into());
     }
 
-    /// The request that the timer runs for.
+    /// The hash of the bundle that the request timer is tracking.
     fn awaited(&self) -> Option<Hash256> {
         self.timers.request.and(self.timers.awaited)
     }
@@ -56,7 +57,7 @@ impl<R: Rules> Pbft<R> {
         if !self.changing {
             self.tend_request_timer(now, has_executed, out);
         }
-        // Executing other requests is no progress for the awaited one, which may have to be ordered again.
+        // Executing other requests does not count as progress: the awaited one may have to be ordered again.
         let still_waits = awaited.is_some() && self.awaited() == awaited;
         let executed = if still_waits { self.progress.2 } else { progress.2 };
         let has_moved = (progress.0, progress.1, executed, progress.3) != self.progress;
@@ -89,7 +90,8 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// The primary proposes a tick if something expires, or if its clock is a whole jump ahead of log time.
+    /// On an idle primary, proposes an empty batch to advance log time if an expiry is due or log time lags the clock
+    /// by `tolerance.jump`.
     pub(super) fn tick_if_due(&mut self, now: Now, out: &mut Effects) {
         let calm = self.order.through == self.executed && self.kernel.pool.is_empty() && self.may_propose();
         if calm && self.leads() && self.tick_due_at().is_some_and(|due| due <= now.wall) {

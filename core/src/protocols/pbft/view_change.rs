@@ -1,12 +1,13 @@
-//! View changes.
+//! View changes (PBFT §4.4, with signatures).
 //!
-//! PBFT §4.4 with signatures. A replica that leaves a view reports its prepared values. The next primary collects a
-//! quorum of these reports and proposes the values again. Primary and backups compute the proposals with the same pure
-//! function, [`follows`]. A committed value is prepared at a quorum, so an honest replica in any quorum reports it.
+//! A replica that leaves a view broadcasts its prepare certificates. The next primary collects a quorum of these
+//! view-change messages and proposes the prepared values again. The primary and the backups compute the proposals with
+//! the same pure function, [`follows`]. A committed value is prepared at a quorum, so every quorum contains an honest
+//! replica that reports it.
 //!
-//! Choices that the paper leaves open: view changes carry hashes, and replicas fetch missing bodies. A proof counts
-//! only if its whole message is valid. One invalid proof therefore invalidates its view change, but cannot hide a valid
-//! proof in another (trap 27).
+//! Implementation choices that the paper leaves open: view-change messages carry only hashes, and replicas fetch
+//! missing bodies separately. A certificate counts only if the whole message is valid. An invalid certificate therefore
+//! invalidates its own view-change message, but cannot mask a valid certificate in another (trap 27).
 
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use crate::crypto::{Hash256, Signature};
 use crate::rules::{Rule, Rules};
 use crate::types::{NodeId, Now, Sequence, Term};
 
-/// Each voter's newest view change, indexed like the voters.
+/// Each voter's latest view-change message, indexed by position in the voter list.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ViewChanges(Vec<Option<Arc<ViewChange>>>);
 
@@ -62,8 +63,9 @@ impl ViewChanges {
 }
 
 impl<R: Rules> Pbft<R> {
-    /// Leaves the view. From now on the replica takes no part in views before `to` (§4.4). It stores this before it
-    /// sends the view change; otherwise it could take part in both views after a restart.
+    /// Starts a view change, after which the replica no longer participates in views before `to` (§4.4). The new view
+    /// number is persisted before the message is sent; otherwise the replica could participate in both views after a
+    /// restart.
     pub(super) fn begin_view_change(&mut self, now: Now, to: Term, reason: ViewChangeReason, out: &mut Effects) {
         if to > Term::MAX {
             return;
@@ -120,8 +122,8 @@ impl<R: Rules> Pbft<R> {
         let count = self.quorum.distinct(self.view_changes.of(self.view).map(|change| change.replica));
         let needed = self.quorum.needed();
         out.note(|| Event::ViewChangeCounted { view, from, count, needed }.into());
-        // View changes for later views also count for the timer, because their senders have asked for this view or
-        // passed it. Otherwise replicas that are one view apart would wait for each other forever.
+        // Messages for later views also count towards starting the timer, because their senders have reached or passed
+        // this view. Otherwise replicas that are one view apart would wait for each other forever.
         let at_least = self.view_changes.iter().filter(|change| change.view >= self.view);
         let patient = self.quorum.is_quorum(at_least.map(|change| change.replica));
         if self.changing && patient && self.timers.request.is_none() {
@@ -132,8 +134,8 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    /// Joins f+1 replicas that have left for higher views, even before this replica's timer expires. At least one of
-    /// them is honest. The replica asks for the lowest of their views (§4.5.2).
+    /// Joins a view change before the local timer expires if f+1 replicas have moved to higher views, because at least
+    /// one of them is honest. The target is the lowest of those views (§4.5.2).
     fn join_others(&mut self, now: Now, out: &mut Effects) {
         if !self.on(Rule::PbftJoinViewChange) {
             return;

@@ -1,4 +1,4 @@
-//! No input makes a replica panic, send without bound, or exceed its bounds on memory.
+//! Fuzz tests: no input makes a replica panic, send unboundedly many messages, or exceed its memory bounds.
 
 use std::sync::Arc;
 
@@ -161,8 +161,8 @@ fn input(rng: &mut Rng) -> Option<Input<Message>> {
     })
 }
 
-/// Each run passes 300 arbitrary inputs without verifying signatures, which is more than a liar can do. A replica may
-/// halt. It never panics, its log has no gap, and it keeps its bounds.
+/// Each run delivers 300 arbitrary inputs without verifying signatures, which is more than a Byzantine node could do.
+/// The replica may halt, but it must not panic, leave a gap in its log, or exceed its memory bounds.
 #[test]
 fn no_sequence_of_messages_panics_or_fills_the_memory() {
     let mut halted = 0;
@@ -202,7 +202,7 @@ fn no_sequence_of_messages_panics_or_fills_the_memory() {
     assert!(halted < 1_000, "most runs go to their end: {halted} halted");
 }
 
-/// Every message survives both encodings.
+/// Every message round-trips through postcard and JSON.
 #[test]
 fn each_message_comes_back_from_bytes() {
     let mut rng = Rng::new(1, 1);

@@ -1,4 +1,4 @@
-//! PBFT in the shared test cluster, and a single replica without one.
+//! Test harnesses for PBFT: the shared test cluster, and a standalone replica.
 
 use crate::membership::Membership;
 use crate::protocol::{Effect, Effects, EffectsOf, Input, Protocol as _};

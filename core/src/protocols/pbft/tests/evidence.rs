@@ -1,4 +1,5 @@
-//! Liars are convicted. Honest replicas are not, even after crashes, restarts and view changes (trap 37).
+//! Tests that Byzantine replicas are convicted and honest ones are not, even after crashes, restarts and view changes
+//! (trap 37).
 
 use proptest::prelude::*;
 
@@ -23,14 +24,14 @@ fn gather(cluster: &Cluster) -> Gathered {
     gathered
 }
 
-/// Asserts that a rough run convicts only its liars.
+/// Runs a cluster under random faults and asserts that only nodes in `liars` are convicted.
 fn judge_run(nodes: u32, seed: u64, rounds: u64, liars: &[NodeId], tally: &mut Tally) {
     let mut cluster = Cluster::new(nodes, seed).with_liars(liars.to_vec());
     cluster.rough_run(rounds);
     gather(&cluster).judge(&settings(nodes).domain(), liars, seed, tally);
 }
 
-/// The runs have 125 liars in all.
+/// The runs contain 125 Byzantine replicas in total.
 #[test]
 fn liars_are_convicted_and_nobody_else() {
     let mut tally = Tally::default();
@@ -61,7 +62,7 @@ fn what_the_cluster_has_decided_is_what_replicas_know() {
     assert!(decided > 20 || !sweep::is_whole(), "{decided} times");
 }
 
-/// If votes leave before they are durable, crashes alone make replicas contradict themselves.
+/// If votes are sent before they are durable, crashes alone make replicas equivocate.
 #[test]
 fn whoever_forgets_its_word_convicts_itself() {
     for (rule, of) in

@@ -1,4 +1,5 @@
-//! Up to f replicas lie at random under their own keys. The others agree, and are live once the network is calm.
+//! Tests in which up to f Byzantine replicas send randomly altered, validly signed messages. The honest replicas must
+//! agree, and must make progress once network faults stop.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Each liveness rule: the cluster makes progress with it, and stops without it.
+//! Tests that the cluster makes progress with each liveness rule enabled, and stalls with it disabled.
 
 use super::cluster::{Cluster, n};
 use crate::protocol::Input;
@@ -17,7 +17,7 @@ fn on_a_slow_network_timers_grow_until_a_view_lasts_long_enough() {
     });
 }
 
-/// §4.5.2: a replica joins when it has f+1 view changes for higher views.
+/// §4.5.2: a replica joins a view change once it has f+1 view-change messages for higher views.
 #[test]
 fn a_replica_that_waits_for_nothing_joins_those_that_have_left() {
     stops_without(Rule::PbftJoinViewChange, |cluster: &mut Cluster| {
@@ -49,11 +49,12 @@ fn a_primary_that_leaves_one_client_out_is_left_whatever_else_it_executes() {
     });
 }
 
-/// Trap 28. §4.4: a number with no prepared batch gets the null request. Otherwise later batches wait for ever.
+/// §4.4: a sequence number without a prepared batch gets the null request. Otherwise later batches would never execute
+/// (trap 28).
 #[test]
 fn a_gap_before_what_was_prepared_is_filled_in_a_new_view() {
     stops_without(Rule::PbftNullRequests, |cluster: &mut Cluster| {
-        // No replica prepares the first batch. It is empty, so no client asks for it again.
+        // No replica prepares the first batch. The batch is empty, so no client retries it.
         cluster.tamper = Some(Box::new(|_, _, message| match message {
             Message::Prepare(vote) if vote.subject.sequence == Sequence(1) && vote.subject.view == Term(0) => vec![],
             Message::Commit(vote) if vote.subject.view == Term(0) => vec![],

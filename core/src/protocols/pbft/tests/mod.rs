@@ -1,4 +1,4 @@
-//! Tests of PBFT: the claims of the paper, each rule on and off, and random runs.
+//! PBFT tests: properties from the paper, each rule enabled and disabled, and randomized runs.
 
 mod arbitrary;
 mod cluster;

@@ -1,4 +1,4 @@
-//! Claims of the paper.
+//! Tests of properties stated in the PBFT paper.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -27,7 +27,7 @@ fn requests_are_executed_in_one_order_and_answered_by_all() {
     assert_eq!((1..=4).map(|node| cluster.view(node)).collect::<Vec<_>>(), [0; 4]);
 }
 
-/// §4.4: a silent primary costs one view and no request.
+/// §4.4: a crashed primary is replaced by a view change, and no request is lost.
 #[test]
 fn a_silent_primary_is_replaced() {
     let mut cluster = Cluster::new(4, 1);
@@ -52,7 +52,7 @@ fn a_batch_takes_twice_n_times_n_minus_one_messages() {
     }
 }
 
-/// Signs, and counts how often.
+/// A signer that counts its signatures.
 #[derive(Debug)]
 struct Counted(TestSigner, Arc<AtomicU64>);
 
@@ -77,7 +77,7 @@ impl Signers for CountedKeys {
     }
 }
 
-/// A pre-prepare or prepare, a commit, and a reply to each request: no replica signs anything else, or twice.
+/// A replica signs exactly one pre-prepare or prepare and one commit per batch, and one reply per request.
 #[test]
 fn each_replica_signs_two_statements_a_batch_and_one_reply_a_request() {
     for (nodes, requests) in [(4, 1), (4, 5), (7, 3)] {
@@ -91,7 +91,7 @@ fn each_replica_signs_two_statements_a_batch_and_one_reply_a_request() {
     }
 }
 
-/// An idle replica sends only rare status reports.
+/// An idle replica sends only occasional status reports.
 #[test]
 fn an_idle_cluster_is_quiet() {
     let mut cluster = Cluster::new(4, 1);
@@ -125,7 +125,7 @@ fn checkpoints_keep_the_log_and_the_store_short() {
     cluster.assert_agreement();
 }
 
-/// The others have discarded the entries that a replica lacks, so it fetches a proven state in chunks.
+/// A replica fetches a certified snapshot in chunks if its peers have discarded the entries that it needs.
 #[test]
 fn a_replica_that_was_away_for_long_fetches_a_proven_state() {
     let mut cluster = Cluster::new(4, 1);

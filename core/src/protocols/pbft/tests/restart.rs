@@ -1,4 +1,4 @@
-//! A replica that crashes at any moment and restarts never contradicts itself.
+//! Tests that a replica never equivocates after a restart, whenever it crashes.
 
 use super::cluster::Cluster;
 use crate::protocols::pbft::Pbft;

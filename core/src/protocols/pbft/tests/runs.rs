@@ -1,4 +1,4 @@
-//! Random runs: replicas agree under faults of network, disks and processes, and are live once the faults end.
+//! Randomized runs: replicas agree despite network, disk and process faults, and make progress once the faults stop.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use crate::protocols::pbft::Config;
 use crate::replica::testing::{RealKeys, claims};
 use crate::rules::Switches;
 
-/// The runs must reach every kind of event that needs no liar.
+/// The runs must also cover the listed events, none of which requires a Byzantine node.
 #[test]
 fn four_replicas_agree_and_are_live_after_calm() {
     let kinds = [

@@ -1,4 +1,4 @@
-//! Each safety rule: the replicas agree with it, and disagree without it.
+//! Tests that replicas agree with each safety rule enabled, and diverge with it disabled.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ pub(super) fn domain() -> Domain {
     settings(4).domain()
 }
 
-/// A lying primary's second value for the same number: the same requests with another log time.
+/// Builds a conflicting pre-prepare for the same sequence number: the same requests with a different log time.
 pub(super) fn other(of: &PrePrepare, primary: NodeId) -> PrePrepare {
     let time = of.value.batch().log_time().map(|time| Wall(time.0 + 1));
     let value = Value::new(of.value.origin(), Batch::new(time, of.value.batch().bundles().to_vec()));
@@ -23,7 +23,8 @@ pub(super) fn other(of: &PrePrepare, primary: NodeId) -> PrePrepare {
     PrePrepare { value: Arc::new(value), signature: sign(primary, &subject.pre_prepare(&domain())), ..of.clone() }
 }
 
-/// Primary 1 lies. The replicas in `second` get another batch under the same number, and matching commits.
+/// Makes primary 1 equivocate: the replicas in `second` get a different batch at the same sequence number, with
+/// matching commits.
 fn equivocates(second: &'static [u32]) -> Tamper {
     let mut others: BTreeMap<Hash256, Hash256> = BTreeMap::new();
     Box::new(move |from, to, message| {
@@ -49,7 +50,8 @@ fn commit(by: NodeId, subject: Subject) -> Message {
     Message::Commit(Vote { subject, signature: sign(by, &subject.commit(&domain())) })
 }
 
-/// A client asks once while `tamper` changes the messages. The checks ignore `liar`.
+/// Checks that safety depends on `rule` when a client sends one request and `tamper` alters the messages. The safety
+/// checks exclude `liar`.
 fn breaks_without(rule: Rule, liar: Option<u32>, millis: u64, tamper: impl Fn() -> Tamper) {
     claims::breaks_without(rule, |cluster: &mut Cluster| {
         cluster.liars.extend(liar.map(n));
@@ -111,7 +113,7 @@ fn a_backup_accepts_one_batch_for_a_number() {
     });
 }
 
-/// Only replica 1 receives commits, and is then cut off. The batch that it has committed must survive.
+/// Delivers commits only to replica 1, then partitions it. The batch that it committed must survive the view change.
 fn commits_reach_one_alone(also_lost: impl Fn(&Message) -> bool + 'static) -> Tamper {
     let mut commits = 0;
     Box::new(move |from, to, message| {
@@ -123,7 +125,7 @@ fn commits_reach_one_alone(also_lost: impl Fn(&Message) -> bool + 'static) -> Ta
     })
 }
 
-/// Trap 29: a commit without a prepared certificate proves nothing to the next view.
+/// A batch that is committed without a prepare certificate is not carried over to the next view (trap 29).
 #[test]
 fn what_is_committed_without_being_prepared_is_lost_in_the_next_view() {
     breaks_without(Rule::PbftCommitAfterPrepared, None, 3_000, || {
@@ -132,7 +134,7 @@ fn what_is_committed_without_being_prepared_is_lost_in_the_next_view() {
     });
 }
 
-/// §4.4: 𝒫 holds a proof of each request that was prepared.
+/// §4.4: 𝒫 contains a certificate for each prepared request.
 #[test]
 fn a_view_change_without_what_was_prepared_loses_what_is_committed() {
     breaks_without(Rule::PbftViewChangeKeepsPrepared, None, 3_000, || commits_reach_one_alone(|_| false));
@@ -176,7 +178,7 @@ fn slow_disks(cluster: &mut Cluster) {
     cluster.network.sync = (10_000_000, 11_000_000);
 }
 
-/// A pre-prepare is durable before it leaves.
+/// A pre-prepare is persisted before it is sent.
 #[test]
 fn a_restarted_primary_orders_nothing_else_under_a_number_that_it_has_given() {
     for on in [true, false] {
@@ -192,7 +194,7 @@ fn a_restarted_primary_orders_nothing_else_under_a_number_that_it_has_given() {
     }
 }
 
-/// The proof that a batch is prepared is durable before the commit leaves.
+/// The prepare certificate is persisted before the commit is sent.
 #[test]
 fn restarted_replicas_still_know_what_their_commits_have_committed() {
     for on in [true, false] {
@@ -229,7 +231,7 @@ fn a_replicas_own_commit_counts_once_its_disk_has_the_proof() {
     for on in [true, false] {
         let mut cluster = Cluster::with(4, 1, switched(Rule::PbftPersistBeforeCommit, on));
         cluster.slow = [n(2)].into();
-        // Replica 2 hears the commits of two others.
+        // Replica 2 receives commits from only two other replicas.
         cluster.lose(|from, to, message| (from, to) == (n(4), n(2)) && matches!(message, Message::Commit(_)));
         cluster.ask(1, &[1]);
         cluster.run(50);
@@ -241,8 +243,8 @@ fn a_replicas_own_commit_counts_once_its_disk_has_the_proof() {
     }
 }
 
-/// A view change is durable before it leaves. Otherwise a restarted replica could help the old view to commit a batch
-/// that the new view has not seen.
+/// A view change is persisted before it is sent. Otherwise a restarted replica could help the old view commit a batch
+/// that the new view does not know about.
 #[test]
 fn a_view_change_leaves_once_it_is_durable() {
     for on in [true, false] {
@@ -288,7 +290,7 @@ fn a_forged_snapshot_is_thrown_away() {
     }
 }
 
-/// The tolerance of these settings is far above the skew of the test's clocks.
+/// The primary's timestamps are 30 seconds ahead. The configured tolerance is far above the test's normal clock skew.
 #[test]
 fn a_primary_that_stamps_the_future_is_left() {
     let mut cluster = Cluster::new(4, 1);

@@ -1,4 +1,5 @@
-//! Bugs that other systems have shipped (traps 27 to 31). `safety` and `liveness` cover the rest of them.
+//! Regression tests for bugs that other systems have shipped (traps 27 to 31). `safety` and `liveness` cover the
+//! remaining cases.
 
 use std::sync::Arc;
 
@@ -47,7 +48,7 @@ fn change(replica: u32, low: u64, proofs: &[Arc<Prepared>]) -> Arc<ViewChange> {
     Arc::new(ViewChange { view, replica: n(replica), stable, prepared: proofs.to_vec(), signature })
 }
 
-/// Trap 27: low watermarks differ among view changes.
+/// The view-change messages report different low watermarks (trap 27).
 #[test]
 fn a_new_view_begins_after_the_highest_proven_checkpoint_and_fills_what_is_between() {
     let all = &[1, 2, 3];
@@ -65,7 +66,7 @@ fn a_new_view_begins_after_the_highest_proven_checkpoint_and_fills_what_is_betwe
     assert_eq!(follows(&[change(1, 8, &[])], null, true).values, []);
 }
 
-/// Trap 27: one invalid proof makes its view change invalid, and no other one.
+/// An invalid certificate invalidates its own view-change message, but no other (trap 27).
 #[test]
 fn a_view_change_with_one_proof_that_is_none_is_refused() {
     let good = prepared(0, 5, 1, &[1, 2, 3]);
@@ -87,11 +88,11 @@ fn a_view_change_with_one_proof_that_is_none_is_refused() {
     assert!(!is_well_formed(&ViewChange { stable: Some(weak), ..(*change(2, 4, &[])).clone() }));
 }
 
-/// Trap 27: the primary moves its window first, and its pre-prepares reach backups that have not.
+/// The primary advances its window first, so its pre-prepares arrive above a backup's high watermark (trap 27).
 #[test]
 fn pre_prepares_beyond_a_backups_window_are_not_lost() {
     let mut cluster = Cluster::new(4, 1);
-    // Replica 4 gets no checkpoint votes, so its window moves only when it asks.
+    // Replica 4 receives no checkpoint messages, so its window advances only when it polls its peers.
     cluster.lose(|_, to, message| to == n(4) && matches!(message, Message::Checkpoint(_)));
     for number in 1..=40 {
         cluster.ask(1, &[number]);
@@ -104,8 +105,8 @@ fn pre_prepares_beyond_a_backups_window_are_not_lost() {
     cluster.assert_agreement();
 }
 
-/// Trap 28: a batch that was not prepared ends with its view. The next view orders its requests again, and the client
-/// need not repeat them.
+/// A view change drops a batch that was not prepared. The next view orders its requests again without a client retry
+/// (trap 28).
 #[test]
 fn what_was_ordered_and_not_prepared_is_ordered_again_in_the_next_view() {
     let mut cluster = Cluster::new(4, 1);
@@ -120,12 +121,12 @@ fn what_was_ordered_and_not_prepared_is_ordered_again_in_the_next_view() {
     cluster.assert_agreement();
 }
 
-/// The first pre-prepare of view 0.
+/// Returns the first pre-prepare of view 0.
 fn ordered() -> PrePrepare {
     ordered_at(0, 1)
 }
 
-/// An empty batch with this number in this view.
+/// Returns a signed pre-prepare for an empty batch at the given view and sequence number.
 fn ordered_at(view: u64, sequence: u64) -> PrePrepare {
     let (view, sequence) = (Term(view), Sequence(sequence));
     let value = Arc::new(Value::new(view, Batch::new(Some(Wall(1_000_000)), Vec::new())));
@@ -143,7 +144,8 @@ fn accepted(events: &[Event]) -> Vec<u64> {
     accepted.collect()
 }
 
-/// Trap 27: the primary moves its window first. A backup keeps the pre-prepares that its next checkpoint will admit.
+/// If the primary advances its window first, a backup buffers the pre-prepares that fall into the window after its next
+/// checkpoint (trap 27).
 #[test]
 fn what_the_next_checkpoint_opens_is_kept_until_then() {
     let mut replica = Alone::new(2);
@@ -158,7 +160,7 @@ fn what_the_next_checkpoint_opens_is_kept_until_then() {
     assert_eq!(accepted(&replica.hear(3, Message::Stable(Box::new(proof)))), [17, 18, 19, 20]);
 }
 
-/// A pre-prepare may overtake its new view. The primary of a later view cannot displace it.
+/// A pre-prepare that arrives before its new-view message is buffered, and the primary of a later view cannot evict it.
 #[test]
 fn of_early_pre_prepares_that_of_the_next_view_is_kept() {
     let mut replica = Alone::new(4);
@@ -180,7 +182,7 @@ fn is_committed(events: &[Event]) -> bool {
     events.iter().any(|event| matches!(event, Event::Committed { .. }))
 }
 
-/// Trap 29: the pre-prepare is the primary's vote. A prepare from the primary adds nothing.
+/// The pre-prepare is the primary's vote, so a prepare from the primary is not counted again (trap 29).
 #[test]
 fn the_primarys_own_prepare_is_not_counted_a_second_time() {
     let (mut replica, said) = (Alone::new(2), ordered());
@@ -193,7 +195,7 @@ fn the_primarys_own_prepare_is_not_counted_a_second_time() {
     assert!(is_prepared(&replica.hear(4, Message::Prepare(vote(subject)))));
 }
 
-/// Trap 29: commits that come first wait until the batch is prepared here.
+/// Commits that arrive early take effect only once the batch is prepared locally (trap 29).
 #[test]
 fn commits_count_once_the_batch_is_prepared() {
     let (mut replica, said) = (Alone::new(2), ordered());
@@ -205,7 +207,7 @@ fn commits_count_once_the_batch_is_prepared() {
     assert!(is_committed(&replica.hear(3, Message::Prepare(vote(subject)))));
 }
 
-/// Trap 30: a request that a client repeats after a view change is executed once, and answered the same.
+/// A request that a client retries after a view change is executed once and returns the same result (trap 30).
 #[test]
 fn a_request_that_is_ordered_twice_is_executed_once() {
     let mut cluster = Cluster::new(4, 1);
@@ -226,8 +228,8 @@ fn a_request_that_is_ordered_twice_is_executed_once() {
     cluster.assert_agreement();
 }
 
-/// A restarted replica waits for a request that the others have answered. The primary orders it again, and no replica
-/// leaves the view.
+/// A restarted replica waits for a request that the others have already replied to. The primary orders it again, and
+/// there is no view change.
 #[test]
 fn a_request_that_one_replica_alone_does_not_remember_costs_no_view() {
     let mut cluster = Cluster::new(4, 1);
@@ -250,7 +252,8 @@ fn a_request_that_one_replica_alone_does_not_remember_costs_no_view() {
     cluster.assert_agreement();
 }
 
-/// The same holds in a busy cluster: progress on other requests does not answer this one.
+/// Like the previous test, but in a busy cluster: progress on other requests must not prevent this one from being
+/// ordered again.
 #[test]
 fn nor_does_it_cost_one_while_others_are_served() {
     let mut cluster = Cluster::new(4, 1);
@@ -271,8 +274,8 @@ fn nor_does_it_cost_one_while_others_are_served() {
     cluster.assert_agreement();
 }
 
-/// A request reaches a replica that has already executed it. Its answer waits for the disk, and no timer waits for the
-/// primary.
+/// A duplicate request reaches a replica that has executed it but cannot reply until its disk write completes. The
+/// duplicate must not enter the pool, where it would start the request timer.
 #[test]
 fn a_copy_of_what_is_executed_and_not_yet_answered_does_not_wait() {
     let mut cluster = Cluster::new(4, 1);
@@ -286,7 +289,7 @@ fn a_copy_of_what_is_executed_and_not_yet_answered_does_not_wait() {
     assert_eq!(cluster.replica(4).replica().waiting, 0);
 }
 
-/// Trap 30: a checkpoint covers the results that clients have received.
+/// A checkpoint covers the results that clients have received (trap 30).
 #[test]
 fn a_checkpoint_proves_the_results_that_clients_were_told() {
     let mut with = Cluster::new(4, 1);
@@ -297,7 +300,7 @@ fn a_checkpoint_proves_the_results_that_clients_were_told() {
     assert_ne!(Hash256::of(&machine.snapshot()), Hash256::of(&forgetful.snapshot()));
 }
 
-/// Trap 31: a replica keeps no message of a far view or number.
+/// Memory use stays bounded under messages for far-future views and sequence numbers (trap 31).
 #[test]
 fn messages_of_far_views_and_numbers_take_no_memory() {
     let mut replica = Alone::new(2);
