@@ -1,7 +1,8 @@
 //! Batches of requests.
 //!
-//! A batch holds bundles of requests and its proposer's log time. A decided batch becomes one entry per request, or a
-//! tick if it has only a time. A batch with neither produces no entry (PBFT §4.4's null request).
+//! A batch contains bundles of requests and the proposer's timestamp (its log time). A committed batch produces one log
+//! entry per request, or a single tick entry if it has a timestamp but no requests. A batch with neither produces no
+//! entry (the null request of PBFT §4.4).
 
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ use crate::crypto::{Claim, Hash256, Hasher256};
 use crate::entry::{Class, Entries, Entry, EntryKind, Proposal, Tags};
 use crate::types::{ClientId, LogIndex, RequestNumber, Term, Wall};
 
-/// Bundles of requests, in order.
+/// An ordered list of request bundles with the proposer's timestamp.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "Parts", into = "Parts")]
 pub struct Batch {
@@ -21,7 +22,7 @@ pub struct Batch {
     hash: Hash256,
 }
 
-/// A batch on the wire. The receiver computes the hash.
+/// The serialized form of a `Batch`. The receiver recomputes the hash.
 #[derive(Clone, Serialize, Deserialize)]
 struct Parts {
     log_time: Option<Wall>,
@@ -72,13 +73,13 @@ impl Batch {
         self.log_time
     }
 
-    /// Its bundles.
+    /// Returns the bundles, in order.
     #[must_use]
     pub fn bundles(&self) -> &[Arc<Bundle>] {
         &self.bundles
     }
 
-    /// Its requests, in order.
+    /// Iterates over the requests of all bundles, in order.
     pub fn proposals(&self) -> impl Iterator<Item = &Proposal> {
         self.bundles.iter().flat_map(|bundle| bundle.proposals())
     }
@@ -89,44 +90,44 @@ impl Batch {
         self.bundles.iter().map(|bundle| bundle.proposals().len()).sum()
     }
 
-    /// Whether it has no requests.
+    /// Whether the batch contains no requests.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.bundles.is_empty()
     }
 
-    /// Bytes of payload.
+    /// The total payload size, in bytes.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.bundles.iter().map(|bundle| bundle.bytes()).sum()
     }
 
-    /// The hash of its time and its requests, in order.
+    /// The hash of the timestamp and the ordered bundles.
     #[must_use]
     pub fn hash(&self) -> Hash256 {
         self.hash
     }
 
-    /// Whether an honest proposer could have made it: requests come with a time, and every bundle is well formed.
+    /// Whether the batch is valid: it has a timestamp unless it is empty, and every bundle is well formed.
     #[must_use]
     pub fn is_well_formed(&self) -> bool {
         (self.log_time.is_some() || self.bundles.is_empty())
             && self.bundles.iter().all(|bundle| bundle.is_well_formed())
     }
 
-    /// Lists the signatures to verify: that of each bundle, and those in evidence.
+    /// Appends the signatures to verify: each bundle's signature and those in any embedded evidence.
     pub fn claims(&self, cluster: u64, claims: &mut Vec<Claim>) {
         self.bundles.iter().for_each(|bundle| bundle.claims(cluster, claims));
     }
 
-    /// The batch's entries after the index `last`. All honest nodes must pass the same `term`.
+    /// Converts the batch to log entries that follow index `last`. All honest nodes must pass the same `term`.
     #[must_use]
     pub fn entries(&self, last: LogIndex, term: Term) -> Entries {
         self.entries_after(last, term, Wall(0))
     }
 
-    /// Like `entries`, after entries with log time `previous`. Batches decided out of proposal order may have an older
-    /// stamp than their predecessor. Log time still never decreases.
+    /// Like `entries`, but raises the log time to at least `previous`. This keeps log time monotonic if batches commit
+    /// in a different order than they were proposed.
     #[must_use]
     pub fn entries_after(&self, last: LogIndex, term: Term, previous: Wall) -> Entries {
         let Some(log_time) = self.log_time.map(|stamp| stamp.max(previous)) else { return Entries::new() };

@@ -1,8 +1,8 @@
 //! Quorum certificates.
 //!
-//! A certificate holds signatures of enough distinct voters over one statement. The receiver computes that statement
-//! itself, so a certificate proves only what its position in the message implies. The executor verifies the signatures.
-//! [`Certificate::is_enough`] counts them.
+//! A certificate contains signatures from distinct voters over one statement. The statement is not included: the
+//! receiver derives it from the enclosing message, so a certificate cannot be reused for anything else. The executor
+//! verifies the signatures, and [`Certificate::is_enough`] checks that they form a quorum.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,7 @@ use crate::crypto::{Claim, Identity, Signature, Statement};
 use crate::quorum::Byzantine;
 use crate::types::NodeId;
 
-/// Signatures over one statement, sorted by voter, each voter once.
+/// Signatures over one statement, sorted by voter and without duplicates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Certificate(Vec<(NodeId, Signature)>);
 
@@ -33,7 +33,7 @@ impl Certificate {
         self.0.iter().map(|(voter, _)| *voter)
     }
 
-    /// The signatures by voter.
+    /// The signatures, sorted by voter.
     #[must_use]
     pub fn signatures(&self) -> &[(NodeId, Signature)] {
         &self.0
@@ -47,7 +47,7 @@ impl Certificate {
         in_order && self.voters().all(|voter| quorum.is_voter(voter)) && quorum.is_quorum(self.voters())
     }
 
-    /// Lists the signatures to verify. `statement` returns what each voter signed.
+    /// Appends the signatures to verify to `claims`. `statement` returns the statement that a given voter signed.
     pub fn claims(&self, statement: impl Fn(NodeId) -> Statement, claims: &mut Vec<Claim>) {
         claims.extend(self.0.iter().map(|(voter, signature)| Claim {
             by: Identity::Node(*voter),

@@ -1,11 +1,12 @@
 //! Checkpoint certificates.
 //!
-//! Replicas sign a [`Checkpoint`]: a position in the order of batches and in the log, and the hash of the snapshot. The
-//! snapshot holds the state, and the sessions with the results that clients received (PBFT §4.3). A quorum of
-//! signatures makes the checkpoint *stable* ([`StableCheckpoint`]). A replica may then discard the log up to it, and
-//! may fetch the snapshot from any peer, even a liar. [`Checkpoints`] counts the signatures in bounded memory.
+//! Replicas sign a [`Checkpoint`], which consists of a sequence number, a log index and the hash of the snapshot. The
+//! snapshot contains the application state and the client sessions with their cached results (PBFT §4.3). A quorum of
+//! signatures makes the checkpoint *stable* ([`StableCheckpoint`]). A replica may then discard the log up to the
+//! checkpoint, and can safely fetch the snapshot from any peer, even a Byzantine one. [`Checkpoints`] collects the
+//! signatures in bounded memory.
 //!
-//! Left out: snapshot transfer (`transfer`), and when replicas take snapshots.
+//! This module does not decide when to take snapshots. See `transfer` for fetching them.
 
 use serde::{Deserialize, Serialize};
 
@@ -22,17 +23,17 @@ pub const CHECKPOINT: u8 = 32;
 /// Identifies a state by its position and hashes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Checkpoint {
-    /// The last executed batch (or height).
+    /// The sequence number (or block height) of the last executed batch.
     pub sequence: Sequence,
-    /// The last applied entry.
+    /// The index of the last applied entry.
     pub index: LogIndex,
-    /// That entry's term.
+    /// The term of the entry at `index`.
     pub term: Term,
-    /// That entry's log time.
+    /// The log time of the entry at `index`.
     pub log_time: Wall,
-    /// The hash of the members.
+    /// The hash of the membership.
     pub membership: Hash256,
-    /// The machine's own digest of the state.
+    /// The state machine's own digest of its state.
     pub digest: Digest,
     /// The snapshot's length in bytes. It bounds the memory of a transfer in advance.
     pub bytes: u64,
@@ -81,7 +82,7 @@ impl Checkpoint {
         self.statement_of(CHECKPOINT, domain)
     }
 
-    /// The same fields in a statement of another kind.
+    /// Like `statement`, but with the given statement kind.
     #[must_use]
     pub fn statement_of(&self, kind: u8, domain: &Domain) -> Statement {
         Statement::new(domain, kind)
@@ -102,12 +103,12 @@ impl Checkpoint {
     }
 }
 
-/// A checkpoint with its proof.
+/// A checkpoint with its quorum certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct StableCheckpoint {
     /// The checkpoint.
     pub checkpoint: Checkpoint,
-    /// Signed by a quorum.
+    /// A quorum's signatures over the checkpoint.
     pub certificate: Certificate,
 }
 
@@ -120,7 +121,7 @@ impl StableCheckpoint {
         possible && sequence > Sequence(0) && self.certificate.is_enough(quorum)
     }
 
-    /// Lists the signatures to verify.
+    /// Appends the certificate's signatures to `claims` for verification.
     pub fn claims(&self, domain: &Domain, claims: &mut Vec<Claim>) {
         let statement = self.checkpoint.statement(domain);
         self.certificate.claims(|_| statement.clone(), claims);
@@ -135,8 +136,8 @@ struct Vote {
     signature: Signature,
 }
 
-/// The votes for checkpoints that are not stable yet. It keeps one per voter and sequence number, so the range that the
-/// caller admits bounds the memory.
+/// The votes for checkpoints that are not stable yet. At most one vote is kept per voter and sequence number, so the
+/// caller bounds memory use by limiting the range of sequence numbers.
 #[derive(Clone, Debug, Default)]
 pub struct Checkpoints {
     votes: Vec<Vote>,
@@ -164,7 +165,7 @@ impl Checkpoints {
         })
     }
 
-    /// This voter's vote for this sequence number.
+    /// Returns the vote of `voter` for `sequence`, if any.
     #[must_use]
     pub fn said(&self, voter: NodeId, sequence: Sequence) -> Option<(Checkpoint, Signature)> {
         let of = |vote: &&Vote| vote.voter == voter && vote.checkpoint.sequence == sequence;
@@ -182,7 +183,7 @@ impl Checkpoints {
         self.votes.len()
     }
 
-    /// Whether none is kept.
+    /// Whether there are no votes.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.votes.is_empty()

@@ -1,4 +1,4 @@
-//! Validation of log time.
+//! Validation of the timestamps (log time) that proposers put on batches.
 //!
 //! A lying proposer could advance log time to end leases and expire values. A replica therefore accepts a stamp only if
 //! it is close to its own time, which a majority has confirmed ([`clocks`]). While log time is ahead of
@@ -15,13 +15,13 @@ use serde::{Deserialize, Serialize};
 use crate::clocks;
 use crate::types::{Span, Wall};
 
-/// How far a stamp may be off.
+/// Bounds on the timestamps that a replica accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Tolerance {
     /// Δ: how far a stamp may be ahead of the time of an honest node that accepts it. It may be behind by Δ plus the
     /// node's current timeout.
     pub clocks: Span,
-    /// J: an idle leader moves log time in steps of this size.
+    /// J: the step by which an idle leader advances log time.
     pub jump: Span,
 }
 
@@ -29,7 +29,8 @@ impl Tolerance {
     /// Whether a node whose time is `clock` accepts `stamp` after `previous`. The very first stamp has no `previous`.
     /// `timeout` is the node's current request timeout or view timeout.
     ///
-    /// A step of J towards the clock is valid too. Proposers of earlier releases catch up by such steps.
+    /// A step of exactly `jump` towards the clock is also valid, because proposers from earlier releases catch up in
+    /// such steps.
     #[must_use]
     pub fn believes(&self, clock: Wall, timeout: Span, previous: Option<Wall>, stamp: Wall) -> bool {
         let not_ahead = stamp - clock <= self.clocks;
@@ -41,8 +42,8 @@ impl Tolerance {
         stamp >= previous && not_ahead && (is_recent || stamp == previous + self.jump)
     }
 
-    /// The stamp that an honest proposer uses after `previous`. A tick that is slightly late takes exactly one step,
-    /// which replicas of earlier releases accept.
+    /// Returns the timestamp that an honest proposer uses after `previous`. A slightly late tick advances by exactly
+    /// `jump`, so that replicas from earlier releases accept it.
     #[must_use]
     pub fn stamp(&self, clock: Wall, previous: Wall) -> Wall {
         let step = previous + self.jump;

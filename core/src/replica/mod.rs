@@ -1,13 +1,14 @@
-//! The parts that the Byzantine protocols share.
+//! Building blocks shared by the Byzantine fault-tolerant protocols.
 //!
-//! Up to f = ⌊(n−1)/3⌋ voters may do anything; quorums of ⌊(n+f)/2⌋ + 1 share an honest one
-//! ([`quorum`](crate::quorum)). Requests are signed by their clients ([`Bundle`]), ordered in batches ([`Batch`]),
-//! executed as entries of a log that is identical at all honest nodes, and answered by each of them ([`Reply`]): a
-//! client accepts f+1 equal answers. Every statement is signed; signatures are listed by
-//! [`Protocol::claims`](crate::protocol::Protocol::claims) and verified by the executor before a protocol sees the
-//! message.
+//! Up to f = ⌊(n−1)/3⌋ voters may behave arbitrarily. Any two quorums of ⌊(n+f)/2⌋ + 1 voters intersect in an honest
+//! one (see [`quorum`](crate::quorum)). Clients sign their requests ([`Bundle`]). Replicas order the requests in
+//! batches ([`Batch`]) and execute them as entries of a log that is identical on all honest nodes. Each replica sends a
+//! [`Reply`], and the client waits for f+1 matching replies.
 //!
-//! Read `batch` and `pool` next, then `kernel`. `evidence` proves that a node has lied.
+//! Every statement is signed. [`Protocol::claims`](crate::protocol::Protocol::claims) lists the signatures in a
+//! message, and the executor verifies them before it delivers the message.
+//!
+//! Start with `batch` and `pool`, then read `kernel`. `evidence` handles proofs of Byzantine behaviour.
 
 pub mod batch;
 pub mod certificate;
@@ -43,8 +44,8 @@ pub use crate::client::{reply, request, session};
 use crate::crypto::Signer;
 use crate::types::NodeId;
 
-/// Provides signing keys. The laboratory has the keys of all its nodes, and a native node has only its own.
+/// A source of signing keys. The simulator has the keys of all nodes, whereas a native node has only its own.
 pub trait Signers: Debug + Send + Sync {
-    /// The signer of this node. `None` if this process lacks the key; the node then stays silent.
+    /// Returns the signer for `node`, or `None` if this process lacks the key. A node without a key sends no messages.
     fn signer(&self, node: NodeId) -> Option<Arc<dyn Signer>>;
 }

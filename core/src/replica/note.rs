@@ -1,17 +1,15 @@
-//! The events that a replica reports.
-//!
-//! They come from its own protocol, or from the parts that all replicas share.
+//! The event type of Byzantine fault-tolerant replicas, which combines protocol events with those of shared components.
 
 use super::{epoch, evidence};
 
-/// An event at a replica whose protocol has the events `E`.
+/// An event emitted by a replica. `E` is the protocol's own event type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Note<E> {
     /// An event of the protocol.
     Own(E),
     /// An event about evidence of misbehaviour.
     Evidence(evidence::Event),
-    /// An event about a change of epoch.
+    /// An event about an epoch change.
     Epoch(epoch::Event),
 }
 

@@ -1,8 +1,8 @@
 //! Tracking of pending and durable writes.
 //!
-//! Each step issues at most one write, under a ticket that it reserves on first use. The disk confirms writes in order.
-//! The log holds only committed entries and is never truncated at its end, so a confirmation stays valid. Each protocol
-//! adds its own hard state to the write.
+//! Each step issues at most one write, identified by a `Ticket` that is allocated on first use. The disk acknowledges
+//! writes in order. The log contains only committed entries and its tail is never truncated, so an acknowledgement
+//! stays valid. Each protocol adds its own hard state to the write.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::snapshot::{Base, Snapshot};
 use crate::storage::Write;
 use crate::types::{Incarnation, LogIndex, Ticket};
 
-/// The writes of one replica.
+/// Tracks a replica's writes. `H` is the protocol's hard state.
 #[derive(Clone, Debug)]
 pub(crate) struct Persist<H> {
     incarnation: Incarnation,
@@ -23,7 +23,7 @@ pub(crate) struct Persist<H> {
     open: Option<Box<Write<H>>>,
     /// Pending writes, each with the log's last index when it was issued.
     outstanding: VecDeque<(u64, LogIndex)>,
-    /// Everything up to here is durable.
+    /// The last durable log index.
     durable: LogIndex,
 }
 
@@ -33,7 +33,6 @@ impl<H: Default> Persist<H> {
         Self { incarnation, issued: 0, completed: 0, open: None, outstanding: VecDeque::new(), durable }
     }
 
-    /// The last durable index.
     pub(crate) fn durable(&self) -> LogIndex {
         self.durable
     }
@@ -89,7 +88,8 @@ impl<H: Default> Persist<H> {
         ticket.incarnation == self.incarnation && ticket.sequence <= self.completed
     }
 
-    /// Issues the step's write, if any, and returns its ticket. `numbers` sets the fields that every write repeats.
+    /// Issues the current step's write, if any, and returns its ticket. The `numbers` callback sets the hard state
+    /// fields that every write includes.
     pub(crate) fn flush<M, E>(
         &mut self,
         numbers: impl FnOnce(&mut H),
@@ -104,7 +104,8 @@ impl<H: Default> Persist<H> {
         Some(ticket)
     }
 
-    /// A ticket for a write without entries that the caller makes. `is_done`: the executor is immediate.
+    /// Allocates a ticket for a write without entries that the caller issues itself. If `is_done` is true, as with an
+    /// immediate executor, the write is marked complete at once.
     pub(crate) fn issue(&mut self, is_done: bool) -> Ticket {
         self.issued += 1;
         self.outstanding.push_back((self.issued, LogIndex::ZERO));
@@ -114,7 +115,7 @@ impl<H: Default> Persist<H> {
         self.ticket(self.issued)
     }
 
-    /// The disk confirms all writes up to `ticket`.
+    /// Marks all writes up to and including `ticket` as durable.
     pub(crate) fn complete(&mut self, ticket: Ticket) {
         if ticket.incarnation != self.incarnation {
             return;

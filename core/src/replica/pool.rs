@@ -1,14 +1,14 @@
-//! The pool of pending requests, and the cache of replies.
+//! The pool of pending requests, and the reply cache.
 //!
-//! A replica keeps clients' bundles in order of arrival until they are executed. A proposer takes those that are not
-//! proposed yet. The pool also keeps each client's last replies, so it answers a retry without ordering it again (PBFT
-//! §4.1). Both are bounded. Forgetting is always safe, because the session layer executes a request once even if it is
-//! ordered twice.
+//! A replica keeps client bundles in arrival order until they are executed. A proposer takes the bundles that have not
+//! been proposed yet. The pool also caches each client's latest replies, so a retry gets a reply without being ordered
+//! again (PBFT §4.1). Both the pool and the cache are bounded. Eviction is always safe, because the session layer
+//! executes a request only once even if it is ordered twice.
 //!
-//! **No client crowds out the others.** The pool admits a bundle only if the client's share, including that bundle,
-//! does not exceed the remaining free space. Some space therefore always remains for a new client.
+//! **Fairness.** The pool admits a bundle only if the client's share, including that bundle, does not exceed the
+//! remaining free space. Some space therefore always remains for a new client.
 //!
-//! Left out: timers (they use [`Pool::oldest`]) and the choice of the proposer. Read `batch` next.
+//! Timers (which use [`Pool::oldest`]) and the choice of proposer are left to the protocol. See also `batch`.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,18 +21,18 @@ use crate::crypto::Hash256;
 use crate::protocol::{Effects, Outcome};
 use crate::types::{ClientId, Mono, RequestNumber};
 
-/// The limits of a pool.
+/// Size limits for the request pool and the reply cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Limits {
-    /// Pending requests. A single client gets at most half.
+    /// Maximum number of pending requests. A single client can use at most half.
     pub requests: u32,
-    /// Pending payload bytes. A single client gets at most half.
+    /// Maximum total payload size of pending requests, in bytes. A single client can use at most half.
     pub bytes: u32,
-    /// A request with a longer payload is refused for good.
+    /// Maximum payload size of one request, in bytes. Larger requests are rejected permanently.
     pub request_bytes: u32,
-    /// Cached replies per client.
+    /// Maximum number of cached replies per client.
     pub replies: u32,
-    /// Clients with cached replies. The least recently answered is evicted first.
+    /// Maximum number of clients with cached replies. The client with the least recent reply is evicted first.
     pub clients: u32,
 }
 
@@ -49,25 +49,25 @@ pub enum Admission {
     Pooled,
     /// The bundle was already pending.
     Known,
-    /// All of its requests were executed; these are the answers.
+    /// All requests in the bundle were already executed. Contains the cached replies.
     Executed(Vec<Reply>),
-    /// No room.
+    /// The pool, or the client's share of it, is full.
     Overloaded,
     /// A request exceeds the size limit.
     TooLarge {
-        /// Its number.
+        /// The number of the oversized request.
         number: RequestNumber,
-        /// Its payload's length.
+        /// The size of the request's payload, in bytes.
         bytes: u64,
     },
-    /// No honest client sends this.
+    /// The bundle is malformed. An honest client would not have sent it.
     Malformed,
 }
 
 /// A pending bundle.
 #[derive(Clone, Debug)]
 struct Pending {
-    /// Its place in the order of arrival.
+    /// The arrival number, which increases with each admitted bundle.
     sequence: u64,
     bundle: Arc<Bundle>,
     arrived: Mono,
@@ -77,21 +77,21 @@ struct Pending {
 /// One client's share of the pool, and its cached replies.
 #[derive(Clone, Debug, Default)]
 struct Client {
-    /// Pending requests.
+    /// The number of pending requests.
     requests: u64,
     /// Pending payload bytes.
     bytes: u64,
-    /// The pool's answer count at this client's last answer; 0 for never.
+    /// The value of `Pool::answers` at this client's latest reply, or 0 if there was none. Used for LRU eviction.
     answered: u64,
-    /// Its latest replies, oldest first.
+    /// The client's latest replies, oldest first.
     replies: VecDeque<Reply>,
 }
 
-/// Pending requests and last replies of one replica.
+/// A replica's pending requests and cached replies.
 #[derive(Clone, Debug)]
 pub struct Pool {
     limits: Limits,
-    /// In order of arrival.
+    /// The pending bundles, in arrival order.
     pending: VecDeque<Pending>,
     places: LiteMap<Hash256, u64>,
     clients: LiteMap<ClientId, Client>,
@@ -101,7 +101,7 @@ pub struct Pool {
     proposed_before: u64,
     requests: u64,
     bytes: u64,
-    /// How many clients have replies, and how many answers there were.
+    /// The number of clients with cached replies. `answers` counts all replies ever cached.
     answered_clients: u32,
     answers: u64,
 }
@@ -124,7 +124,7 @@ impl Pool {
         }
     }
 
-    /// Takes a verified bundle.
+    /// Adds a verified bundle to the pool, or returns the cached replies if it was already executed.
     pub fn admit(&mut self, now: Mono, bundle: Arc<Bundle>) -> Admission {
         match self.replies_to(&bundle) {
             Some(replies) if bundle.is_well_formed() => Admission::Executed(replies),
@@ -132,7 +132,7 @@ impl Pool {
         }
     }
 
-    /// Admits a verified bundle even if it was executed, because a peer that does not remember it is waiting for it.
+    /// Like `admit`, but bypasses the reply cache. Used when a peer is still waiting for an already executed bundle.
     pub fn admit_again(&mut self, now: Mono, bundle: Arc<Bundle>) -> Admission {
         if !bundle.is_well_formed() {
             return Admission::Malformed;
@@ -166,7 +166,8 @@ impl Pool {
         Admission::Pooled
     }
 
-    /// Admits verified bundles from clients. Immediately answers those that are refused or already executed.
+    /// Admits verified bundles from clients. Responds immediately if a bundle is already executed, too large, or does
+    /// not fit in the pool.
     pub fn take_in<M, H, E>(&mut self, now: Mono, bundles: Vec<Arc<Bundle>>, out: &mut Effects<M, H, E>) {
         for bundle in bundles {
             match self.admit(now, Arc::clone(&bundle)) {
@@ -304,7 +305,7 @@ impl Pool {
         }
     }
 
-    /// Forgets the replies of the client that was answered longest ago.
+    /// Evicts the cached replies of the client with the least recent reply.
     fn forget_a_client(&mut self) {
         let answered = self.clients.iter().filter(|(_, client)| !client.replies.is_empty());
         let Some(oldest) = answered.min_by_key(|(_, client)| client.answered).map(|(name, _)| *name) else { return };
@@ -349,19 +350,19 @@ impl Pool {
         self.pending.get(self.position(bundle)?).map(|pending| &pending.bundle)
     }
 
-    /// Whether nothing waits.
+    /// Whether there are no pending requests.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.pending.is_empty()
     }
 
-    /// How many requests wait.
+    /// The number of pending requests.
     #[must_use]
     pub fn requests(&self) -> u64 {
         self.requests
     }
 
-    /// How many bytes of payload wait.
+    /// The total payload size of pending requests, in bytes.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.bytes

@@ -1,4 +1,4 @@
-//! Claims about requests, batches, stamps, replies and certificates.
+//! Tests of requests, batches, timestamps, replies and certificates.
 
 use std::sync::Arc;
 
@@ -134,7 +134,7 @@ fn timeout_extends_tolerance_only_into_the_past() {
 }
 
 proptest! {
-    /// If clocks are within Δ of each other, honest nodes accept each other's stamps.
+    /// If clocks are within Δ of each other, honest nodes accept each other's timestamps.
     #[test]
     fn honest_nodes_believe_each_others_stamps(clock in 10_000u64..20_000, off in 0u64..=100, previous in 0u64..30_000) {
         let stamp = TOLERANCE.stamp(Wall(clock), Wall(previous));
@@ -146,7 +146,7 @@ proptest! {
         }
     }
 
-    /// Whatever a proposer stamps, accepted log time never falls, and never runs away from the clock.
+    /// For any proposed timestamp, accepted log time never decreases and never advances more than Δ beyond the clock.
     #[test]
     fn what_is_believed_never_falls_and_never_runs_ahead(clock: u32, previous: u32, stamp: u32, timeout: u32) {
         let (clock, previous, stamp) = (Wall(clock.into()), Wall(previous.into()), Wall(stamp.into()));
@@ -204,7 +204,7 @@ fn signatures(voters: &[u32]) -> impl Iterator<Item = (NodeId, Signature)> {
     voters.iter().map(|voter| (NodeId(*voter), Signature([0; 64])))
 }
 
-/// Trap 32: a signer that comes twice counts once.
+/// A duplicate signer counts only once (trap 32).
 #[test]
 fn a_certificate_counts_each_voter_once_and_strangers_never() {
     let quorum = Byzantine::of(&[1, 2, 3, 4].map(NodeId), false);

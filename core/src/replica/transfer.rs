@@ -1,11 +1,11 @@
-//! State transfer.
+//! Chunked snapshot transfer.
 //!
-//! A replica with a checkpoint certificate requests the snapshot chunk by chunk. It repeats lost requests and changes
-//! peers after a timeout. It accepts the snapshot only if the complete bytes match the certified hash. After a mismatch
-//! it starts again with a single peer for each attempt, so a liar cannot spoil them all. (PBFT §5.3.2 uses trees of
-//! pages instead.) The certified length bounds the memory.
+//! A replica with a checkpoint certificate requests the snapshot chunk by chunk. It retries lost requests and switches
+//! peers after a timeout. It accepts the snapshot only if the complete data matches the certified hash. After a
+//! mismatch, each further attempt uses a single peer, so one Byzantine peer cannot corrupt every attempt. (PBFT §5.3.2
+//! uses a hash tree of pages instead.) The certified length bounds memory use.
 //!
-//! Left out: when to ask (the protocol's timers), and the installation.
+//! The caller is responsible for retry timers and for installing the snapshot.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -18,7 +18,7 @@ use crate::types::NodeId;
 
 use super::Checkpoint;
 
-/// Asks for a part of a snapshot.
+/// A request for a snapshot chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct FetchChunk {
     /// The snapshot's hash.
@@ -27,20 +27,21 @@ pub struct FetchChunk {
     pub offset: u64,
 }
 
-/// A part of a snapshot.
+/// A snapshot chunk, sent in response to `FetchChunk`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Chunk {
     /// The snapshot's hash.
     pub snapshot: Hash256,
     /// The offset of the first byte.
     pub offset: u64,
-    /// The bytes.
+    /// The chunk's data.
     #[serde(with = "crate::readable")]
     pub data: Bytes,
 }
 
 impl FetchChunk {
-    /// Answers from the snapshot with this hash and these bytes. `None` if the request is for another snapshot.
+    /// Returns the requested chunk of `data`, at most `chunk_bytes` long. `snapshot` is the hash of `data`. Returns
+    /// `None` if the request is for another snapshot or its offset is out of range.
     #[must_use]
     pub fn answer(&self, snapshot: Hash256, data: &Blob, chunk_bytes: u32) -> Option<Chunk> {
         if self.snapshot != snapshot || self.offset > data.len() as u64 {
@@ -57,16 +58,16 @@ pub enum Arrival {
     Ignored,
     /// The snapshot is incomplete. Send this request to the same peer.
     More(FetchChunk),
-    /// The snapshot is complete and matches the proof.
+    /// The snapshot is complete and matches the certified hash.
     Complete(Snapshot),
-    /// The snapshot is complete but does not match the proof. The transfer restarts with the next peer.
+    /// The snapshot is complete but does not match the certified hash. The caller should retry with the next peer.
     Forged {
         /// The peer that sent all chunks; `None` if several did.
         by: Option<NodeId>,
     },
 }
 
-/// An incoming snapshot.
+/// An incoming snapshot transfer.
 #[derive(Clone, Debug)]
 pub struct Transfer {
     proof: StableCheckpoint,
@@ -78,13 +79,13 @@ pub struct Transfer {
     is_pure: bool,
     /// Whether all bytes must come from one peer, because an attempt has failed.
     must_be_pure: bool,
-    /// Whether the hash check is skipped. Only the laboratory sets this.
+    /// Whether the hash check is skipped. Only the simulator sets this.
     is_credulous: bool,
 }
 
 impl Transfer {
-    /// Starts to fetch the snapshot of a proven checkpoint from `source`. `None` if `members` do not match the
-    /// checkpoint, or the snapshot is longer than `limit`.
+    /// Starts fetching the snapshot of a stable checkpoint from `source`. Returns `None` if `members` does not match
+    /// the checkpoint, or if the snapshot is larger than `limit` bytes.
     #[must_use]
     pub fn new(proof: StableCheckpoint, members: Membership, source: NodeId, limit: u32) -> Option<Self> {
         let Checkpoint { membership, bytes, .. } = proof.checkpoint;
@@ -95,7 +96,8 @@ impl Transfer {
         Some(Self { proof, members, assembly, source, is_pure: true, must_be_pure: false, is_credulous: false })
     }
 
-    /// Accepts any bytes of the right length. Lessons use this to show why replicas verify them.
+    /// Disables the hash check, so that any data of the right length is accepted. Lessons use this to show why the
+    /// check is needed.
     #[must_use]
     pub fn credulous(self) -> Self {
         Self { is_credulous: true, ..self }
@@ -125,7 +127,7 @@ impl Transfer {
         FetchChunk { snapshot: self.proof.checkpoint.snapshot, offset: self.assembly.offset() }
     }
 
-    /// Switches to another peer, because the previous one has fallen silent.
+    /// Switches to another peer. If an earlier attempt failed the hash check, this also restarts the transfer.
     pub fn ask(&mut self, source: NodeId) {
         if self.source == source {
             return;
@@ -138,7 +140,7 @@ impl Transfer {
         }
     }
 
-    /// Takes a chunk.
+    /// Handles a chunk received from `from`.
     pub fn take(&mut self, from: NodeId, chunk: &Chunk) -> Arrival {
         let of_this = chunk.snapshot == self.proof.checkpoint.snapshot && from == self.source;
         let before = self.received();
@@ -163,7 +165,7 @@ impl Transfer {
         }
     }
 
-    /// Forgets all bytes, and returns them.
+    /// Restarts the transfer and returns the data received so far.
     fn start_anew(&mut self) -> Option<Assembly> {
         let bytes = self.proof.checkpoint.bytes;
         let empty = Assembly::new(self.proof.checkpoint.meta(self.members.clone()), bytes, u32::MAX)?;

@@ -1,12 +1,12 @@
-//! Membership changes, which the operator requests.
+//! Membership change requests.
 //!
-//! The [`OPERATOR`] is a client and signs a request with its own key; a replica's signature is never enough. The
-//! request names the nodes that gain or lose a vote. It also names its epoch, so a late copy has no effect. Replicas
-//! order it like any request, and the first valid one ends its epoch (BFT-SMaRt's trusted operator; Lamport's stoppable
-//! state machine). The state machine ignores it.
+//! The [`OPERATOR`] is a client that signs requests with its own key; a replica's signature is never sufficient. A
+//! request lists the nodes to add to or remove from the voters. It also specifies its epoch, so a delayed or replayed
+//! copy has no effect. Replicas order it like any other request, and the first valid one ends the epoch (see
+//! BFT-SMaRt's trusted operator and Lamport's stoppable state machine). The state machine ignores the request.
 //!
-//! Left out: learners, observers and edges. A new voter fetches a proven state, so it needs no preparation, and the
-//! others do not wait for it.
+//! Learners, observers and edges are not supported. A new voter fetches a certified snapshot, so it does not have to
+//! catch up in advance, and the other voters do not wait for it.
 
 use serde::{Deserialize, Serialize};
 
@@ -24,9 +24,9 @@ const MARK: [u8; 8] = *b"members\0";
 /// The operator's request for a membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Request {
-    /// The epoch that it is meant for.
+    /// The epoch to which the request applies.
     pub epoch: u64,
-    /// The nodes that gain or lose a vote.
+    /// The nodes to add to or remove from the voters.
     #[serde(with = "ordered")]
     pub change: MembershipChange,
 }
@@ -39,7 +39,7 @@ mod ordered {
 
     pub(super) fn serialize<S: Serializer>(change: &MembershipChange, serializer: S) -> Result<S::Ok, S::Error> {
         let MembershipChange { add, promote, remove, observe, edge, demote } = change;
-        // A demotion is encoded as adding a learner, so replicas refuse both alike.
+        // A demotion is encoded as adding a learner, so replicas reject both in the same way.
         let add = [&add[..], demote].concat();
         (add, promote, remove, observe, edge).serialize(serializer)
     }
@@ -51,13 +51,13 @@ mod ordered {
 }
 
 impl Request {
-    /// This request as a bundle that the operator has signed.
+    /// Wraps this request in a bundle signed by the operator.
     #[must_use]
     pub fn signed(&self, cluster: u64, number: RequestNumber, operator: &dyn Signer) -> Bundle {
         self.signed_as(OPERATOR, cluster, number, operator)
     }
 
-    /// This request signed as any client. Replicas refuse it unless that is the operator.
+    /// Wraps this request in a bundle signed by `client`. Replicas reject it unless `client` is the operator.
     #[must_use]
     pub fn signed_as(&self, client: ClientId, cluster: u64, number: RequestNumber, signer: &dyn Signer) -> Bundle {
         let encoded = postcard::to_allocvec(self).unwrap_or_default();
@@ -73,7 +73,7 @@ impl Request {
         InvalidChange::OtherEpoch { meant: self.epoch, now }
     }
 
-    /// The change in a bundle, if the bundle is one.
+    /// Decodes the request from a bundle. Returns `None` unless the bundle consists of exactly one membership change.
     #[must_use]
     pub fn in_bundle(bundle: &Bundle) -> Option<Self> {
         let [proposal] = bundle.proposals() else { return None };
@@ -94,16 +94,16 @@ pub fn is_usurped(bundle: &Bundle) -> bool {
     bundle.client() != OPERATOR && bundle.proposals().iter().any(|proposal| is_marked(&proposal.payload))
 }
 
-/// Whether a bundle asks for a change at all.
+/// Whether a bundle contains a payload that is marked as a membership change.
 #[must_use]
 pub fn asks(bundle: &Bundle) -> bool {
     bundle.proposals().iter().any(|proposal| is_marked(&proposal.payload))
 }
 
-/// Why a change is invalid for these voters.
+/// The reason why a membership change is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum InvalidChange {
-    /// The request names another epoch, usually one that another change has ended.
+    /// The request is for another epoch, usually one that an earlier change has already ended.
     #[error("it was meant for epoch {meant}, and this is epoch {now}")]
     OtherEpoch {
         /// The request's epoch.
@@ -111,7 +111,7 @@ pub enum InvalidChange {
         /// The current epoch.
         now: u64,
     },
-    /// It names learners, observers or edges.
+    /// The change involves learners, observers or edges, which are not supported.
     #[error("only voters change here: name who gets a vote (promote) and who loses it (remove)")]
     VotersOnly,
     /// The node to promote is already a voter.
@@ -120,24 +120,24 @@ pub enum InvalidChange {
     /// The node to remove is not a voter.
     #[error("{0} has no vote")]
     IsNoVoter(NodeId),
-    /// A cluster needs a voter.
+    /// The change would remove all voters.
     #[error("no voter would be left")]
     NobodyVotes,
-    /// The change exceeds the limit on members.
+    /// The change would result in more than `MAX_MEMBERS` voters.
     #[error("a cluster has at most {MAX_MEMBERS} voters")]
     TooMany,
-    /// An empty change.
+    /// The change would leave the voters unchanged.
     #[error("nothing would change")]
     Nothing,
-    /// No epoch can follow.
+    /// The cluster has reached `MAX_EPOCH`.
     #[error("there have been too many changes")]
     LastEpoch,
 }
 
-/// The members after a change.
+/// Returns the membership that results from applying `change` to `members`.
 ///
 /// # Errors
-/// The first reason for which it is invalid.
+/// Returns the first reason why the change is invalid.
 pub fn after(members: &Membership, change: &MembershipChange) -> Result<Membership, InvalidChange> {
     let MembershipChange { add, promote, remove, observe, edge, demote } = change;
     if !add.is_empty() || !observe.is_empty() || !edge.is_empty() || !demote.is_empty() {
@@ -159,10 +159,10 @@ pub fn after(members: &Membership, change: &MembershipChange) -> Result<Membersh
     }
 }
 
-/// The members that result from applying a request to this epoch.
+/// Validates `request` against the current `epoch` and `members`, and returns the resulting membership.
 ///
 /// # Errors
-/// The reason why the request is invalid.
+/// Returns the reason why the request is invalid.
 pub fn judge(request: &Request, epoch: u64, members: &Membership) -> Result<Membership, InvalidChange> {
     if request.epoch != epoch {
         return Err(InvalidChange::OtherEpoch { meant: request.epoch, now: epoch });
@@ -173,8 +173,10 @@ pub fn judge(request: &Request, epoch: u64, members: &Membership) -> Result<Memb
     after(members, &request.change)
 }
 
-/// The members after the first valid change in these bundles. All replicas compute the same result. `void` receives the
-/// invalid changes before it and all changes after it. `by_anybody` is the laboratory's broken variant.
+/// Returns the membership after the first valid change in `bundles`. All replicas compute the same result.
+///
+/// `void` is called for each invalid change before that one and for every change after it. If `by_anybody` is true,
+/// changes from any client are accepted; the simulator uses this to disable the operator check.
 pub fn first<'a>(
     bundles: impl IntoIterator<Item = &'a Bundle>,
     epoch: u64,

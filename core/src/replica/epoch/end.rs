@@ -1,11 +1,12 @@
 //! The transition from one epoch to the next.
 //!
 //! Once the instance has ended and its final snapshot is taken, each voter signs the final state and broadcasts its
-//! vote. A quorum of matching votes forms the proof. A replica that has the state continues at once. A replica that
-//! sees the proof first waits briefly to reach the state itself, which saves a transfer.
+//! vote. A quorum of matching votes forms the epoch proof. A replica that has the final state starts the next epoch
+//! immediately. A replica that receives the proof first waits briefly to reach that state through normal execution,
+//! which avoids a state transfer.
 //!
-//! **A replica discards the old epoch**, except pending requests, with the write that starts the new one. This is safe,
-//! because a quorum has left the old epoch and executes nothing after its end.
+//! The write that starts the new epoch **discards the old epoch's protocol state**, except for pending requests. This
+//! is safe, because a quorum has left the old epoch and executes nothing after its end.
 
 use std::sync::Arc;
 
@@ -21,7 +22,7 @@ use crate::storage::Write;
 use crate::types::{NodeId, Now};
 
 impl<P: Instance> Epochs<P> {
-    /// Advances the transition if the epoch has ended, here or at a quorum.
+    /// Advances the transition if the epoch has ended locally or a proof of its end has arrived.
     pub(super) fn look_for_end(&mut self, now: Now, out: &mut EffectsOf<P>) {
         if self.instance.ended().is_some() && self.next.is_none() {
             self.send_vote(now, out);
@@ -138,8 +139,8 @@ impl<P: Instance> Epochs<P> {
         *image.hard.epoch_mut() = HardState { number: proof.epoch, proofs: proofs.clone(), ended: None };
         self.proofs.extend(proofs);
         let ticket = self.instance.issue(out.is_immediate());
-        // One write ends the old epoch. Its log extends beyond the state only if the laboratory has switched off the
-        // rule that voids batches after the end.
+        // A single write switches epochs. The old log extends beyond the final state only if the simulator has disabled
+        // `EpochEndsAtChange`.
         let compact = state.as_ref().map(|state| state.meta.base());
         let truncate = compact.filter(|base| base.index < end).map(|base| base.index.next());
         let (hard, append) = (Some(image.hard), Default::default());
@@ -147,7 +148,8 @@ impl<P: Instance> Epochs<P> {
         self.announcer = Announcer::new(&self.members, self.id, true, now.mono + self.setting.pause);
         self.tell(proof.members.voters.iter().filter(|voter| !old.is_voter(**voter)), out);
         let (changes, waiting): (Vec<_>, Vec<_>) = waiting.into_iter().partition(|bundle| change::asks(bundle));
-        // Without the state, the change that ended the epoch may be among them.
+        // Report pending changes as void only if this replica has the final state. Otherwise one of them may be the
+        // change that ended the epoch.
         for request in changes.iter().filter(|_| with_state).filter_map(|bundle| change::Request::in_bundle(bundle)) {
             let reason = request.comes_late(proof.epoch.saturating_sub(1));
             out.note(|| Event::ChangeVoid { reason }.into());

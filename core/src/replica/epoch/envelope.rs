@@ -1,39 +1,39 @@
 //! Envelopes that add epochs to a protocol's messages and hard state.
 //!
-//! The executor sees only the protocol's own types. Each message type has two extra variants: one wraps a message of a
-//! later epoch, and one carries epoch messages. Each hard state has a field for its epoch. [`in_epochs`] names these
-//! parts, and this module handles them.
+//! The executor sees only the protocol's own types. Each message type therefore has two extra variants: one wraps a
+//! message from an epoch after the first, and one carries epoch control messages. Each hard state has an `epoch` field.
+//! The [`in_epochs`] macro implements this module's traits on top of these variants and this field.
 
 use super::{hard, message};
 
 /// A message, classified by its envelope.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Sorted<M> {
-    /// A bare protocol message: one of epoch 0, or the content of a later one.
+    /// A protocol message without an envelope: either from epoch 0, or already unwrapped.
     Own(M),
-    /// A message of an epoch after 0.
+    /// A protocol message from the given epoch, which is greater than 0.
     Later(u64, M),
-    /// A message about epochs.
+    /// An epoch control message.
     Epoch(Box<message::Message>),
 }
 
 /// The borrowed form of `Sorted`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Seen<'a, M> {
-    /// A bare protocol message.
+    /// A protocol message without an envelope.
     Own(&'a M),
-    /// A message of an epoch after 0.
+    /// A protocol message from the given epoch, which is greater than 0.
     Later(u64, &'a M),
-    /// A message about epochs.
+    /// An epoch control message.
     Epoch(&'a message::Message),
 }
 
-/// A protocol's messages, with those of later epochs and those about epochs.
+/// A protocol message type that can carry an epoch number or an epoch control message.
 pub trait Envelope: Sized {
-    /// A message of a later epoch.
+    /// Wraps `message` in an envelope for `epoch`.
     fn later(epoch: u64, message: Self) -> Self;
 
-    /// A message about epochs.
+    /// Wraps an epoch control message.
     fn about_epochs(message: message::Message) -> Self;
 
     /// Classifies the message.
@@ -43,12 +43,12 @@ pub trait Envelope: Sized {
     fn see(&self) -> Seen<'_, Self>;
 }
 
-/// A protocol's hard state that includes the state of epochs.
+/// A protocol's hard state that embeds the hard state of the epoch layer.
 pub trait Kept {
-    /// The state of epochs.
+    /// Returns the epoch state.
     fn epoch(&self) -> &hard::HardState;
 
-    /// The state of epochs, mutable.
+    /// Returns a mutable reference to the epoch state.
     fn epoch_mut(&mut self) -> &mut hard::HardState;
 }
 
@@ -104,7 +104,8 @@ mod tests {
     use super::Envelope;
     use crate::protocols::{hotstuff, pbft};
 
-    /// Decoding has a bounded depth, whatever a peer has sent.
+    /// Checks that envelopes round-trip and that nested ones fail to decode, which bounds the decoder's recursion
+    /// depth.
     fn travels_and_is_not_nested<M: Envelope + Clone + Debug + PartialEq + Serialize + DeserializeOwned>(own: M) {
         let bytes = |message: &M| postcard::to_allocvec(message).expect("bytes");
         let later = M::later(2, own.clone());

@@ -1,27 +1,28 @@
-//! Epoch events.
+//! Events emitted by the epoch layer.
 //!
-//! Events only inform. The laboratory turns them into text.
+//! Events are informational. The simulator renders them as text.
 
 use serde::{Deserialize, Serialize};
 
 use super::change::InvalidChange;
 use crate::types::{NodeId, Sequence};
 
-/// An event about epochs.
+/// An event emitted by the epoch layer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Event {
-    /// A membership change has no effect: it is invalid at its position in the order, or follows another in its epoch.
+    /// A membership change had no effect, because it was invalid when executed or another change had already ended the
+    /// epoch.
     ChangeVoid {
         /// The reason.
         reason: InvalidChange,
     },
     /// The replica dropped a membership change from a client other than the operator.
     ChangeRefused,
-    /// A change of members was executed: the epoch ends here.
+    /// A membership change was executed, which ends the epoch.
     Ended {
-        /// The epoch.
+        /// The epoch that ended.
         epoch: u64,
-        /// Its last sequence number.
+        /// The last sequence number of the epoch.
         sequence: Sequence,
         /// The voters of the next epoch.
         voters: Vec<NodeId>,
@@ -29,24 +30,24 @@ pub enum Event {
     /// The replica has taken the final snapshot and signed the proof of the next epoch.
     #[serde(rename = "LinkSigned")]
     ProofSigned {
-        /// The epoch that begins.
+        /// The new epoch.
         epoch: u64,
-        /// It begins after this sequence number.
+        /// The last sequence number before the new epoch.
         sequence: Sequence,
     },
     /// The replica has started a later epoch.
     Begun {
-        /// The epoch.
+        /// The new epoch.
         epoch: u64,
-        /// It begins after this sequence number.
+        /// The last sequence number before the new epoch.
         sequence: Sequence,
-        /// Its voters.
+        /// The voters of the new epoch.
         voters: Vec<NodeId>,
         /// The signers of the proof.
         by: Vec<NodeId>,
-        /// Whether the replica has the state. Otherwise it fetches it.
+        /// Whether the replica has the epoch's initial state. If not, it must fetch the state.
         with_state: bool,
-        /// Whether the replica votes.
+        /// Whether the replica is a voter in the new epoch.
         votes: bool,
     },
     /// The replica rejected epoch proofs: they lack a quorum, or do not follow its epoch.
@@ -55,7 +56,7 @@ pub enum Event {
         /// The sender.
         from: NodeId,
     },
-    /// A message of a later epoch arrived. The replica asks for the proofs.
+    /// A message from a later epoch arrived, and the replica requested the missing epoch proofs.
     Behind {
         /// The sender.
         from: NodeId,

@@ -1,8 +1,8 @@
-//! The durable state of epochs.
+//! The persistent state of the epoch layer.
 //!
-//! A replica stores its epoch, the proofs that led to it, and where it ended. The write that starts an epoch stores the
-//! first two, together with the protocol's initial state. The write that executes the last batch stores the end. No
-//! other write touches this state.
+//! A replica persists its epoch number, the chain of epoch proofs, and the sequence number at which the epoch ended.
+//! The write that starts an epoch stores the first two, together with the protocol's initial state. The write that
+//! executes the last batch stores the end. No other write changes this state.
 
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::types::Sequence;
 /// The epoch part of a protocol's hard state. A write holds only the changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HardState {
-    /// The epoch. 0 in a write that does not change it.
+    /// The epoch number, or 0 in a write that does not change it.
     pub number: u64,
     /// All epoch proofs, in order. A write holds only the new ones.
     #[serde(rename = "links")]

@@ -1,7 +1,8 @@
 //! The interface between [`Epochs`](super::Epochs) and a protocol with fixed voters per instance.
 //!
-//! The protocol must start from an epoch's root, end at a membership change, and classify its messages and hard state.
-//! The message and hard-state types remain the protocol's own, so higher layers need not know about epochs.
+//! The protocol must be able to start from an epoch's root, stop at a membership change, and carry epoch data in its
+//! messages and hard state. The message and hard state types remain the protocol's own, so higher layers need not know
+//! about epochs.
 
 use std::sync::Arc;
 
@@ -17,18 +18,18 @@ use crate::snapshot::Snapshot;
 use crate::storage::DiskImage;
 use crate::types::{LogIndex, NodeId, Sequence, Span, Ticket};
 
-/// The cluster settings that epochs need.
+/// The cluster settings used by the epoch layer.
 #[derive(Clone, Debug)]
 pub struct Setting {
     /// The signature domain of the first epoch.
     pub domain: Domain,
-    /// The signing keys that this process has.
+    /// The signing keys available to this process.
     pub signers: Arc<dyn Signers>,
-    /// A waiting replica repeats its request at this interval.
+    /// The initial interval between retransmissions.
     pub pause: Span,
-    /// An idle replica reports its progress at this interval.
+    /// The interval between status reports of an idle replica. It also caps the retransmission backoff.
     pub idle: Span,
-    /// At most this many bytes of a snapshot in one message.
+    /// Maximum size of a snapshot chunk, in bytes.
     pub chunk_bytes: u32,
 }
 
@@ -40,42 +41,46 @@ impl Setting {
     }
 }
 
-/// A protocol that can restart with other voters.
+/// A protocol that can be restarted with a different set of voters.
 ///
-/// [`Protocol::recover`] starts it with the settings of [`Instance::in_epoch`] and an image whose format names the
-/// epoch's members. One part of its hard state is for epochs, and marks the start of a new one
-/// ([`HardState::ends_with`](super::HardState::ends_with)). The write that executes the last batch records the end
-/// there, unless other stored data already shows it.
+/// [`Protocol::recover`] starts an instance with the configuration from [`Instance::in_epoch`] and a disk image whose
+/// format lists the epoch's members. The protocol's hard state embeds the epoch state, which marks the start of a new
+/// epoch ([`HardState::ends_with`](super::HardState::ends_with)). The write that executes the last batch records the
+/// end of the epoch there, unless other persisted data already implies it.
 ///
-/// The instance ends at the first valid change ([`super::change::first`]). It executes nothing after that and signs no
-/// checkpoint there. It always snapshots the final state, with the new members.
+/// The instance ends at the first valid membership change ([`super::change::first`]). It executes nothing after that,
+/// and does not sign a checkpoint at that sequence number. It always takes a snapshot of the final state, which
+/// includes the new members.
 pub trait Instance: Protocol<Message: Envelope, Hard: Kept, Event: From<super::Event>> {
-    /// Extracts the settings that epochs need.
+    /// Extracts the settings used by the epoch layer.
     fn setting(config: &Self::Config) -> Setting;
 
-    /// Whether a rule is on.
+    /// Whether `rule` is enabled.
     fn on(config: &Self::Config, rule: Rule) -> bool;
 
-    /// The voters of the first epoch, if the store does not name them.
+    /// The voters of the first epoch, used if the store has no membership.
     fn first_voters(config: &Self::Config) -> &[NodeId];
 
-    /// The settings for another epoch of the same cluster. The epoch number is the domain's configuration, and also its
-    /// instance if the protocol has one instance per epoch. The first epoch has no root. An instance with these
-    /// settings watches for membership changes.
+    /// Returns the configuration for another epoch of the same cluster. The epoch number becomes the domain's
+    /// `configuration`, and also its `instance` if the protocol has one instance per epoch. `root` is `None` for the
+    /// first epoch. An instance with this configuration ends at a membership change.
     fn in_epoch(config: &Self::Config, epoch: u64, voters: &[NodeId], root: Option<Arc<Root>>) -> Self::Config;
 
-    /// The store with which an epoch starts after `before`. The root is its stable checkpoint. With `state`, the log
-    /// starts after the root, and everything up to it counts as executed. Without it, the store keeps what `before`
-    /// executed, and nothing more executes until the state arrives. The caller sets format and incarnation.
+    /// Builds the initial disk image of the epoch that follows the instance `before`, with `root` as its stable
+    /// checkpoint.
+    ///
+    /// If `state` is given, the log starts after the root, and everything up to the root counts as executed. Otherwise
+    /// the image keeps the log of `before`, and execution is suspended until the state is fetched. The caller sets the
+    /// format and the incarnation.
     fn begin(config: &Self::Config, root: &Root, state: Option<&Arc<Snapshot>>, before: &Self)
     -> DiskImage<Self::Hard>;
 
-    /// Takes over the disk and the state machine of the previous instance. Tickets continue, and pending writes and
-    /// applications are not requested again. Convictions and the next expiry carry over.
+    /// Takes over the disk and the state machine from the previous instance. Ticket numbering continues, and in-flight
+    /// writes and applies are not reissued. Convictions and the next expiry carry over.
     fn succeed(&mut self, before: &Self);
 
-    /// Issues the instance's next ticket for a write of `Epochs` itself. `is_done`: the executor completes everything
-    /// at once.
+    /// Allocates the instance's next ticket for a write that `Epochs` issues itself. `is_done` is true if the executor
+    /// completes writes immediately.
     fn issue(&mut self, is_done: bool) -> Ticket;
 
     /// The last sequence number and the next members, if the instance has ended.
@@ -84,21 +89,21 @@ pub trait Instance: Protocol<Message: Envelope, Hard: Kept, Event: From<super::E
     /// The final state, once its snapshot is taken.
     fn final_state(&self) -> Option<(Checkpoint, Arc<Snapshot>)>;
 
-    /// The pending requests that this replica does not know to be executed.
+    /// The pending requests, oldest first.
     fn waiting(&self) -> Vec<Arc<Bundle>>;
 
-    /// The last entry of its log.
+    /// The index of the last log entry.
     fn last_index(&self) -> LogIndex;
 
     /// The newest stable snapshot of this replica, and the hash of its bytes.
     fn newest_state(&self) -> Option<(Hash256, &Arc<Snapshot>)>;
 
-    /// A message of a later epoch.
+    /// Wraps `message` in an envelope for `epoch`.
     fn later(epoch: u64, message: Self::Message) -> Self::Message {
         Envelope::later(epoch, message)
     }
 
-    /// A message about epochs.
+    /// Wraps an epoch control message.
     fn about_epochs(message: message::Message) -> Self::Message {
         Envelope::about_epochs(message)
     }

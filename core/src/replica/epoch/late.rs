@@ -1,11 +1,11 @@
-//! Catching up across epochs.
+//! Catch-up across epochs.
 //!
-//! A node that receives a message of an older epoch replies with the missing epoch proofs. A node that receives one of
-//! a later epoch reports its own epoch. A node that starts an epoch notifies the old and new voters, and repeats this
-//! with backoff to silent new voters. Former voters do so too, because all voters may have been replaced. They are
-//! *retired*: they only serve the proofs and their last state.
+//! A node that receives a message from an older epoch responds with the missing epoch proofs. A node that receives a
+//! message from a later epoch responds with its own epoch number. A node that starts an epoch sends the proof to that
+//! epoch's voters, and retries with backoff until it hears from them. Former voters do this too, because all voters may
+//! have been replaced. They are *retired*: they only serve the proofs and their last snapshot.
 //!
-//! Bounded: a replica answers each peer at most once in half a pause, with a limited number of proofs.
+//! A replica responds to each peer at most twice per `Setting::pause`, with a bounded number of proofs.
 
 use std::sync::Arc;
 
@@ -19,15 +19,16 @@ use crate::replica::FetchChunk;
 use crate::rules::Rule;
 use crate::types::{Mono, NodeId, Now, Span};
 
-/// The most doublings of the pause between unanswered announcements. The idle interval also caps the pause.
+/// Maximum exponent of the backoff between announcements. `Setting::idle` also caps the delay.
 const DOUBLINGS: u32 = 16;
 
-/// When each peer was last answered. Peers have keys, so there are few.
+/// A per-peer rate limiter that stores the time of the last response. The list is short, because peers must have a
+/// registered key.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pace(Vec<(NodeId, Mono)>);
 
 impl Pace {
-    /// Whether this peer may be answered now. If so, records the answer.
+    /// Returns whether a response to `node` is allowed now, and if so records it.
     fn may(&mut self, node: NodeId, now: Now, pause: Span) -> bool {
         match self.0.iter_mut().find(|(known, _)| *known == node) {
             Some((_, last)) if now.mono - *last < pause => return false,
@@ -55,7 +56,7 @@ pub(super) struct Announcer {
 }
 
 impl Announcer {
-    /// Starts with no voter known to be in the epoch. If `tells`, announcements start at `at`.
+    /// Creates an announcer that has not heard from any voter. If `tells` is true, announcements start at `at`.
     pub(super) fn new(members: &Membership, own: NodeId, tells: bool, at: Mono) -> Self {
         let unheard: Vec<NodeId> = match tells {
             true => members.voters.iter().copied().filter(|voter| *voter != own).collect(),
@@ -93,8 +94,8 @@ impl Announcer {
 }
 
 impl<P: Instance> Epochs<P> {
-    /// Lists the signatures to verify in an epoch message. The list depends on the replica's state only in that it
-    /// skips known proofs, which are never used again.
+    /// Appends the signatures to verify in an epoch control message. Proofs of known epochs are skipped, which is safe
+    /// because they are never used again. Nothing else depends on the replica's state.
     pub(super) fn claims_of(&self, from: NodeId, message: &Message, claims: &mut Vec<Claim>) {
         match message {
             Message::EndVote(vote) => claims.push(vote.claim(&self.setting.domain_of(vote.epoch), from)),
@@ -133,7 +134,7 @@ impl<P: Instance> Epochs<P> {
         }
     }
 
-    /// Reports this replica's epoch, unless it has just done so. Returns whether it did.
+    /// Sends this replica's epoch number to `to`, subject to the rate limit. Returns whether it was sent.
     fn say_here(&mut self, now: Now, to: NodeId, out: &mut EffectsOf<P>) -> bool {
         let may = self.asked.may(to, now, Span(self.setting.pause.0 / 2));
         if may {
@@ -142,8 +143,8 @@ impl<P: Instance> Epochs<P> {
         may
     }
 
-    /// Handles a chain of epoch proofs. A node that is one epoch behind waits briefly to get there by itself. A node
-    /// that is further behind starts the newest proven epoch at once.
+    /// Handles a chain of epoch proofs. A voter that is one epoch behind waits briefly, because it may reach the final
+    /// state through normal execution. Any other lagging node starts the latest proven epoch immediately.
     fn on_proofs(&mut self, now: Now, from: NodeId, proofs: Vec<Arc<EpochProof>>, out: &mut EffectsOf<P>) {
         let of_quorum = self.on(Rule::EpochLinkOfQuorum);
         let newest = proofs.iter().take(PROOFS).map(|proof| proof.epoch).max().unwrap_or(0);
@@ -179,7 +180,7 @@ impl<P: Instance> Epochs<P> {
         }
     }
 
-    /// Repeats this replica's vote, and the epoch proof for voters that may lack it.
+    /// Retransmits this replica's vote, and the epoch proof to voters that may lack it, if the timer has expired.
     pub(super) fn tell_if_due(&mut self, now: Now, out: &mut EffectsOf<P>) {
         if self.announcer.at.is_none_or(|at| at > now.mono) {
             return;

@@ -1,7 +1,7 @@
-//! Messages about epochs.
+//! Control messages of the epoch layer.
 //!
-//! Voters send each other votes for the end of an epoch, and send proofs to lagging peers. Any peer may forward a
-//! proof. A replica's report of its own epoch promises nothing and is unsigned.
+//! Voters exchange votes to end an epoch, and send epoch proofs to lagging peers. Any peer may forward a proof. A
+//! replica's report of its own epoch is only a hint and is unsigned.
 
 use std::sync::Arc;
 
@@ -9,21 +9,21 @@ use serde::{Deserialize, Serialize};
 
 use super::proof::{EndVote, EpochProof};
 
-/// The most proofs in one message. A node that needs more asks again.
+/// Maximum number of proofs per message. A node that needs more sends another request.
 pub const PROOFS: usize = 8;
 
-/// A message about epochs.
+/// An epoch control message.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
-    /// The sender's vote for the epoch's final state, to the other voters.
+    /// The sender's vote for the epoch's final state, sent to the other voters.
     #[serde(rename = "Word")]
     EndVote(Box<EndVote>),
-    /// Consecutive proofs, for a lagging node.
+    /// Consecutive epoch proofs, sent to a lagging node.
     #[serde(rename = "Links")]
     Proofs(Vec<Arc<EpochProof>>),
-    /// The sender's epoch. A peer that is ahead answers with the missing proofs.
+    /// A report of the sender's epoch. A peer that is ahead responds with the missing proofs.
     Here {
-        /// Its epoch.
+        /// The sender's current epoch.
         epoch: u64,
     },
 }

@@ -1,31 +1,30 @@
-//! Reconfiguration by epochs: one protocol instance for each set of voters.
+//! Membership changes through epochs, with one protocol instance per set of voters.
 //!
-//! The voters stay the same for an *epoch*, which is one instance of the protocol. Its number is the `configuration` in
-//! the domain of every signature, so a statement is valid in one epoch only. [`Epochs`] runs one instance after the
-//! other, for any protocol that is an [`Instance`].
+//! An *epoch* is one instance of the protocol with a fixed set of voters. The epoch number is the `configuration` field
+//! of every signature's domain, so a statement is valid in only one epoch. [`Epochs`] runs the instances one after
+//! another, for any protocol that implements [`Instance`].
 //!
-//! The operator signs a request ([`change`]). The epoch ends at the first valid request in the order, and executes
-//! nothing after it. A quorum of the *old* voters signs the final state and the new voters ([`proof`]). A new instance
-//! starts from that state, its *root*, and takes over the pending requests. A replica without the state fetches it, as
-//! any lagging replica does.
+//! The operator signs a membership change request ([`change`]). The epoch ends at the first valid request that is
+//! ordered, and executes nothing after it. A quorum of the *old* voters signs the final state and the new voters
+//! ([`proof`]). A new instance starts from that state, called its *root*, and takes over the pending requests. A
+//! replica that lacks the state fetches it like any lagging replica.
 //!
-//! After Lamport, Malkhi and Zhou ("Reconfiguring a state machine", stoppable
-//! instances), BFT-SMaRt (an operator's request, ordered like any) and LibraBFT
-//! (epochs and epoch change proofs).
+//! The design follows Lamport, Malkhi and Zhou ("Reconfiguring a state machine": stoppable instances), BFT-SMaRt
+//! (operator requests are ordered like client requests) and LibraBFT (epochs and epoch change proofs).
 //!
-//! **Restarts.** The write that executes an epoch's last batch also records its end, before the replica acts on it. A
-//! single write starts the next epoch with all its initial state. After any crash the replica is therefore in exactly
-//! one epoch, with that epoch's promises.
+//! **Restarts.** The write that executes an epoch's last batch also records the end of the epoch, before the replica
+//! acts on it. A single write starts the next epoch with all its initial state. After any crash, the replica is
+//! therefore in exactly one epoch and has that epoch's hard state.
 //!
 //! **Bounds.** A replica keeps one vote per voter, and all past proofs (300 to 400 bytes each with four voters). It
-//! keeps no messages of later epochs.
+//! does not buffer messages from later epochs.
 //!
-//! Caveats: keep the old voters and their keys until the new voters have taken over. A quorum of them signs the proof,
-//! and they serve the state. A replica that missed a change trusts a proof from voters that have since left. If more
-//! than f of them later sell their keys, they can lead it into a forged epoch. This is a *long-range attack*; the usual
-//! remedy is to give a restarted node a recent proof by hand.
+//! **Caveats.** Keep the old voters and their keys until the new voters have taken over, because the old voters sign
+//! the proof and serve the state. A replica that missed a change trusts a proof from voters that have since left. If
+//! the keys of more than f of them are later compromised, an attacker can lead that replica into a forged epoch. This
+//! is a *long-range attack*; the usual remedy is to give a restarted node a recent proof out of band.
 //!
-//! Read `change`, `proof`, `instance` and `message` next, then `end` and `late`.
+//! Start with `change`, `proof`, `instance` and `message`, then read `end` and `late`.
 
 pub mod change;
 mod end;
@@ -62,10 +61,11 @@ use crate::storage::{DiskImage, Format};
 use crate::types::{Incarnation, Mono, NodeId, Now};
 use late::{Announcer, Pace};
 
-/// An upper bound that no cluster reaches. Replicas reject later epochs, and the terms of this one still fit.
+/// The maximum epoch number. Replicas reject higher epochs. The limit is unreachable in practice, and small enough that
+/// the epoch's terms still fit in a `Term`.
 pub const MAX_EPOCH: u64 = 1 << 16;
 
-/// One replica of a protocol, through all epochs.
+/// A replica that runs one instance of the protocol `P` per epoch.
 #[derive(Clone, Debug)]
 pub struct Epochs<P: Instance> {
     id: NodeId,
@@ -79,11 +79,11 @@ pub struct Epochs<P: Instance> {
     proofs: Vec<Arc<EpochProof>>,
     members: Membership,
     quorum: Byzantine,
-    /// `None` if the replica has no vote, no key or no store.
+    /// `None` if the replica is not a voter, or has no key or no store.
     signer: Option<Arc<dyn Signer>>,
     instance: P,
 
-    /// Votes for the end of this epoch, indexed like the voters.
+    /// Votes to end this epoch, indexed by position in the voter list.
     votes: Vec<Option<EndVote>>,
     /// The proof of the next epoch, and the deadline for reaching its state without a transfer.
     next: Option<(Arc<EpochProof>, Mono)>,
@@ -166,7 +166,7 @@ impl<P: Instance> Protocol for Epochs<P> {
             Seen::Epoch(message) => self.claims_of(from, message, claims),
             Seen::Own(message) if self.epoch() == 0 => self.instance.claims(from, message, claims),
             Seen::Later(epoch, message) if self.epoch() == epoch => self.instance.claims(from, message, claims),
-            // Only the arrival of a message from another epoch matters. Its content never reaches the instance.
+            // A message from another epoch only triggers catch-up. Its content never reaches the instance.
             Seen::Own(_) | Seen::Later(..) => {}
         }
     }
@@ -176,7 +176,7 @@ impl<P: Instance> Protocol for Epochs<P> {
     }
 }
 
-/// The store's format with these members.
+/// Returns a copy of `format` with the membership replaced by `members`.
 fn format_of(format: Option<&Arc<Format>>, members: &Membership) -> Option<Arc<Format>> {
     format.map(|format| match format.members == *members {
         true => Arc::clone(format),
@@ -258,7 +258,7 @@ impl<P: Instance> Epochs<P> {
         }
     }
 
-    /// Drops reconfigurations that the operator has not signed.
+    /// Drops membership changes that the operator has not signed.
     fn without_usurped(&self, mut bundles: Vec<Arc<Bundle>>, out: &mut EffectsOf<P>) -> Vec<Arc<Bundle>> {
         if self.on(Rule::EpochChangeByOperatorOnly) {
             bundles.retain(|bundle| {

@@ -28,9 +28,9 @@ pub fn statement(checkpoint: &Checkpoint, domain: &Domain) -> Statement {
 /// One voter's vote for the end of its epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct EndVote {
-    /// The epoch that begins.
+    /// The new epoch.
     pub epoch: u64,
-    /// Its initial state, which names the new members by hash.
+    /// The new epoch's initial state, including the hash of its membership.
     pub checkpoint: Checkpoint,
     /// The sender's signature.
     pub signature: Signature,
@@ -47,19 +47,20 @@ impl EndVote {
 /// The proof that one epoch has ended and the next begins.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct EpochProof {
-    /// The epoch that begins.
+    /// The new epoch.
     pub epoch: u64,
-    /// Its initial state.
+    /// The new epoch's initial state.
     pub checkpoint: Checkpoint,
-    /// Its voters.
+    /// The new epoch's membership.
     pub members: Membership,
     /// Signatures of the previous epoch's voters.
     pub certificate: Certificate,
 }
 
 impl EpochProof {
-    /// Whether this proof follows `epoch`, whose voters are `quorum`. Does not verify signatures. `of_quorum` is off in
-    /// the laboratory's broken variant, where one vote is enough.
+    /// Whether this is a valid proof for the epoch after `epoch`, whose voters are `quorum`. Does not verify
+    /// signatures. If `of_quorum` is false, a single signature suffices; the simulator uses this to disable the quorum
+    /// check.
     #[must_use]
     pub fn follows(&self, epoch: u64, quorum: &Byzantine, of_quorum: bool) -> bool {
         let Self { checkpoint: Checkpoint { sequence, index, term, membership, .. }, members, certificate, .. } = self;
@@ -97,10 +98,10 @@ impl EpochProof {
 /// An epoch's initial state: a stable checkpoint that needs no certificate, because the epoch proof was verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Root {
-    /// Its certificate is empty, so it is the same at all replicas and has no signature to verify. Only a node that
-    /// knows this root accepts it as proven.
+    /// The checkpoint, with an empty certificate so that it is identical on all replicas and has no signatures to
+    /// verify. Only a node that knows this root accepts it as stable.
     pub stable: Arc<StableCheckpoint>,
-    /// The signers of the state. They have it, even if they do not vote in this epoch.
+    /// The signers of the epoch proof. They can serve the state even if they are not voters in this epoch.
     pub sources: Vec<NodeId>,
 }
 
@@ -114,7 +115,7 @@ impl Root {
 }
 
 impl StableCheckpoint {
-    /// Whether a quorum has signed it, or it is the root that this epoch begins with.
+    /// Whether a quorum has signed this checkpoint, or it is the current epoch's `root`.
     #[must_use]
     pub fn is_proven_after(&self, root: Option<&Root>, quorum: &Byzantine) -> bool {
         root.is_some_and(|root| *root.stable == *self) || self.is_proven(quorum)

@@ -1,10 +1,10 @@
-//! The rules of epoch changes that the laboratory can switch off.
+//! Epoch change rules that the simulator can disable.
 
 crate::rules::rules! {
-    /// Only a change that the operator has signed alters the voters.
+    /// Only a membership change signed by the operator takes effect.
     92 EpochChangeByOperatorOnly = "epoch.change-by-operator-only", Safety;
-    /// Nothing is executed after the change that ends an epoch: later entries of that epoch are void.
+    /// Nothing that is ordered after the membership change that ends an epoch is executed in that epoch.
     93 EpochEndsAtChange = "epoch.ends-at-change", Safety;
-    /// The next epoch begins with a state and voters that a quorum of the old voters has signed.
+    /// A quorum of the old voters must sign the initial state and the voters of the next epoch.
     94 EpochLinkOfQuorum = "epoch.link-of-quorum", Safety;
 }

@@ -1,18 +1,19 @@
-//! Collects evidence, spreads it and submits it for ordering.
+//! Collects evidence, broadcasts it and submits it for ordering.
 //!
 //! A replica passes every verified statement to a [`Watch`], and accepts verified evidence from peers. It keeps one
-//! piece of evidence per culprit. It broadcasts that piece and asks the protocol to order it, and repeats both until
-//! the cluster has decided. After that it ignores further evidence against the culprit.
+//! piece of evidence per culprit. It periodically broadcasts that evidence and submits it as a request until the
+//! conviction is committed. After that, it ignores further evidence against the culprit.
 //!
-//! **Bounds.** One watch per domain, with [`REMEMBERED`] attestations per peer. One piece of evidence per voter, no
-//! longer than a request. One message per peer, pause and piece. Repeated evidence costs no verification.
+//! **Bounds.** There is one watch per domain, with [`REMEMBERED`] attestations per peer. There is at most one piece of
+//! evidence per voter, which must fit in a request. Each piece is sent to each peer once per `pause`. Duplicate
+//! evidence is not verified again.
 //!
-//! **Obsolete messages are not verified for evidence**, because a flood of them would cost verification time. Such a
-//! message could contradict an earlier one. But a node that lies to two sides leaves both statements in certificates,
-//! and replicas verify those wherever they matter (view changes, commit proofs, stop statements). One honest replica
-//! with both attestations is enough, because it tells the others.
+//! **Obsolete messages are not scanned for evidence**, because a flood of them would waste time on signature
+//! verification. Such a message could conflict with an earlier one. However, a node that equivocates leaves both
+//! statements in certificates, and replicas verify those wherever they matter (view changes, commit certificates, stop
+//! statements). One honest replica with both attestations is enough, because it broadcasts the evidence.
 //!
-//! Left out: the effects of a conviction (`machine`, and in the hybrid the switch).
+//! The consequences of a conviction are handled elsewhere: in `machine`, and by the hybrid protocol's switch.
 
 use std::sync::Arc;
 
@@ -25,10 +26,10 @@ use crate::replica::Bundle;
 use crate::replica::signed::hotstuff::Header;
 use crate::types::{Mono, NodeId, Span};
 
-/// The attestations that a watch keeps per peer: several pipelines' worth.
+/// The number of attestations that a watch keeps per peer, enough for several full pipelines.
 const REMEMBERED: usize = 256;
 
-/// A piece of evidence that is not decided yet.
+/// Evidence whose conviction is not committed yet.
 #[derive(Clone, Debug)]
 struct Held {
     evidence: Arc<Evidence>,
@@ -82,7 +83,7 @@ impl Accuser {
         self.is_on
     }
 
-    /// Checks the verified attestations that `said` yields. `place` is the index of their domain.
+    /// Scans the verified attestations that `said` yields. `place` is the index of their domain in `watches`.
     pub(crate) fn listen(&mut self, place: usize, said: impl FnOnce(&mut dyn FnMut(NodeId, Signed))) {
         let Some(watch) = self.watches.get_mut(place) else { return };
         let mut found = Vec::new();
@@ -99,15 +100,15 @@ impl Accuser {
         }
     }
 
-    /// Whether this evidence is useless, so its signatures need no verification. Moot evidence stays moot.
+    /// Whether this evidence would be ignored, so that its signatures need not be verified. Once true, this stays true.
     pub(crate) fn is_moot(&self, evidence: &Evidence) -> bool {
         let culprit = evidence.culprit();
         let is_held = || self.held.iter().any(|held| held.conviction.culprit == culprit);
         !self.is_on || culprit == self.me || is_held() || self.has_convicted(culprit)
     }
 
-    /// Accepts evidence from a peer. The caller has verified its signatures, unless it is moot. Returns false if it
-    /// proves no offence, which shows that the sender lies.
+    /// Handles evidence from a peer. The caller must have verified its signatures, unless `is_moot` is true. Returns
+    /// false if the evidence proves no offence, which means that the sender is Byzantine.
     pub(crate) fn take<M, H, E: From<Event>>(
         &mut self,
         from: NodeId,

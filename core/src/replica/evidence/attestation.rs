@@ -1,12 +1,12 @@
-//! Attestations: signed statements in the compact form that evidence uses.
+//! Attestations: signed statements in the compact form used by evidence.
 //!
-//! An [`Attestation`] holds exactly the data that one signature covers. It omits the certificates in a view change,
-//! because the sender does not sign them and a forwarder could corrupt them. Only [`Attestation::VoteFor`] also shows
-//! the parent's certificate.
+//! An [`Attestation`] contains exactly the data that one signature covers. It omits the certificates in a view change,
+//! because the sender does not sign them and a forwarder could corrupt them. Only [`Attestation::VoteFor`] also
+//! includes the parent's certificate.
 //!
-//! Attestations come from the messages of PBFT, `HotStuff` and the hybrid's two rounds (see `accuse` in each), from
-//! certificates within them too. Checkpoints are left out: conflicting ones may come from a faulty state machine and do
-//! not prove a lie.
+//! Attestations are extracted from the messages of PBFT, `HotStuff` and the hybrid's two-round protocol, including
+//! embedded certificates (see each protocol's `accuse` module). Checkpoints are excluded: conflicting ones may be
+//! caused by a buggy state machine and do not prove misbehaviour.
 
 use std::sync::Arc;
 
@@ -23,91 +23,93 @@ use crate::types::{Digest, LogIndex, NodeId, Sequence, Term, Wall};
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Attestation {
-    /// PBFT §4.2: a primary orders a value.
+    /// A primary's pre-prepare (PBFT §4.2).
     PrePrepare(Subject),
-    /// §4.2: a backup has accepted it.
+    /// A backup's prepare (PBFT §4.2).
     Prepare(Subject),
-    /// §4.2: a replica has prepared it.
+    /// A replica's commit (PBFT §4.2).
     Commit(Subject),
-    /// §4.4: a replica leaves all views below this one.
+    /// A view-change message (PBFT §4.4).
     ViewChange(Box<ViewChangeSummary>),
-    /// §4.4: a primary starts a view, and cites the view changes that justify it.
+    /// A new-view message, with the view changes that justify it (PBFT §4.4).
     NewView(Box<NewViewSummary>),
-    /// A new view, by its hash.
+    /// The short form of a new-view message, which has only the hash of its content.
     Began {
         /// The view.
         view: Term,
         /// The hash of the view changes and the pre-prepares.
         content: Hash256,
     },
-    /// `HotStuff` §5: a leader proposes a block.
+    /// A leader's block proposal (`HotStuff` §5).
     Proposal(BlockId),
-    /// §5: a replica votes for it.
+    /// A replica's vote for a block (`HotStuff` §5).
     Vote(BlockId),
-    /// A vote with the block's header, which shows the parent's certificate.
+    /// The long form of a vote. It includes the block's header, and thus the parent's QC.
     VoteFor(Box<Header>),
-    /// `DiemBFT` v4, "Pacemaker": a replica times out in a view.
+    /// A replica's timeout in a view (`DiemBFT` v4, "Pacemaker").
     Timeout {
-        /// The view.
+        /// The view that timed out.
         view: Term,
-        /// The view of its highest certificate.
+        /// The view of the signer's highest QC.
         high: Term,
     },
-    /// The hybrid's two rounds: a replica has this history, and names its highest prepare certificate.
+    /// An acknowledgement in the hybrid's two-round protocol: the signer has this history, and reports its highest
+    /// prepare certificate.
     Acknowledged {
-        /// The history.
+        /// The acknowledged history.
         mark: Mark,
-        /// The position that the certificate covers.
+        /// The position of the signer's highest prepare certificate, if any.
         named: Option<Mark>,
     },
-    /// A replica leaves all terms below this one, and names its highest prepare certificate.
+    /// A vote in the hybrid's two-round protocol: the signer abandons all earlier terms, and reports its highest
+    /// prepare certificate.
     VotedIn {
-        /// The term.
+        /// The term of the vote.
         term: Term,
-        /// The position that the certificate covers.
+        /// The position of the signer's highest prepare certificate, if any.
         prepared: Option<Mark>,
     },
-    /// A replica stops the two rounds and reports its state.
+    /// A stop statement: the signer stops the hybrid's two-round protocol and reports its state.
     Stopped {
         /// The signer.
         replica: NodeId,
-        /// The sequence number and chain hash of its stable checkpoint.
+        /// The sequence number and chain hash of the signer's stable checkpoint.
         stable: (Sequence, Hash256),
-        /// The position that its highest prepare certificate covers.
+        /// The position of the signer's highest prepare certificate, if any.
         prepared: Option<Mark>,
     },
 }
 
-/// A replica's state when it leaves a view, as the hashes that it signs.
+/// The state that a replica reports in a view-change message, limited to the parts that its signature covers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct PreparedState {
-    /// The sequence number of its stable checkpoint.
+    /// The sequence number of the stable checkpoint.
     pub low: Sequence,
-    /// The hash of that state.
+    /// The hash of the stable checkpoint's snapshot.
     pub snapshot: Hash256,
     /// The values prepared after the checkpoint.
     pub prepared: Vec<Subject>,
 }
 
-/// A view change.
+/// The signed content of a view-change message.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ViewChangeSummary {
-    /// The view that it asks for.
+    /// The target view.
     pub view: Term,
     /// The signer.
     pub replica: NodeId,
-    /// The state that it reports.
+    /// The reported checkpoint and prepared values.
     pub known: PreparedState,
 }
 
-/// A new view.
+/// The signed content of a new-view message.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct NewViewSummary {
-    /// The view.
+    /// The new view.
     pub view: Term,
-    /// The view changes that it cites: each sender and its reported state.
+    /// The sender and the reported state of each included view-change message.
     pub changes: Vec<(NodeId, PreparedState)>,
-    /// The values that it proposes again.
+    /// The sequence numbers and hashes of the values that are proposed again.
     pub assigned: Vec<(Sequence, Hash256)>,
 }
 
@@ -132,7 +134,7 @@ impl PreparedState {
         }
     }
 
-    /// The view change that reports this state, without the proofs, which the signature does not cover.
+    /// Rebuilds the view-change message for this state with empty certificates, which the signature does not cover.
     pub(super) fn bare(&self, view: Term, replica: NodeId) -> ViewChange {
         let checkpoint = Checkpoint {
             sequence: self.low,
@@ -145,7 +147,8 @@ impl PreparedState {
             snapshot: self.snapshot,
         };
         let certificate = Certificate::default();
-        // A node without a checkpoint names no state either. This keeps the form canonical.
+        // Omit the checkpoint only if both its sequence number and its hash are zero. This keeps the encoding
+        // canonical.
         let has_stable = self.low > Sequence(0) || self.snapshot != Hash256::ZERO;
         let stable = has_stable.then(|| Arc::new(StableCheckpoint { checkpoint, certificate }));
         let prepared =
@@ -164,7 +167,7 @@ impl NewViewSummary {
         }
     }
 
-    /// The view changes without their proofs.
+    /// Rebuilds the view-change messages with empty certificates.
     pub(super) fn bare_changes(&self) -> Vec<Arc<ViewChange>> {
         self.changes.iter().map(|(replica, known)| Arc::new(known.bare(self.view, *replica))).collect()
     }

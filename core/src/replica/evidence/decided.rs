@@ -1,9 +1,9 @@
-//! Evidence as a request that the cluster orders.
+//! Encoding of evidence as a request that the cluster orders.
 //!
-//! A replica submits the evidence as a request under its own key, like a client. A node verifies the evidence's
-//! signatures before it accepts the request in any message ([`Bundle::claims`](crate::replica::Bundle::claims)).
-//! Applying the request judges the attestations again. Invalid evidence changes nothing, and neither does evidence
-//! against a convicted node.
+//! A replica submits evidence like a client, in a request signed with its own key. A node verifies the signatures
+//! inside the evidence before it accepts the request in any message
+//! ([`Bundle::claims`](crate::replica::Bundle::claims)). The attestations are checked again when the request is
+//! applied. Invalid evidence has no effect, and neither does evidence against a node that is already convicted.
 
 use bytes::Bytes;
 
@@ -19,7 +19,7 @@ const MARK: [u8; 8] = *b"evidence";
 /// The base of the request numbers for evidence, one per culprit. A replica's other requests have lower numbers.
 const NUMBERS: u64 = 1 << 40;
 
-/// The payload that asks for a conviction.
+/// Encodes `evidence` as a request payload.
 #[must_use]
 pub fn payload(evidence: &Evidence) -> Bytes {
     [&MARK[..], &evidence.encode()].concat().into()
@@ -38,14 +38,14 @@ pub fn is_marked(payload: &[u8]) -> bool {
     payload.starts_with(&MARK)
 }
 
-/// The evidence in a request.
+/// The evidence in a bundle, if the bundle consists of exactly one such request.
 #[must_use]
 pub fn in_bundle(bundle: &Bundle) -> Option<Evidence> {
     let [proposal] = bundle.proposals() else { return None };
     in_payload(proposal.client, &proposal.payload)
 }
 
-/// The request for a conviction, signed by the node `by`.
+/// Builds the request that submits `evidence`, signed by the node `by`.
 #[must_use]
 pub fn ask(cluster: u64, by: NodeId, evidence: &Evidence, signer: &dyn Signer) -> Bundle {
     let number = RequestNumber(NUMBERS | u64::from(evidence.culprit().0));

@@ -1,6 +1,6 @@
-//! Evidence events.
+//! Events about evidence of Byzantine behaviour.
 //!
-//! Events only inform. The laboratory turns them into text.
+//! Events are informational. The simulator renders them as text.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,9 +10,9 @@ use crate::types::NodeId;
 /// An event about evidence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Event {
-    /// The replica holds attestations of one peer that contradict each other.
+    /// The replica detected misbehaviour in a peer's attestations.
     Found(Conviction),
-    /// A peer has sent evidence that convicts.
+    /// A peer sent valid evidence.
     Heard {
         /// The sender.
         from: NodeId,
@@ -24,6 +24,6 @@ pub enum Event {
         /// The sender.
         from: NodeId,
     },
-    /// The cluster has decided the conviction and recorded it in the replicated state.
+    /// The conviction was committed and recorded in the replicated state.
     Convicted(Conviction),
 }

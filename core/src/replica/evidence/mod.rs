@@ -1,16 +1,17 @@
-//! Evidence that a node has lied.
+//! Evidence of Byzantine behaviour.
 //!
-//! Evidence is two contradictory attestations of one signer, or one that contradicts itself ([`offence`]).
-//! [`Evidence::judge`] is a pure function of the attestations and the keys. Every node reaches the same verdict, even
-//! when it replays the log years later. Forged signatures, corrupted messages and slowness never convict, because they
-//! prove nothing about the alleged sender.
+//! An *attestation* is a signed protocol statement. Evidence consists of two conflicting attestations from one signer,
+//! or one that is inconsistent in itself ([`offence`]). [`Evidence::judge`] is a pure function of the attestations and
+//! the public keys, so every node reaches the same verdict, even when it replays the log much later. Forged signatures,
+//! corrupt messages and slowness never lead to a conviction, because they prove nothing about the alleged sender.
 //!
-//! **Cost.** Judging verifies two signatures, or one for an unfounded new view. For a new view it also recomputes the
-//! proposals, over at most [`MAX_WINDOW`] numbers per view change. Evidence has a canonical encoding of at most
-//! [`MAX_BYTES`]. Two votes take about 300 bytes, and a new view about 40 bytes for each proof in its view changes.
+//! **Cost.** Checking evidence verifies two signatures, or one for an invalid new-view message. For a new-view message
+//! it also recomputes the proposals, over at most [`MAX_WINDOW`] sequence numbers per view change. Evidence has a
+//! canonical encoding of at most [`MAX_BYTES`]. Two votes take about 300 bytes, and a new-view message about 40 bytes
+//! per prepare certificate in its view changes.
 //!
-//! Read `attestation` and `offence` next. Then `watch` finds evidence, `accuser` spreads and submits it, and `decided`
-//! turns it into a conviction.
+//! Start with `attestation` and `offence`. `watch` detects misbehaviour, `accuser` broadcasts and submits the evidence,
+//! and `decided` encodes it as a request.
 
 mod accuser;
 pub mod attestation;
@@ -34,10 +35,11 @@ pub use crate::conviction::{Conviction, Offence};
 use crate::crypto::{Claim, Domain, Forged, Hash256, Identity, Verifier};
 use crate::types::NodeId;
 
-/// The size limit of evidence. A new view of a hundred replicas with full windows takes about 1.5 MB.
+/// Maximum size of encoded evidence, in bytes. A new-view message from 100 replicas with full windows takes about 1.5
+/// MB.
 pub const MAX_BYTES: usize = 4 << 20;
 
-/// Attestations that accuse their signer.
+/// One or two signed attestations that prove misbehaviour by their signer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Evidence {
     culprit: NodeId,
@@ -47,7 +49,7 @@ pub struct Evidence {
     second: Option<Signed>,
 }
 
-/// Why evidence proves no offence.
+/// The reason why evidence fails to prove an offence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoProof {
     /// The evidence is not in canonical form.
@@ -56,7 +58,7 @@ pub enum NoProof {
     /// An honest node could have signed the attestations.
     #[error("an honest node may have said this")]
     NoContradiction,
-    /// A signature is invalid: another node frames the accused.
+    /// A signature is invalid, so the evidence was fabricated by another node.
     #[error(transparent)]
     Forged(#[from] Forged),
 }
@@ -81,10 +83,10 @@ impl Evidence {
         self.culprit
     }
 
-    /// The offence that it proves if the signatures are valid.
+    /// Returns the offence that this evidence proves, assuming that its signatures are valid.
     ///
     /// # Errors
-    /// The evidence is malformed, or an honest node could have signed it.
+    /// Fails if the evidence is malformed, or if an honest node could have signed the attestations.
     pub fn offence(&self) -> Result<Offence, NoProof> {
         let attestations = || [Some(&self.first), self.second.as_ref()].into_iter().flatten();
         let own =
@@ -113,20 +115,20 @@ impl Evidence {
         [Some(first), second.as_ref()].into_iter().flatten().map(claim).collect()
     }
 
-    /// Judges the evidence for this cluster, and verifies its signatures with `keys`.
+    /// Checks the evidence for `cluster`, including its signatures, and returns the resulting conviction.
     ///
     /// # Errors
-    /// The reason why it does not convict.
+    /// Fails if the evidence is malformed, proves no offence, or has an invalid signature.
     pub fn judge(&self, cluster: u64, keys: &dyn Verifier) -> Result<Conviction, NoProof> {
         self.offence()?;
         keys.verify(&self.claims(cluster))?;
         self.verified()
     }
 
-    /// The verdict for evidence whose signatures are already verified.
+    /// Like `judge`, for evidence whose signatures have already been verified.
     ///
     /// # Errors
-    /// The reason why it does not convict.
+    /// Fails if the evidence is malformed or proves no offence.
     pub fn verified(&self) -> Result<Conviction, NoProof> {
         let (culprit, instance, offence) = (self.culprit, self.instance, self.offence()?);
         Ok(Conviction { culprit, offence, evidence: self.hash(), instance })
@@ -138,7 +140,7 @@ impl Evidence {
         self.instance
     }
 
-    /// Its canonical encoding.
+    /// Returns the canonical encoding.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         encoded(self).into()
@@ -156,14 +158,14 @@ impl Evidence {
         if encoded(&evidence) == bytes { Ok(evidence) } else { Err(NoProof::Malformed) }
     }
 
-    /// The hash of its encoding.
+    /// The hash of the canonical encoding.
     #[must_use]
     pub fn hash(&self) -> Hash256 {
         Hash256::of(&encoded(self))
     }
 }
 
-/// The signer that an attestation names. Most attestations name none.
+/// The replica ID inside an attestation. Only view changes and stop statements contain one.
 fn speaker(attestation: &Attestation) -> Option<NodeId> {
     if let Attestation::ViewChange(left) = attestation {
         Some(left.replica)

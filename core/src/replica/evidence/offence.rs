@@ -1,13 +1,13 @@
-//! Finds the offence that attestations prove.
+//! Determines which offence, if any, a set of attestations proves.
 //!
-//! These are pure functions of attestations. Each names the guard that keeps an honest node from signing the pair, and
-//! explains why the guard survives crashes, restarts and view changes.
+//! The checks are pure functions of the attestations. Each offence violates a protocol rule that honest nodes keep even
+//! across crashes, restarts and view changes.
 //!
-//! An honest node may sign these pairs, so they are not offences:
-//! * two different view changes for one view (it learned of a checkpoint or restarted in between);
-//! * two timeouts of one view with different certificates;
-//! * a vote and a timeout of one view;
-//! * a commit in one view and a prepare of another value in a later view.
+//! An honest node may sign the following pairs, so they are not offences:
+//! - two different view changes for one view (the node learned of a checkpoint or restarted in between);
+//! - two timeouts for one view with different certificates;
+//! - a vote and a timeout for one view;
+//! - a commit in one view and a prepare for another value in a later view.
 
 use super::attestation::{Attestation, NewViewSummary, PreparedState};
 use crate::conviction::Offence;
@@ -17,8 +17,8 @@ use crate::replica::signed::hybrid::Mark;
 use crate::replica::signed::pbft::{Subject, Value, follows};
 use crate::types::{Sequence, Term};
 
-/// The most sequence numbers after a checkpoint that an attestation may cover. Every valid window is smaller. This
-/// bounds the cost of judging.
+/// Maximum number of sequence numbers after a checkpoint that an attestation may cover. Every valid window is smaller.
+/// This bounds the cost of checking evidence.
 pub const MAX_WINDOW: u64 = 1 << 16;
 
 /// The offence that two attestations of one node in one domain prove, in either order.
@@ -75,7 +75,7 @@ pub(super) fn block(attestation: &Attestation) -> Option<&BlockId> {
     if let Attestation::Proposal(block) | Attestation::Vote(block) = attestation { Some(block) } else { None }
 }
 
-/// The view and content of a new view. Only the short form counts.
+/// The view and content hash of a new-view message. Only the short form, `Attestation::Began`, counts.
 pub(super) fn began(attestation: &Attestation) -> Option<(Term, Hash256)> {
     if let Attestation::Began { view, content } = attestation { Some((*view, *content)) } else { None }
 }
@@ -112,8 +112,8 @@ fn covers(known: &PreparedState, commit: &Subject) -> bool {
     known.low >= commit.sequence || known.prepared.iter().any(takes_its_place)
 }
 
-/// Whether a timeout reports a lower certificate than the one in a block that its signer voted for earlier. A vote in a
-/// view precedes the timeouts of that view and of all later ones.
+/// Whether a timeout reports a lower QC than the one in a block that its signer voted for earlier. A vote in a view
+/// precedes the timeouts of that view and of all later ones.
 fn keeps_back(vote: &Attestation, timeout: &Attestation) -> bool {
     let (Attestation::VoteFor(header), Attestation::Timeout { view, high }) = (vote, timeout) else { return false };
     *view >= header.view && *high < header.justify.view
@@ -133,7 +133,7 @@ fn two_stops(one: &Attestation, other: &Attestation) -> bool {
     matches!((one, other), (Attestation::Stopped { .. }, Attestation::Stopped { .. })) && one != other
 }
 
-/// Whether a stop statement or a later term's vote omits a certificate that the acknowledgement named.
+/// Whether a stop statement, or a vote in a later term, reports a lower certificate than the acknowledgement did.
 fn forgets(ack: &Attestation, leave: &Attestation) -> bool {
     let Attestation::Acknowledged { mark, named: Some(named) } = ack else { return false };
     let shown = if let Attestation::Stopped { prepared, .. } = leave {

@@ -1,4 +1,4 @@
-//! Contradicting attestations convict their signer. Nothing that a third party does to them convicts anybody.
+//! Tests that conflicting attestations convict their signer, and that a third party cannot frame an honest node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::types::{NodeId, Sequence, Term};
 pub(crate) struct Gathered {
     said: BTreeMap<NodeId, BTreeMap<Vec<u8>, Signed>>,
     headers: BTreeMap<Hash256, Header>,
-    /// In the order of sending.
+    /// All attestations, in the order in which they were sent.
     order: Vec<(NodeId, Signed)>,
 }
 
@@ -91,7 +91,7 @@ impl Gathered {
         Some(Signed { attestation: Attestation::VoteFor(Box::new(header)), signature: signed.signature })
     }
 
-    /// The culprits that a watch finds if it hears everything and keeps `capacity` attestations of each node.
+    /// Returns the culprits that a `Watch` with this `capacity` detects if it receives every attestation.
     fn watched(&self, domain: &Domain, capacity: usize) -> BTreeSet<NodeId> {
         let mut watch = Watch::new(*domain, capacity);
         self.headers.values().for_each(|header| watch.show(header.clone()));
@@ -117,7 +117,7 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
-    /// Asserts that the runs exceed these counts, and that a watch finds nine of ten culprits.
+    /// Asserts that the totals exceed these counts, and that a `Watch` detects at least 90 % of the culprits.
     #[track_caller]
     pub(crate) fn assert_above(&self, attestations: usize, convicted: usize) {
         assert!(self.attestations > attestations && self.convicted > convicted, "{self:?}");
@@ -183,7 +183,7 @@ fn stopped(prepared: Option<Mark>) -> Attestation {
     Attestation::Stopped { replica: NodeId(1), stable: Default::default(), prepared }
 }
 
-/// docs/hybrid.md, 1, 2 and 4.
+/// Covers the offences of the two-round protocol (docs/hybrid.md, sections 1, 2 and 4).
 #[test]
 fn in_the_rounds_one_history_a_place_and_no_certificate_kept_back() {
     let named = acknowledged(mark(2, 7, 1), Some(mark(2, 6, 1)));
@@ -214,7 +214,8 @@ fn two_values_for_one_number_in_one_view_convict_whatever_the_phases() {
     }
 }
 
-/// Neither a prepared certificate for n of view ≥ v nor a checkpoint ≥ n.
+/// After a commit for (v, n), a later view change must contain a prepare certificate for n from a view ≥ v, or a
+/// checkpoint ≥ n.
 #[test]
 fn a_view_change_that_hides_what_its_sender_has_committed_convicts() {
     let commit = || Attestation::Commit(at(3, 7, 1));
@@ -273,7 +274,7 @@ fn a_new_view_convicts_its_primary_where_it_does_not_follow_and_where_there_are_
     assert_eq!(verdict(began(4, 1), began(4, 1)), None);
 }
 
-/// A judge examines at most [`super::MAX_WINDOW`] numbers of each view change, for any input.
+/// Checking evidence examines at most [`super::MAX_WINDOW`] sequence numbers per view change, for any input.
 #[test]
 fn a_new_view_over_numbers_that_no_window_holds_is_not_computed() {
     for prepared in [at(1, u64::MAX - 1, 1), at(1, super::MAX_WINDOW + 8, 1), at(1, 3, 1)] {
@@ -305,7 +306,7 @@ fn a_timeout_that_tells_of_less_than_an_earlier_vote_proves_convicts() {
     assert_eq!(verdict(Attestation::Vote(block(5, 1)), timeout(5, 4)), None, "it has voted and given up then");
 }
 
-/// Bad signatures, tampering in transit and timing never convict.
+/// Altering a signed attestation, or attributing it to another node or domain, never leads to a conviction.
 #[test]
 fn whoever_changes_a_signed_word_or_moves_it_frames_nobody() {
     let (one, other) = (signed(Attestation::Prepare(at(3, 7, 1))), signed(Attestation::Prepare(at(3, 7, 2))));
@@ -348,7 +349,7 @@ fn evidence_has_one_encoding() {
     };
     assert_eq!(swapped.judge(CLUSTER, &TestRing), Err(NoProof::Malformed));
     assert_eq!(Evidence::decode(&[&bytes[..], &[0]].concat()), Err(NoProof::Malformed), "more than it");
-    // The first number, 1, written in two bytes.
+    // Encode the first number, 1, as a non-canonical two-byte varint.
     assert_eq!(Evidence::decode(&[&[0x81, 0], &bytes[1..]].concat()), Err(NoProof::Malformed), "a longer form");
     assert_eq!(Evidence::decode(&vec![0; super::MAX_BYTES + 1]), Err(NoProof::Malformed));
 }

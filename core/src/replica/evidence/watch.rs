@@ -1,8 +1,9 @@
-//! Detects peers that contradict themselves.
+//! Detection of equivocation and other conflicting statements.
 //!
-//! A replica compares each new attestation with the peer's recent ones. It keeps a bounded number for each peer, plus
-//! its last view change and timeout (in the hybrid: vote and stop statement), and a bounded number of block headers. A
-//! flooding peer evicts only its own attestations. Each peer is reported once.
+//! A replica compares each new attestation with the signer's recent ones. For each peer, it keeps a bounded number of
+//! attestations, plus the latest view change and timeout (in the hybrid protocol, the latest vote and the stop
+//! statement). It also keeps a bounded number of block headers. A peer that floods the replica evicts only its own
+//! attestations. Each peer is reported at most once.
 //!
 //! The caller must verify each attestation first. A forged one could evict a real one and would make the evidence
 //! invalid.
@@ -34,11 +35,12 @@ pub struct Watch {
 struct Peer {
     /// Sorted by view and sequence number.
     said: VecDeque<(About, Signed)>,
-    /// Its view change to the highest view; in the two rounds its vote of the highest term.
+    /// The peer's view change for the highest view or, in the hybrid's two-round protocol, its vote in the highest
+    /// term.
     left: Option<Signed>,
-    /// Its first stop statement.
+    /// The peer's first stop statement.
     stopped: Option<Signed>,
-    /// Its timeout of the highest view.
+    /// The peer's timeout for the highest view.
     gave_up: Option<Signed>,
     is_found_out: bool,
 }
@@ -56,13 +58,13 @@ fn about(attestation: &Attestation) -> Option<About> {
 }
 
 impl Watch {
-    /// Watches the attestations of this domain.
+    /// Creates a watch for `domain` that keeps up to `capacity` attestations per peer.
     #[must_use]
     pub fn new(domain: Domain, capacity: usize) -> Self {
         Self { domain, capacity, peers: LiteMap::new(), headers: Vec::new() }
     }
 
-    /// Records a verified attestation. Returns evidence the first time that `by` is caught.
+    /// Records a verified attestation. Returns evidence the first time that `by` is found to have misbehaved.
     pub fn hear(&mut self, by: NodeId, signed: Signed) -> Option<Evidence> {
         if self.peers.get(&by).is_none() {
             self.peers.insert(by, Peer::default());
@@ -77,8 +79,8 @@ impl Watch {
         Evidence::of(by, &self.domain, one, other)
     }
 
-    /// Records a proposed block's header. Call it before the block's votes: only the header shows that a voter later
-    /// hid the parent's certificate.
+    /// Records a proposed block's header. Call this before passing in the block's votes: the header is needed to prove
+    /// that a voter later withheld the parent's QC.
     pub fn show(&mut self, header: Header) {
         let hash = header.hash();
         self.show_as(hash, header);
@@ -97,7 +99,7 @@ impl Watch {
         }
     }
 
-    /// How many attestations it remembers.
+    /// The number of stored attestations.
     #[must_use]
     pub fn len(&self) -> usize {
         let others = |peer: &Peer| [&peer.left, &peer.stopped, &peer.gave_up].into_iter().flatten().count();
@@ -105,7 +107,7 @@ impl Watch {
         self.peers.iter().map(|(_, peer)| kept(peer)).sum()
     }
 
-    /// Whether it remembers none.
+    /// Whether no attestations are stored.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
@@ -122,7 +124,7 @@ impl Peer {
         let pair = |known: &Signed| (known.clone(), Some(new.clone()));
         let voted_for = |vote: &Signed| with_header(vote, headers);
         match &new.attestation {
-            // All commits of earlier views count.
+            // These can conflict with a vote from any earlier view, so scan all stored attestations.
             Attestation::ViewChange(_) | Attestation::VotedIn { .. } | Attestation::Stopped { .. } => {
                 let said = self.said.iter().map(|(_, known)| known);
                 said.chain(&self.stopped).find(|known| against(known)).map(pair)

@@ -1,7 +1,7 @@
-//! Chooses the peer from which a replica fetches a snapshot.
+//! Selection of the peer from which a replica fetches a snapshot.
 //!
-//! A replica asks one peer at a time, and moves to the next if that one is silent or sends forged bytes (PBFT §5.3.2).
-//! [`transfer`](crate::replica::transfer) assembles and verifies the chunks.
+//! A replica fetches from one peer at a time, and switches to the next if that peer does not respond or sends corrupt
+//! data (PBFT §5.3.2). [`transfer`](crate::replica::transfer) assembles and verifies the chunks.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ impl Snapshots {
         self.transfer.as_ref().map(|(transfer, _)| transfer.proof().checkpoint.sequence)
     }
 
-    /// How many bytes of it have arrived.
+    /// The number of bytes received in the current transfer, or 0 if there is none.
     pub(crate) fn received(&self) -> u64 {
         self.transfer.as_ref().map_or(0, |(transfer, _)| transfer.received())
     }
@@ -34,7 +34,7 @@ impl Snapshots {
         self.transfer = Some((transfer, chain));
     }
 
-    /// The next request and its receiver. With `rotate` the transfer moves to the next peer.
+    /// Returns the next chunk request and its recipient. If `rotate` is true, switches to the next peer first.
     pub(crate) fn request(
         &mut self,
         rotate: bool,
@@ -50,7 +50,7 @@ impl Snapshots {
         Some((transfer.source(), transfer.request()))
     }
 
-    /// Takes a chunk. A complete snapshot waits for [`Self::install_ready`].
+    /// Handles a chunk. A complete snapshot is held until [`Self::install_ready`] installs it.
     pub(crate) fn on_chunk(&mut self, from: NodeId, chunk: &Chunk) -> Arrival {
         let Some((transfer, chain)) = &mut self.transfer else { return Arrival::Ignored };
         let arrival = transfer.take(from, chunk);
@@ -62,7 +62,7 @@ impl Snapshots {
         arrival
     }
 
-    /// The chunk that a peer asks for, if this replica serves the snapshot.
+    /// Returns the requested chunk, at most `bytes` long, if this replica serves that snapshot.
     pub(crate) fn chunk(&self, fetch: &FetchChunk, bytes: u32) -> Option<Chunk> {
         self.served.iter().find_map(|state| fetch.answer(state.checkpoint.snapshot, &state.snapshot.data, bytes))
     }

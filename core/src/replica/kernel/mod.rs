@@ -1,10 +1,12 @@
-//! Execution of committed batches, shared by all Byzantine replicas.
+//! Execution of committed batches, shared by all Byzantine fault-tolerant protocols.
 //!
-//! A protocol decides the order of batches. Its [`Kernel`] does the rest: it appends their entries to the log, has them
-//! applied once they are durable, signs a reply for each request, and keeps the replies for retries (PBFT §4.1, §4.2).
+//! The protocol decides the order of batches, and its [`Kernel`] does the rest. The kernel appends the entries to the
+//! log, applies them once they are durable, signs a reply for each request, and caches the replies for retries (PBFT
+//! §4.1, §4.2).
 //!
-//! All protocols keep their checkpoints in [`Snapshots`]. PBFT and the hybrid's two rounds also share its state transfer,
-//! and [`Timers`]. HotStuff has a pacemaker instead, and skips a checkpoint rather than wait for a snapshot.
+//! All protocols keep their checkpoints in [`Snapshots`]. PBFT and the hybrid's two-round protocol also share the state
+//! transfer logic and [`Timers`]. HotStuff uses a pacemaker instead, and skips a checkpoint rather than wait for a
+//! snapshot.
 
 mod fetch;
 mod snapshots;
@@ -33,35 +35,35 @@ pub(crate) struct Execution {
     pub(crate) sequence: Sequence,
     /// The last index of the log after the batch.
     pub(crate) last: LogIndex,
-    /// The hash by which replies name the batch.
+    /// The batch hash that is included in replies.
     pub(crate) hash: Hash256,
 }
 
-/// The log, the store and the clients of one replica with the hard state `H`.
+/// A replica's log, pending writes and client requests. `H` is the protocol's hard state.
 #[derive(Clone, Debug)]
 pub(crate) struct Kernel<H> {
     pub(crate) id: NodeId,
     pub(crate) domain: Domain,
     pub(crate) members: Membership,
-    /// `None` if the replica has no key, no vote or no store. It then stays silent.
+    /// `None` if the replica is not a voter, or has no key or no store. Such a replica sends no messages.
     pub(crate) signer: Option<Arc<dyn Signer>>,
     pub(crate) log: Log,
     /// The log time of the last entry; `None` before the first.
     pub(crate) log_time: Option<Wall>,
     pub(crate) persist: Persist<H>,
-    /// Waiting requests, and the latest replies to each client.
+    /// Pending requests, and the latest replies to each client.
     pub(crate) pool: Pool,
     /// The last index that the executor was asked to apply.
     pub(crate) apply_asked: LogIndex,
     pub(crate) applied: LogIndex,
     /// Nothing in the state machine expires before this log time.
     pub(crate) expiry: Option<Wall>,
-    /// Batches that still need replies, in order. Each answers only for entries after its index.
+    /// Batches whose replies are still outstanding, in order, each with the log index that precedes its first entry.
     pub(crate) unanswered: VecDeque<(LogIndex, Execution)>,
 }
 
 impl<H: Default> Kernel<H> {
-    /// Starts from a store. The state machine starts from the store's snapshot.
+    /// Recovers from a disk image. The state machine starts from the image's snapshot.
     pub(crate) fn recover(
         id: NodeId,
         domain: Domain,
@@ -103,7 +105,8 @@ impl<H: Default> Kernel<H> {
         self.log.last_index().0 - before.0
     }
 
-    /// The members of the next epoch, if the batch holds a valid reconfiguration. `void` receives each invalid one.
+    /// Returns the next epoch's members if the batch contains a valid membership change. `void` is called for each
+    /// change that has no effect.
     pub(crate) fn successors(
         &self,
         batch: &Batch,
@@ -122,7 +125,7 @@ impl<H: Default> Kernel<H> {
         }
     }
 
-    /// Signs a reply for each applied request. A client believes f+1 replies that agree.
+    /// Signs and sends a reply for each applied request. A client waits for f+1 matching replies.
     pub(crate) fn on_applied<M, E>(
         &mut self,
         view: Term,
@@ -144,13 +147,13 @@ impl<H: Default> Kernel<H> {
         while self.unanswered.pop_front_if(|(_, execution)| execution.last <= through).is_some() {}
     }
 
-    /// When a leader must advance the log time from `time`: at the next expiry, or after `jump` at the latest.
+    /// Returns when a leader must next advance log time from `time`: at the next expiry, or after `jump` at the latest.
     pub(crate) fn tick_due(&self, time: Wall, jump: Span) -> Wall {
         self.expiry.filter(|expiry| *expiry > time).map_or(time + jump, |expiry| expiry.min(time + jump))
     }
 }
 
-/// Refuses unsigned commands and reads that bypass the log: a single replica can vouch for neither.
+/// Rejects unsigned commands and reads that bypass the log, because no single replica can be trusted with either.
 pub(crate) fn refuse_unsigned<M, H, E>(input: &Input<M>, out: &mut Effects<M, H, E>) {
     let mut refuse = |client, number| out.answer(client, number, Outcome::NotLeader { leader: None });
     if let Input::Propose(proposals) = input {

@@ -1,8 +1,8 @@
 //! Takes, stores and installs checkpoint snapshots.
 //!
-//! Application pauses at each checkpoint until the executor has been asked for a snapshot (PBFT §4.3). Once a quorum has
-//! signed the checkpoint, the snapshot replaces the log before it. The protocol signs and counts the votes.
-//! Read `fetch` next.
+//! The replica stops applying entries at each checkpoint until it has requested a snapshot from the executor (PBFT
+//! §4.3). Once a quorum has signed the checkpoint, the snapshot replaces the log up to it. Signing and counting the
+//! votes is left to the protocol. See `fetch` for state transfer.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::replica::{Checkpoint, Checkpoints, Transfer};
 use crate::snapshot::{Snapshot, SnapshotMeta, Taken};
 use crate::types::{LogIndex, Sequence, Ticket, Wall};
 
-/// How many stable snapshots a replica serves. A peer may still fetch one when the next becomes stable.
+/// The number of stable snapshots that a replica serves. A peer may still be fetching one when the next becomes stable.
 const SERVED: usize = 2;
 
 /// A snapshot with its checkpoint.
@@ -46,9 +46,9 @@ pub(crate) struct Snapshots {
     /// The batch whose snapshot the executor is taking.
     taking: Option<Execution>,
     pub(crate) votes: Checkpoints,
-    /// Taken, but not stable yet.
+    /// Snapshots whose checkpoints are not stable yet.
     pub(crate) pending: Vec<Checkpointed>,
-    /// Stable, the newest last.
+    /// Stable snapshots that peers can fetch, oldest first.
     pub(super) served: Vec<Checkpointed>,
     /// The state at the end of the epoch.
     pub(crate) end: Option<Checkpointed>,
@@ -68,7 +68,8 @@ impl Snapshots {
         sequence.0.is_multiple_of(self.interval)
     }
 
-    /// One interval before `sequence`. Batches after that stay in memory for peers that lag a little.
+    /// Returns the sequence number one checkpoint interval before `sequence`. Later batches stay in memory for slightly
+    /// lagging peers.
     pub(crate) fn retained_after(&self, sequence: Sequence) -> Sequence {
         Sequence(sequence.0.saturating_sub(self.interval))
     }
@@ -88,7 +89,7 @@ impl Snapshots {
         self.taking.is_none() && self.arrived.is_none() && self.installing.is_none()
     }
 
-    /// Queues a batch of the log for application. Its entries after `replies_after` get replies.
+    /// Queues an executed batch to be applied. Replies are sent for its entries after `replies_after`.
     pub(crate) fn executed<H>(
         &mut self,
         kernel: &mut Kernel<H>,
@@ -99,8 +100,8 @@ impl Snapshots {
         kernel.unanswered.extend(replies_after.map(|after| (after, execution)));
     }
 
-    /// Applies durable entries up to the next checkpoint, and asks for a snapshot there. `low` is the stable checkpoint.
-    /// The `end` of an instance needs a snapshot too.
+    /// Applies durable entries up to the next checkpoint, and requests a snapshot there. `low` is the stable
+    /// checkpoint. A snapshot is also taken at `end`, the last sequence number of the instance.
     pub(crate) fn apply_ready<M, H: Default, E>(
         &mut self,
         kernel: &mut Kernel<H>,
@@ -137,8 +138,8 @@ impl Snapshots {
         (self.is_checkpoint(sequence) || end == Some(sequence)) && sequence >= low && self.get(sequence).is_none()
     }
 
-    /// Turns the executor's snapshot into a checkpoint, unless it is obsolete. At the `end` of an epoch it names the next
-    /// members.
+    /// Builds a checkpoint from the executor's snapshot, unless the snapshot is obsolete. The checkpoint at the `end`
+    /// of an epoch contains the next epoch's membership.
     pub(crate) fn taken<H>(
         &mut self,
         kernel: &Kernel<H>,
@@ -199,8 +200,8 @@ impl Snapshots {
         }
     }
 
-    /// Replaces the log by a fetched snapshot, once nothing is being applied. Drops one that is not ahead of `executed`.
-    /// Returns the installed checkpoint and its chain hash.
+    /// Replaces the log with a fetched snapshot once no entries are being applied. Discards a snapshot that is not
+    /// ahead of `executed`. Returns the installed checkpoint and its chain hash.
     pub(crate) fn install_ready<H: Default>(
         &mut self,
         kernel: &mut Kernel<H>,
@@ -234,8 +235,8 @@ impl Snapshots {
         self.installing.take_if(|installing| installing.asked && through >= installing.index);
     }
 
-    /// For an immediate executor: treats the step's write, application and restore as done. Returns whether more may
-    /// follow.
+    /// Marks the step's write, apply and restore as complete, for use with an immediate executor. Returns whether that
+    /// may have enabled more work.
     pub(crate) fn count_as_done<H: Default>(&mut self, kernel: &mut Kernel<H>, written: Option<Ticket>) -> bool {
         if let Some(ticket) = written {
             kernel.persist.complete(ticket);

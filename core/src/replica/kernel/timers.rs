@@ -1,7 +1,7 @@
-//! The request timer, which suspects the leader, and the timer for polling peers.
+//! The request timer, which detects a faulty leader, and the timer for polling peers.
 //!
-//! The request timer doubles with each view in a row that fails to execute the awaited request (PBFT §4.5.2). A second,
-//! faster timer asks the peers for what is missing, and backs off while nothing changes.
+//! The request timeout doubles with each consecutive view that fails to execute the awaited request (PBFT §4.5.2). A
+//! second, shorter timer polls the peers for missing messages, and backs off while there is no progress.
 
 use crate::crypto::Hash256;
 use crate::protocol::{Timer, TimerKind};
@@ -13,14 +13,14 @@ const ROUNDS_PER_DOUBLING: u64 = 4;
 /// All timers of one replica.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Timers {
-    /// The shortest and the longest request timeout.
+    /// The initial and the maximum request timeout.
     timeout: (Span, Span),
-    /// The polling interval of a replica that waits, and of an idle one.
+    /// The polling intervals while waiting for messages and while idle, respectively.
     polling: (Span, Span),
     pub(crate) request: Option<Timer>,
-    /// The bundle that the request timer runs for.
+    /// The hash of the bundle that the request timer is tracking.
     pub(crate) awaited: Option<Hash256>,
-    /// Views in a row that did not execute it.
+    /// The number of consecutive views that failed to execute the awaited bundle.
     pub(crate) attempts: u32,
     pub(crate) poll_at: Mono,
     polled_at: Option<Mono>,
@@ -31,7 +31,7 @@ pub(crate) struct Timers {
 }
 
 impl Timers {
-    /// A replica polls as soon as it starts, unless its store is blank.
+    /// Creates the timers. The first poll is due immediately, unless the store is empty (`is_blank`).
     pub(crate) fn new(now: Now, timeout: (Span, Span), polling: (Span, Span), is_blank: bool) -> Self {
         Self { timeout, polling, poll_at: if is_blank { now.mono + polling.1 } else { now.mono }, ..Self::default() }
     }
@@ -58,20 +58,21 @@ impl Timers {
         self.request = None;
     }
 
-    /// Polls as soon as the shortest interval allows: a peer seems to be ahead.
+    /// Schedules the next poll as early as the minimum interval allows. Called when a peer appears to be ahead.
     pub(crate) fn hurry(&mut self, now: Now) {
         let soon = self.polled_at.map_or(now.mono, |polled| now.mono.max(polled + self.polling.0));
         self.poll_at = self.poll_at.min(soon);
     }
 
-    /// Counts a poll and plans the next.
+    /// Records a poll and schedules the next one.
     pub(crate) fn polled(&mut self, now: Now, waits: bool) {
         self.polled_at = Some(now.mono);
         self.rounds += 1;
         self.poll_at = now.mono + self.interval(waits);
     }
 
-    /// Resets the back-off if the replica made progress, or began or ceased to wait. Then returns the time of a next poll.
+    /// Resets the backoff if the replica made progress, or started or stopped waiting. In that case, returns the time
+    /// of the next poll.
     pub(crate) fn reset_polling(&mut self, now: Now, progressed: bool, waits: bool) -> Option<Mono> {
         let changed = std::mem::replace(&mut self.was_waiting, waits) != waits;
         let first_is_due = self.polled_at.is_none() && self.poll_at <= now.mono;
@@ -85,7 +86,7 @@ impl Timers {
         if waits { backed_off(self.polling, (self.rounds / ROUNDS_PER_DOUBLING).min(16)) } else { self.polling.1 }
     }
 
-    /// Wakes the replica when the log time must advance.
+    /// Schedules a wake-up for when log time must advance.
     pub(crate) fn plan_tick(&mut self, now: Now, due: Option<Wall>) {
         self.tick_at = due.filter(|due| *due > now.wall).map(|due| now.mono + (due - now.wall));
     }
@@ -100,12 +101,12 @@ fn backed_off((base, cap): (Span, Span), doublings: u64) -> Span {
     Span(base.0.saturating_mul(1 << doublings).min(cap.0))
 }
 
-/// When each peer was answered last.
+/// A per-peer rate limiter that stores the time of the last response to each voter.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Pace(Vec<Option<Mono>>);
 
 impl Pace {
-    /// Whether the voter at this index may be answered now. If so, records the answer.
+    /// Returns whether a response to the voter at index `place` is allowed now, and if so records it.
     pub(crate) fn may(&mut self, place: usize, voters: usize, now: Now, pause: Span) -> bool {
         self.0.resize(voters, None);
         let Some(last) = self.0.get_mut(place) else { return false };

@@ -1,4 +1,4 @@
-//! Tests the claims of the pool, and compares it with a plain list.
+//! Unit tests of the pool, and a property test against a simple reference model.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -171,12 +171,12 @@ fn change() -> impl Strategy<Value = Change> {
 /// A bundle, its arrival time, and whether it is proposed.
 type Listed = (Arc<Bundle>, Mono, bool);
 
-/// The pool as a list and a map, with sums counted anew each time.
+/// A reference model of the pool: a list and a map, with totals recomputed on demand.
 #[derive(Default)]
 struct Plain {
     list: Vec<Listed>,
     replies: BTreeMap<u64, Vec<u64>>,
-    /// Clients in order of their last answer.
+    /// Clients in the order of their latest reply, oldest first.
     order: Vec<u64>,
 }
 

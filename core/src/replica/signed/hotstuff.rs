@@ -1,6 +1,6 @@
-//! The statements that a HotStuff replica signs.
+//! The statements that a HotStuff replica signs: proposals, votes and timeouts.
 //!
-//! Proposals, votes and timeouts. The first two name a block by the hash of its [`Header`].
+//! Proposals and votes identify a block by the hash of its [`Header`].
 
 use std::sync::Arc;
 
@@ -10,21 +10,21 @@ use crate::crypto::{Domain, Hash256, Hasher256, Statement};
 use crate::replica::Certificate;
 use crate::types::Term;
 
-/// Kinds of statements.
+/// Statement kinds.
 const PROPOSAL: u8 = 1;
 const VOTE: u8 = 2;
 const TIMEOUT: u8 = 3;
 
-/// A block by view and hash.
+/// Identifies a block by view and hash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct BlockId {
-    /// Its view.
+    /// The view in which the block was proposed.
     pub view: Term,
-    /// Its hash.
+    /// The block's hash.
     pub block: Hash256,
 }
 
-/// A quorum has voted for one block (§4.2, "QC").
+/// A quorum certificate (QC): votes from a quorum for one block (HotStuff §4.2).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct QuorumCertificate {
     /// The block's view.
@@ -35,15 +35,15 @@ pub struct QuorumCertificate {
     pub certificate: Certificate,
 }
 
-/// A block with its batch replaced by the batch's hash. It proves the block's parent to a node that knows the block's
-/// hash.
+/// A block header: the block with its batch replaced by the batch's hash. It proves the block's parent to a node that
+/// knows the block's hash.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Header {
-    /// The view that it was proposed in.
+    /// The view in which the block was proposed.
     pub view: Term,
-    /// The certificate of its parent.
+    /// The QC of the parent block.
     pub justify: Arc<QuorumCertificate>,
-    /// The hash of its batch.
+    /// The hash of the block's batch.
     pub batch: Hash256,
 }
 
@@ -72,14 +72,15 @@ pub fn proposal_statement(domain: &Domain, view: Term, block: &Hash256) -> State
     Statement::new(domain, PROPOSAL).number(view.0).hash(block)
 }
 
-/// The statement that a voter signs. `names_view` is the rule `hotstuff.certificate-names-view`.
+/// The statement that a voter signs. It covers the view only if `names_view` is true (the rule
+/// `hotstuff.certificate-names-view`).
 #[must_use]
 pub fn vote_statement(domain: &Domain, view: Term, block: &Hash256, names_view: bool) -> Statement {
     let view = if names_view { view } else { Term(0) };
     Statement::new(domain, VOTE).number(view.0).hash(block)
 }
 
-/// The statement that a replica signs on a timeout. `high` is the view of its highest certificate.
+/// The statement that a replica signs on a timeout. `high` is the view of its highest QC.
 #[must_use]
 pub fn timeout_statement(domain: &Domain, view: Term, high: Term) -> Statement {
     Statement::new(domain, TIMEOUT).number(view.0).number(high.0)

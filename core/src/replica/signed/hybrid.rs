@@ -1,38 +1,39 @@
-//! The statements that a replica signs in the hybrid's two rounds.
+//! The statements that a replica signs in the hybrid's two-round protocol.
 //!
-//! Acknowledgements, votes and stop statements. Each names a history by a [`Mark`].
+//! Acknowledgements, votes and stop statements each identify a history (a hash chain of batches) by a [`Mark`].
 
 use serde::{Deserialize, Serialize};
 
 use crate::crypto::{Domain, Hash256, Statement};
 use crate::types::{NodeId, Sequence, Term};
 
-/// Kinds of statements.
+/// Statement kinds.
 const ACKNOWLEDGE: u8 = 1;
 pub(crate) const WISH: u8 = 2;
 const VOTE: u8 = 3;
 const STOP: u8 = 4;
 
-/// A history, by its last link, in a term.
+/// Identifies a history (a hash chain of batches) by a term and the chain's last link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Mark {
-    /// The term in which it is acknowledged.
+    /// The term in which the history is acknowledged.
     pub term: Term,
-    /// The sequence number of its last link.
+    /// The sequence number of the last link.
     pub sequence: Sequence,
-    /// Its chain hash.
+    /// The chain hash at the last link.
     pub hash: Hash256,
 }
 
 impl Mark {
-    /// The order of certificates: by term, then by sequence number.
+    /// The key by which certificates are compared: first the term, then the sequence number.
     #[must_use]
     pub fn rank(&self) -> (Term, Sequence) {
         (self.term, self.sequence)
     }
 
-    /// The statement with which a replica acknowledges this history and names its highest prepare certificate. It
-    /// covers the whole prefix: an honest replica never acknowledges two conflicting histories in one term.
+    /// The statement that a replica signs to acknowledge this history. `named` is the replica's highest prepare
+    /// certificate. The statement covers the whole prefix: an honest replica never acknowledges two conflicting
+    /// histories in one term.
     #[must_use]
     pub fn acknowledge(&self, domain: &Domain, named: Option<Self>) -> Statement {
         let none = Self { term: Term(0), sequence: Sequence(0), hash: Hash256::ZERO };
@@ -47,14 +48,14 @@ impl Mark {
             .hash(&named.hash)
     }
 
-    /// Whether its term and sequence number are in range.
+    /// Whether the term and the sequence number are in range.
     #[must_use]
     pub fn is_possible(&self) -> bool {
         self.term <= Term::MAX && self.sequence < Sequence::MAX
     }
 }
 
-/// The statement with which a replica votes in a term and shows this certificate.
+/// The statement that a replica signs to vote in `term` and report the prepare certificate `prepared`.
 #[must_use]
 pub fn vote_statement(domain: &Domain, term: Term, prepared: Option<Mark>) -> Statement {
     let named = prepared.unwrap_or(Mark { term: Term(0), sequence: Sequence(0), hash: Hash256::ZERO });
@@ -66,7 +67,8 @@ pub fn vote_statement(domain: &Domain, term: Term, prepared: Option<Mark>) -> St
         .hash(&named.hash)
 }
 
-/// The statement with which a replica stops at this checkpoint and this certificate.
+/// The statement that a replica signs when it stops. It reports the replica's checkpoint (sequence number and chain
+/// hash) and its prepare certificate.
 #[must_use]
 pub fn stop_statement(
     domain: &Domain,

@@ -1,6 +1,6 @@
-//! The signed messages of PBFT's view change, and the proposals that follow from them.
+//! PBFT's view-change and new-view messages, and the computation of a new view's proposals (§4.4).
 //!
-//! PBFT §4.4. `value` has the statements of the normal case.
+//! See `value` for the statements of normal-case operation.
 
 use std::sync::Arc;
 
@@ -17,10 +17,10 @@ use crate::types::{NodeId, Sequence, Term};
 const VIEW_CHANGE: u8 = 4;
 const NEW_VIEW: u8 = 5;
 
-/// Proof that a value was prepared: the primary's pre-prepare and matching prepares, together from a quorum (§4.2).
+/// A prepare certificate: the primary's pre-prepare and matching prepares, which together form a quorum (§4.2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Prepared {
-    /// The prepared value.
+    /// The view, sequence number and hash of the prepared value.
     pub subject: Subject,
     /// The prepares. The primary's signature covers its pre-prepare instead.
     pub certificate: Certificate,
@@ -42,23 +42,24 @@ impl Prepared {
     }
 }
 
-/// A replica leaves all views below this one, and reports its checkpoint and prepared values (§4.4).
+/// A view-change message. The sender abandons all views below `view`, and reports its stable checkpoint and prepare
+/// certificates (§4.4).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ViewChange {
-    /// The view that it asks for.
+    /// The target view.
     pub view: Term,
     /// The signer.
     pub replica: NodeId,
-    /// 𝒞: its stable checkpoint; `None` before the first.
+    /// The sender's stable checkpoint (𝒞 in the paper), or `None` before the first one.
     pub stable: Option<Arc<StableCheckpoint>>,
-    /// 𝒫: the newest prepare certificate for each sequence number after the checkpoint, in order.
+    /// The latest prepare certificate for each sequence number after the checkpoint, in order (𝒫 in the paper).
     pub prepared: Vec<Arc<Prepared>>,
     /// The signature of `replica`. It covers the subjects of the proofs, not their signatures.
     pub signature: Signature,
 }
 
 impl ViewChange {
-    /// The sequence number of its stable checkpoint.
+    /// The sequence number of the sender's stable checkpoint, or 0 if it has none.
     #[must_use]
     pub fn low(&self) -> Sequence {
         self.stable.as_ref().map_or(Sequence(0), |stable| stable.checkpoint.sequence)
@@ -93,9 +94,9 @@ impl ViewChange {
         }
     }
 
-    /// Whether an honest replica could send it, ignoring signatures. All certificates must have quorums and be older
-    /// than the view. Sequence numbers must rise within the window after the checkpoint. `root` is the instance's
-    /// initial state.
+    /// Validates the message without verifying signatures. Every certificate must have a quorum. Prepare certificates
+    /// must be from earlier views, and their sequence numbers must be strictly increasing and within `window` of the
+    /// checkpoint. `root` is the instance's initial state.
     #[must_use]
     pub fn is_well_formed(&self, quorum: &Byzantine, window: u64, root: Option<&Root>) -> bool {
         let (low, high) = (self.low(), Sequence(self.low().0.saturating_add(window)));
@@ -123,21 +124,21 @@ pub struct Assigned {
     pub signature: Signature,
 }
 
-/// A new primary's first proposals, with the view changes that justify them (§4.4).
+/// A new-view message: the new primary's initial proposals, with the view changes that justify them (§4.4).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct NewView {
-    /// The view.
+    /// The new view.
     pub view: Term,
-    /// 𝒱: view changes of a quorum, by replica.
+    /// View-change messages from a quorum, sorted by replica (𝒱 in the paper).
     pub view_changes: Vec<Arc<ViewChange>>,
-    /// 𝒪: the values that it proposes again, in order.
+    /// The pre-prepares of the values that are proposed again, in sequence order (𝒪 in the paper).
     pub pre_prepares: Vec<Assigned>,
     /// The signature of the view's primary.
     pub signature: Signature,
 }
 
 impl NewView {
-    /// The hash of its proposals and view changes.
+    /// The hash of the pre-prepares and view changes.
     #[must_use]
     pub fn content(&self) -> Hash256 {
         let mut hasher = Hasher256::new();
@@ -179,16 +180,19 @@ pub(crate) fn new_view_statement(domain: &Domain, view: Term, content: &Hash256)
 /// The checkpoint and the proposals that follow from a set of view changes (§4.4).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewViewPlan {
-    /// The highest proven checkpoint: min-s.
+    /// The highest stable checkpoint (min-s in the paper).
     pub stable: Option<Arc<StableCheckpoint>>,
     /// The values to propose again, in order, with their proofs. A null request has no proof.
     pub values: Vec<(Sequence, Hash256, Option<Arc<Prepared>>)>,
 }
 
-/// Computes 𝒪 from 𝒱. min-s is the highest proven checkpoint, and max-s the highest prepared sequence number. Each
-/// number between them gets the value prepared in the highest view, or the null request if there is none.
+/// Computes a new view's proposals (𝒪) from its view-change messages (𝒱).
 ///
-/// The view changes must be well formed and verified. `with_null` is the rule `pbft.null-requests`.
+/// min-s is the highest stable checkpoint, and max-s the highest prepared sequence number. Each sequence number in
+/// (min-s, max-s] gets the value prepared in the highest view, or the null request if there is none. If `with_null` is
+/// false (the rule `pbft.null-requests` is disabled), such gaps are left unfilled.
+///
+/// The view changes must be well formed and verified.
 #[must_use]
 pub fn follows(view_changes: &[Arc<ViewChange>], null: Hash256, with_null: bool) -> NewViewPlan {
     let stable = view_changes.iter().filter_map(|change| change.stable.as_ref()).max_by_key(|stable| {

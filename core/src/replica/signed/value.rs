@@ -1,7 +1,7 @@
 //! The value that PBFT orders.
 //!
-//! A [`Value`] has a sequence number in a view; pre-prepares, prepares and commits
-//! name it by its hash (PBFT §4.2). Read `pbft` next.
+//! The primary assigns each [`Value`] a sequence number in a view. Pre-prepares, prepares and commits identify the
+//! value by its hash (PBFT §4.2). See `pbft` for the view change.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,13 +9,13 @@ use crate::crypto::{Domain, Hash256, Hasher256, Statement};
 use crate::replica::Batch;
 use crate::types::{Sequence, Term};
 
-/// The kinds of statements about a subject, in the order of the paper.
+/// Statement kinds for the three phases.
 const PRE_PREPARE: u8 = 1;
 const PREPARE: u8 = 2;
 const COMMIT: u8 = 3;
 
-/// The value at one sequence number: a batch, and the view of its first proposal. That view is the term of its entries,
-/// whichever view commits it. A null request has the origin 0.
+/// The value at one sequence number: a batch, and the view of its first proposal (its origin). The origin is the term
+/// of the batch's entries, regardless of which view commits it. The null request has origin 0.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "Parts", into = "Parts")]
 pub struct Value {
@@ -24,7 +24,7 @@ pub struct Value {
     hash: Hash256,
 }
 
-/// A value on the wire. The receiver computes its hash.
+/// The serialized form of a `Value`. The receiver recomputes the hash.
 #[derive(Clone, Serialize, Deserialize)]
 struct Parts {
     origin: Term,
@@ -44,20 +44,20 @@ impl From<Value> for Parts {
 }
 
 impl Value {
-    /// A batch that is proposed first in view `origin`.
+    /// Creates a value for a batch that is first proposed in the view `origin`.
     #[must_use]
     pub fn new(origin: Term, batch: Batch) -> Self {
         let hash = Hasher256::new().number(origin.0).update(&batch.hash().0).finish();
         Self { origin, batch, hash }
     }
 
-    /// The null request: nothing happens (§4.4).
+    /// The null request, which is a no-op (§4.4).
     #[must_use]
     pub fn null() -> Self {
         Self::new(Term(0), Batch::null())
     }
 
-    /// The view in which it was proposed first.
+    /// The view in which the value was first proposed.
     #[must_use]
     pub fn origin(&self) -> Term {
         self.origin

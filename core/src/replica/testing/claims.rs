@@ -1,4 +1,5 @@
-//! Tests that PBFT and the hybrid's rounds share. The tests of each protocol call them under their own names.
+//! Generic tests shared by PBFT and the hybrid's two-round protocol. Each protocol calls them from its own test
+//! modules.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +11,7 @@ use crate::storage::DiskImage;
 use crate::sweep;
 use crate::types::LogIndex;
 
-/// Four replicas agree under this script, and disagree without `rule`.
+/// Asserts that four replicas agree under `script`, and diverge if `rule` is disabled.
 #[track_caller]
 pub(crate) fn breaks_without<S: Subject>(rule: Rule, script: impl Fn(&mut Cluster<S>)) {
     let [with, without] = with_and_without(rule, script);
@@ -18,7 +19,7 @@ pub(crate) fn breaks_without<S: Subject>(rule: Rule, script: impl Fn(&mut Cluste
     assert!(!without.agrees(), "{}: agreement breaks without it", rule.name());
 }
 
-/// Four replicas answer all requests of this script, and leave some unanswered without `rule`.
+/// Asserts that four replicas complete all requests of `script`, and stall if `rule` is disabled.
 #[track_caller]
 pub(crate) fn stops_without<S: Subject>(rule: Rule, script: impl Fn(&mut Cluster<S>)) {
     let [with, without] = with_and_without(rule, script);
@@ -33,7 +34,8 @@ fn with_and_without<S: Subject>(rule: Rule, script: impl Fn(&mut Cluster<S>)) ->
     both
 }
 
-/// Replicas agree through a storm and are live after it. The runs must reach each of these `kinds` of events.
+/// Asserts that replicas agree under random faults and make progress afterwards. A full sweep must also emit every
+/// event named in `kinds`.
 pub(crate) fn rough_runs<S: Subject>(seeds: u64, rounds: u64, start: impl Fn(u64) -> Cluster<S>, kinds: &[&str]) {
     let mut missing: BTreeSet<&str> = kinds.iter().copied().filter(|_| sweep::is_whole()).collect();
     for mut cluster in costly_seeds(0..seeds).map(start) {
@@ -46,7 +48,7 @@ pub(crate) fn rough_runs<S: Subject>(seeds: u64, rounds: u64, start: impl Fn(u64
     assert!(missing.is_empty(), "no run has {missing:?}");
 }
 
-/// One replica restarts after each number of events below `points`, while requests are in flight.
+/// Restarts `node` after each number of events in `0..points`, while requests are in flight.
 pub(crate) fn a_crash_at_any_point_loses_nothing<S: Subject>(node: u32, points: u64) {
     for point in sample(0..points) {
         let mut cluster = Cluster::<S>::new(4, 5);
@@ -58,7 +60,7 @@ pub(crate) fn a_crash_at_any_point_loses_nothing<S: Subject>(node: u32, points: 
     }
 }
 
-/// The first leader is down, and its successor restarts after every third number of events below `points`.
+/// Crashes the first leader, then restarts its successor after every third event count in `0..points`.
 pub(crate) fn a_crash_of_the_next_leader_loses_nothing<S: Subject>(points: u64) {
     for point in sample((0..points).step_by(3)) {
         let mut cluster = Cluster::<S>::new(4, 5);
@@ -72,7 +74,7 @@ pub(crate) fn a_crash_of_the_next_leader_loses_nothing<S: Subject>(points: u64) 
     }
 }
 
-/// Trap 26: a replica that has lost its disk has forgotten its promises, so it sends nothing.
+/// A replica that has lost its disk no longer knows how it voted, so it must not send anything (trap 26).
 pub(crate) fn a_replica_without_its_store_is_silent<S: Subject>() {
     let mut cluster = Cluster::<S>::new(4, 1);
     cluster.ask(1, &[1]);
@@ -80,13 +82,13 @@ pub(crate) fn a_replica_without_its_store_is_silent<S: Subject>() {
     cluster.start(n(2), DiskImage::empty());
     cluster.sent.clear();
     cluster.ask_at(&[n(2), n(1)], 1, &[2]);
-    // Three of four are a quorum.
+    // The remaining three replicas still form a quorum.
     cluster.wait_for(500, Cluster::all_done);
     assert!(cluster.sent.iter().all(|(from, ..)| *from != n(2)));
     assert_eq!((cluster.node(2).next_deadline(), cluster.node(2).log().last_index()), (None, LogIndex::ZERO));
 }
 
-/// Replica 3 hears of a stable checkpoint before it has a snapshot, executes more batches, and restarts.
+/// Replica 3 learns of a stable checkpoint before it has a snapshot, executes more batches, and restarts.
 pub(crate) fn a_restart_behind_a_stable_checkpoint_keeps_the_batches<S: Subject>() {
     let mut cluster = Cluster::<S>::new(4, 1);
     cluster.node_mut(n(3)).reported_at = 60_000_000;

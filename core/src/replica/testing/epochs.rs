@@ -1,4 +1,4 @@
-//! The test cluster with changing voters.
+//! Test cluster support for membership changes.
 
 use std::sync::Arc;
 
@@ -18,7 +18,8 @@ use crate::types::{ClientId, NodeId, RequestNumber};
 
 /// A protocol that the test cluster can run in epochs.
 pub(crate) trait Case: Instance + Subject {
-    /// How often a request may be ordered around a change. Sessions execute it once.
+    /// The maximum number of times that a request may be ordered during a membership change. Sessions execute it only
+    /// once.
     const ORDERED_AT_MOST: usize = 1;
 
     fn config_in_epochs(settings: Settings, rules: Switches) -> Self::Config {
@@ -31,7 +32,7 @@ impl Case for Pbft<Switches> {}
 impl Case for HotStuff<Switches> {}
 
 impl Case for Hybrid<Switches> {
-    /// A follower that begins an epoch after its leader forwards requests that the leader has ordered already.
+    /// A follower that starts an epoch later than its leader may forward requests that the leader has already ordered.
     const ORDERED_AT_MOST: usize = 2;
 
     fn config_in_epochs(settings: Settings, rules: Switches) -> Self::Config {
@@ -87,7 +88,7 @@ impl<P: Case> Cluster<Epochs<P>> {
         self.newest_epoch() == epoch && self.honest().all(|node| node.protocol().epoch() == epoch)
     }
 
-    /// The number of a node's events about epochs that match.
+    /// Counts the node's epoch events that satisfy `wanted`.
     pub(crate) fn epoch_events(&self, node: u32, wanted: impl Fn(&Event) -> bool) -> usize {
         self.events(node).iter().filter(|event| matches!(event, event::Event::Epoch(event) if wanted(event))).count()
     }

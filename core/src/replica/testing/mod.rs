@@ -1,6 +1,6 @@
-//! Keys, requests and a simulated cluster for the tests of all Byzantine protocols.
+//! Keys, requests and a simulated cluster for testing the Byzantine fault-tolerant protocols.
 //!
-//! Most tests sign with a hash that anybody could compute. That is fast, and proves nothing outside these tests.
+//! Most tests use a plain hash as the signature. This is fast but insecure, so it is only suitable for tests.
 
 pub(crate) mod claims;
 pub(crate) mod cluster;
@@ -18,11 +18,11 @@ use crate::entry::Proposal;
 use crate::sweep;
 use crate::types::{ClientId, NodeId, RequestNumber};
 
-/// Signs for one identity.
+/// An insecure signer whose signatures are plain hashes.
 #[derive(Debug)]
 pub(crate) struct TestSigner(pub(crate) Identity);
 
-/// The only valid signature of a statement.
+/// Computes the test signature: a hash of the signer's identity and the statement.
 fn signature(by: Identity, statement: &Statement) -> Signature {
     let hash = Hasher256::new().update(&by.bytes()).update(statement.bytes()).finish();
     let mut bytes = [0; 64];
@@ -30,7 +30,7 @@ fn signature(by: Identity, statement: &Statement) -> Signature {
     Signature(bytes)
 }
 
-/// Signs in the name of a node.
+/// Signs `statement` as the node `by`.
 pub(crate) fn sign(by: NodeId, statement: &Statement) -> Signature {
     signature(Identity::Node(by), statement)
 }
@@ -56,7 +56,7 @@ impl Verifier for TestRing {
     }
 }
 
-/// The keys of all nodes.
+/// Provides a `TestSigner` for every node.
 #[derive(Debug)]
 pub(crate) struct TestKeys;
 
@@ -91,26 +91,26 @@ impl Signers for RealKeys {
     }
 }
 
-/// One request with a payload of this length.
+/// Builds a request with a payload of `bytes` bytes.
 pub(crate) fn request(client: u64, number: u64, bytes: usize) -> Proposal {
     Proposal::new(ClientId(client), RequestNumber(number), vec![7; bytes])
 }
 
-/// A signed bundle of requests with these numbers, each with a payload of this length.
+/// Builds a signed bundle with one request per entry of `numbers`, each with a payload of `bytes` bytes.
 pub(crate) fn bundle(client: u64, numbers: &[u64], bytes: usize) -> Arc<Bundle> {
     let proposals = numbers.iter().map(|number| request(client, *number, bytes)).collect();
     Arc::new(Bundle::signed(CLUSTER, proposals, &TestSigner(Identity::Client(ClientId(client)))))
 }
 
-/// The cluster of these tests.
+/// The cluster ID used in tests.
 pub(crate) const CLUSTER: u64 = 1;
 
-/// All cases, or in the quick tier every 19th. Unlike a prefix, a stride reaches the late crash points too.
+/// Yields all cases, or every 19th in the quick test tier. Unlike a prefix, a stride also covers late crash points.
 pub(crate) fn sample<T>(cases: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
     cases.step_by(if sweep::is_whole() { 1 } else { 19 })
 }
 
-/// The seeds of a sweep with long runs. The quick tier takes a third of its usual share.
+/// Yields the seeds for an expensive randomized test. The quick test tier uses a third as many as usual.
 pub(crate) fn costly_seeds(all: Range<u64>) -> impl Iterator<Item = u64> {
     sweep::seeds(all).step_by(if sweep::is_whole() { 1 } else { 3 })
 }

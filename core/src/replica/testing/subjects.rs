@@ -1,4 +1,4 @@
-//! The test settings of each Byzantine protocol, and the promises that its messages make.
+//! Adapters that let the test cluster configure each protocol and check its messages for equivocation.
 
 use std::sync::Arc;
 
@@ -13,17 +13,19 @@ use crate::protocols::pbft::{self, Pbft, Settings};
 use crate::rules::Switches;
 use crate::types::{NodeId, Span};
 
-/// A topic, and a hash of the statement on it. An honest replica makes at most one statement on a topic.
+/// A key (such as message kind, view and sequence number) and the hash of a statement. An honest replica makes at most
+/// one statement per key.
 pub(crate) type Promise = (Vec<u64>, Hash256);
 
 /// A protocol that the test cluster can run.
 pub(crate) trait Subject: Protocol<Event: Into<Event>> {
     fn config(settings: Settings, rules: Switches) -> Self::Config;
 
-    /// The promise that a message makes, whoever sends it.
+    /// The statement to which `message` commits its sender, if any.
     fn promise(message: &Self::Message) -> Option<Promise>;
 
-    /// The promise that a message makes only if `from` leads. Other replicas may relay such a message.
+    /// Like `promise`, for a message that commits `from` only if it is the leader. Other replicas may relay such a
+    /// message.
     fn leaders_promise(_message: &Self::Message, _from: NodeId, _voters: &[NodeId]) -> Option<Promise> {
         None
     }
@@ -34,7 +36,7 @@ pub(crate) trait Subject: Protocol<Event: Into<Event>> {
     }
 }
 
-/// Small windows and short timers.
+/// Returns test settings with a small window and short timeouts.
 pub(crate) fn settings(nodes: u32) -> Settings {
     Settings {
         checkpoint_interval: 4,
@@ -48,7 +50,7 @@ pub(crate) fn settings(nodes: u32) -> Settings {
     }
 }
 
-/// With these settings the hybrid forgets a threat and returns to its rounds within a second or two.
+/// Threat settings with which the hybrid protocol switches back to two rounds within about two seconds.
 pub(crate) const FORGETFUL: threat::Settings = threat::Settings {
     window: Span::from_millis(500),
     dwell: Span::from_millis(700),
@@ -59,7 +61,7 @@ pub(crate) fn hybrid_config(bft: Settings, threat: threat::Settings, rules: Swit
     hybrid::Config::new(hybrid::Settings { bft, threat }, rules, Arc::new(TestKeys)).expect("valid settings")
 }
 
-/// The same promise within one phase, era or epoch.
+/// Scopes a promise to one phase, era or epoch by appending `scope` to its key.
 pub(super) fn within(scope: u64, (mut topic, statement): Promise) -> Promise {
     topic.push(scope);
     (topic, statement)

@@ -1,8 +1,8 @@
-//! The operator's changes: valid, invalid and racing.
+//! Tests of valid, invalid and concurrent membership changes.
 
 use super::*;
 
-/// The old voter leaves. The new one fetches the state and votes, so another voter may crash.
+/// The new voter fetches the state and votes, so the cluster still tolerates the crash of another voter.
 fn one_voter_is_replaced_and_the_new_one_counts<P: Case>() {
     let mut cluster = cluster::<P>(1, 1);
     for number in 1..=6 {
@@ -21,7 +21,7 @@ fn one_voter_is_replaced_and_the_new_one_counts<P: Case>() {
     assert!(term.0 > term.within_instance().0, "terms rise with the epoch");
 }
 
-/// Several changes, one after the other, while clients ask.
+/// Runs several consecutive membership changes, interleaved with client requests.
 fn a_cluster_grows_from_four_to_seven_and_shrinks_again<P: Case>() {
     let mut cluster = cluster::<P>(3, 2);
     let mut number = 0;
@@ -50,7 +50,7 @@ fn a_cluster_grows_from_four_to_seven_and_shrinks_again<P: Case>() {
     cluster.assert_one_state();
 }
 
-/// No new voter has the state. They fetch it from the old voters.
+/// None of the new voters has the state, so they must fetch it from the old voters.
 fn all_four_are_replaced_at_once<P: Case>() {
     let mut cluster = cluster::<P>(4, 3);
     for number in 1..=5 {
@@ -69,7 +69,8 @@ fn all_four_are_replaced_at_once<P: Case>() {
     cluster.serves(1, 10);
 }
 
-/// The whole batch of the change is executed once. Requests that are in no batch yet carry over to the next epoch.
+/// The whole batch that contains the change is executed once. Requests that are not in a batch yet carry over to the
+/// next epoch.
 fn a_change_among_other_requests_loses_none_and_doubles_none<P: Case>() {
     for seed in sweep::seeds(0..20) {
         let mut cluster = cluster::<P>(1, seed);
@@ -89,7 +90,7 @@ fn a_change_among_other_requests_loses_none_and_doubles_none<P: Case>() {
     }
 }
 
-/// The first change in the order counts. The other one names an epoch that has ended.
+/// The change that is ordered first takes effect. The other one refers to an epoch that has ended.
 fn of_two_changes_that_race_one_happens<P: Case>() {
     for seed in sweep::seeds(0..20) {
         let mut cluster = cluster::<P>(2, seed);
@@ -134,7 +135,8 @@ fn a_change_that_makes_no_sense_changes_nothing<P: Case>() {
     assert!((1..=4).all(|node| cluster.epoch(node) == 0));
 }
 
-/// A replica drops such a request on arrival. If a liar orders it anyway, it has no effect.
+/// A replica drops a membership change from anyone but the operator. If a Byzantine leader orders it anyway, it has no
+/// effect.
 fn a_client_or_a_replica_that_is_not_the_operator_changes_nothing<P: Case>() {
     let mut cluster = cluster::<P>(1, 6);
     for client in [ClientId(7), crate::replica::request::client_of(n(3))] {
@@ -158,7 +160,7 @@ fn a_client_or_a_replica_that_is_not_the_operator_changes_nothing<P: Case>() {
 }
 
 impl<P: Case> Cluster<P> {
-    /// Asserts that each request is applied, and at most as often as its protocol may order it.
+    /// Asserts that each request appears in the log at least once and at most `ORDERED_AT_MOST` times.
     fn assert_each_executed_once(&self, clients: std::ops::RangeInclusive<u64>) {
         let times =
             |of: (u64, u64)| self.applied.values().filter(|entry| (entry.client.0, entry.number.0) == of).count();

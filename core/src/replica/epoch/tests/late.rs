@@ -1,8 +1,8 @@
-//! Replicas that miss a change of voters.
+//! Tests of replicas that miss a membership change.
 
 use super::*;
 
-/// A voter is down during four changes.
+/// A voter is down during four membership changes, then catches up.
 fn a_replica_that_slept_over_several_epochs_comes_along<P: Case>() {
     for seed in sweep::seeds(0..10) {
         let mut cluster = cluster::<P>(3, seed);
@@ -19,7 +19,7 @@ fn a_replica_that_slept_over_several_epochs_comes_along<P: Case>() {
     }
 }
 
-/// The chain has more proofs than one message holds.
+/// The chain of epoch proofs does not fit in one message.
 fn a_long_chain_is_followed_message_by_message<P: Case>() {
     let mut cluster = cluster::<P>(2, 3);
     cluster.crash(6);
@@ -72,7 +72,7 @@ fn a_removed_replica_orders_nothing_any_more<P: Case>() {
     assert_eq!(said(&cluster), votes);
 }
 
-/// It returns two epochs later with its old store.
+/// A removed replica can become a voter again in a later epoch, with its old store.
 fn a_removed_replica_can_get_its_vote_back<P: Case>() {
     let mut cluster = cluster::<P>(1, 6);
     cluster.serves(1, 1);
@@ -85,7 +85,7 @@ fn a_removed_replica_can_get_its_vote_back<P: Case>() {
     cluster.serves(1, 4);
 }
 
-/// A voter is cut off during the change. The others continue, and it follows when its links heal.
+/// A voter is partitioned during the change. The others continue, and it catches up once the partition heals.
 fn one_that_hears_nothing_of_the_end_gets_there_by_the_proof<P: Case>() {
     let mut cluster = cluster::<P>(1, 7);
     cluster.serves(1, 1);

@@ -1,4 +1,4 @@
-//! Lies about epochs.
+//! Tests with forged or invalid epoch proofs and votes.
 
 use super::*;
 use crate::quorum::Byzantine;
@@ -19,7 +19,7 @@ pub(super) fn checkpoint(members: &Membership) -> Checkpoint {
     }
 }
 
-/// A proof of `epoch` in the names of `by`. The signatures of `forged` are false.
+/// Builds a proof for `epoch` with the signers `by`. The signatures of the nodes in `forged` are invalid.
 pub(super) fn proof<P: Case>(epoch: u64, members: &Membership, by: &[u32], forged: &[u32]) -> Arc<EpochProof> {
     let domain = domain::<P>(epoch);
     let checkpoint = checkpoint(members);
@@ -86,7 +86,7 @@ fn a_chain_with_one_false_proof_is_followed_up_to_there<P: Case>() {
     assert_eq!((cluster.epoch(5), cluster.replica(5).members()), (1, &new));
 }
 
-/// A false vote counts as none, and the others are a quorum.
+/// A vote for the wrong final state is not counted, and the remaining voters still form a quorum.
 fn a_voter_with_a_false_vote_delays_nobody<P: Case>() {
     for seed in sweep::seeds(0..10) {
         let mut cluster = cluster::<P>(1, seed);
@@ -107,7 +107,7 @@ fn a_voter_with_a_false_vote_delays_nobody<P: Case>() {
     }
 }
 
-/// The vote of a non-voter does not count, and messages of far epochs cost nothing.
+/// Votes from non-voters and messages for far-future epochs have no effect.
 fn votes_of_strangers_and_of_far_epochs_count_for_nothing<P: Case>() {
     let mut cluster = cluster::<P>(1, 3);
     cluster.serves(1, 1);

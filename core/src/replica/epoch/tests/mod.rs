@@ -1,6 +1,6 @@
-//! When the voters change, no ordered request is lost, executed twice, or executed differently.
+//! Tests that a membership change never causes an ordered request to be lost, executed twice, or executed differently.
 //!
-//! Each claim is a generic function. The macro `claims` tests it for PBFT, the hybrid and HotStuff.
+//! Each test is a generic function. The `claims` macro instantiates it for PBFT, the hybrid protocol and HotStuff.
 
 mod changes;
 mod late;
@@ -26,7 +26,7 @@ use crate::types::{ClientId, Digest, NodeId, RequestNumber};
 
 type Cluster<P> = cluster::Cluster<Epochs<P>>;
 
-/// Four voters and so many spare nodes.
+/// Creates a cluster of four voters and `spares` non-voting nodes.
 fn cluster<P: Case>(spares: u32, seed: u64) -> Cluster<P> {
     Cluster::new(4, seed).with_new_nodes(spares)
 }
@@ -35,7 +35,7 @@ fn domain<P: Case>(epoch: u64) -> Domain {
     P::setting(&P::config(settings(4), Switches::all_on())).domain_of(epoch)
 }
 
-/// The operator's request to end this epoch.
+/// Builds the operator's signed request for a membership change in `epoch`.
 fn change(epoch: u64, change: MembershipChange) -> Arc<Bundle> {
     change_by(OPERATOR, epoch, epoch + 1, change)
 }
@@ -45,7 +45,7 @@ fn has_replaced_4_by_5<P: Case>(cluster: &Cluster<P>) -> bool {
 }
 
 impl<P: Case> Cluster<P> {
-    /// The operator passes a change to all voters.
+    /// Delivers the operator's membership change to all voters.
     fn reconfigure(&mut self, epoch: u64, next: MembershipChange) {
         self.hand_to_all(&change(epoch, next));
     }
@@ -54,7 +54,7 @@ impl<P: Case> Cluster<P> {
         self.voters().into_iter().for_each(|to| self.request(to, bundle));
     }
 
-    /// Changes the members, and waits until all new voters that are up have begun the next epoch.
+    /// Requests a membership change, and waits until all running new voters have started the next epoch.
     #[track_caller]
     fn change_to(&mut self, epoch: u64, next: MembershipChange) {
         let expected = super::change::after(&Membership::of(self.voters()), &next).expect("a valid change");
@@ -63,7 +63,7 @@ impl<P: Case> Cluster<P> {
         assert_eq!(self.voters(), expected.voters);
     }
 
-    /// The operator asks a random voter to replace one of `leaving` with a random spare node.
+    /// Sends a random voter a membership change that replaces one of `leaving` with a random spare node.
     fn replace_any(&mut self, leaving: &[NodeId]) {
         let voters = self.voters();
         let spares: Vec<_> = self.nodes.keys().copied().filter(|node| !voters.contains(node)).collect();
@@ -71,7 +71,7 @@ impl<P: Case> Cluster<P> {
         self.request(to, &change(self.newest_epoch(), swap(&[promote.0], &[remove.0])));
     }
 
-    /// A client asks all voters. Asserts that all requests so far are answered.
+    /// Sends a client request to all voters, and asserts that all requests so far complete.
     #[track_caller]
     fn serves(&mut self, client: u64, number: u64) {
         self.ask_at(&self.voters(), client, &[number]);
@@ -90,7 +90,7 @@ impl<P: Case> Cluster<P> {
     }
 }
 
-/// Declares one test for each claim and each protocol.
+/// Declares a test for each given function and each protocol.
 macro_rules! claims {
     ($($claim:ident),* $(,)?) => {
         mod pbft {

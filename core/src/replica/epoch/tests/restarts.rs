@@ -1,4 +1,4 @@
-//! Crashes during and after a change.
+//! Tests of crashes during and after a membership change.
 
 use super::*;
 
@@ -26,7 +26,7 @@ fn a_crash_at_any_point_of_a_change_leaves_one_epoch<P: Case>() {
     }
 }
 
-/// All replicas crash at once, and lose their unsynced writes.
+/// All replicas crash simultaneously and lose their unsynced writes.
 fn a_crash_of_all_at_any_point_of_a_change_loses_nothing<P: Case>() {
     for point in sample(0..60u64) {
         let mut cluster = cluster::<P>(1, 100 + point);
@@ -40,7 +40,7 @@ fn a_crash_of_all_at_any_point_of_a_change_loses_nothing<P: Case>() {
             cluster.restart(node);
         }
         cluster.run(1_000);
-        // The crash may lose the request, so the operator repeats it.
+        // The crash may have lost the request, so the operator retries it.
         cluster.reconfigure(0, swap(&[5], &[4]));
         let there = cluster.run_until(20_000, |cluster| (1..=5).all(|node| cluster.epoch(node) == 1));
         assert!(there, "all crashed after {point}");
@@ -49,7 +49,7 @@ fn a_crash_of_all_at_any_point_of_a_change_loses_nothing<P: Case>() {
     }
 }
 
-/// The disk holds all that a replica needs to resume its epoch.
+/// The disk contains everything that a replica needs to resume its epoch.
 fn a_restart_of_all_in_a_later_epoch_goes_on_there<P: Case>() {
     let mut cluster = cluster::<P>(2, 3);
     for epoch in 0..3 {

@@ -1,4 +1,4 @@
-//! Each rule of epochs, on and off.
+//! Tests of each epoch rule, enabled and disabled.
 
 use super::liars::proof;
 use super::*;
@@ -9,7 +9,7 @@ fn without<P: Case>(rule: Rule, spares: u32, seed: u64) -> Cluster<P> {
     Cluster::without(4, seed, rule).with_new_nodes(spares)
 }
 
-/// Without the rule a client removes all voters.
+/// With the rule disabled, an ordinary client can replace all voters.
 fn without_the_operators_key_any_client_replaces_the_voters<P: Case>() {
     let usurped = change_by(ClientId(7), 0, 1, swap(&[5], &[1, 2, 3, 4]));
     for (mut cluster, epoch) in [(cluster::<P>(1, 1), 0), (without::<P>(Rule::EpochChangeByOperatorOnly, 1, 1), 1)] {
@@ -20,12 +20,13 @@ fn without_the_operators_key_any_client_replaces_the_voters<P: Case>() {
     }
 }
 
-/// Without the rule clients get answers for entries after the end, and the next epoch starts without those entries.
+/// With the rule disabled, clients get replies for entries after the end of the epoch, and the next epoch loses those
+/// entries.
 fn without_the_end_at_the_change_what_is_ordered_behind_it_is_lost<P: Case>() {
     let broken = |mut cluster: Cluster<P>| {
         cluster.serves(1, 1);
         let voters = cluster.voters();
-        // The proof is delayed, so an instance that does not stop executes more.
+        // Delay the epoch proof, so that an instance that fails to stop executes more batches.
         cluster.lose(|_, _, message| matches!(P::see(message), Seen::Epoch(_)));
         for number in 2..=9 {
             if number == 5 {
@@ -46,7 +47,7 @@ fn without_the_end_at_the_change_what_is_ordered_behind_it_is_lost<P: Case>() {
     assert!((0..10).any(|seed| broken(without::<P>(Rule::EpochEndsAtChange, 1, seed))));
 }
 
-/// One liar announces an epoch in which only it votes.
+/// With the rule disabled, one Byzantine node can start an epoch in which it is the only voter.
 fn without_a_quorum_of_the_old_voters_one_liar_makes_an_epoch<P: Case>() {
     for (mut cluster, epoch) in [(cluster::<P>(0, 1), 0), (without::<P>(Rule::EpochLinkOfQuorum, 0, 1), 1)] {
         cluster.liars.insert(n(4));

@@ -1,8 +1,9 @@
-//! Random runs with changes: replicas agree under all faults, and are live once the faults end.
+//! Randomized runs with membership changes: replicas agree despite faults, and make progress once the faults stop.
 
 use super::*;
 
-/// Requests, crashes, cuts and changes on a rough network, and then a calm.
+/// Runs random requests, crashes, link failures and membership changes on a lossy network, followed by a fault-free
+/// period.
 fn rough<P: Case>(seed: u64) -> Cluster<P> {
     let mut cluster = cluster::<P>(3, seed);
     cluster.network = cluster::ROUGH;

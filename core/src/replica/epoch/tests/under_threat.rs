@@ -1,4 +1,4 @@
-//! Changes of voters in the hybrid: under threat, and in a history that a switch has stopped.
+//! Tests of membership changes in the hybrid protocol, at raised threat levels and during a protocol switch.
 
 use super::*;
 use crate::event::Event as Noted;
@@ -11,14 +11,14 @@ use crate::types::{Span, Term};
 
 type Replica = Hybrid<Switches>;
 
-/// Four voters and one spare node. They remember a threat for ten seconds.
+/// Creates a cluster of four voters and one spare node, with a threat window of ten seconds.
 fn mindful(seed: u64) -> Cluster<Replica> {
     let window = Span::from_secs(10);
     let threat = threat::Settings { window, dwell: window, longest_dwell: window };
     Cluster::of(4, seed, hybrid_config(settings(4), threat, Switches::all_on())).with_new_nodes(1)
 }
 
-/// A replica gets so many forged messages from another voter.
+/// Delivers `count` forged messages from another voter to `node`.
 fn signs(cluster: &mut Cluster<Replica>, node: u32, count: u32) {
     let voters = cluster.voters();
     let from = voters.iter().rev().find(|voter| **voter != n(node)).expect("another voter");
@@ -33,7 +33,7 @@ fn all_in(cluster: &Cluster<Replica>, phase: Phase) -> bool {
     phases(cluster).into_iter().all(|own| own == phase)
 }
 
-/// Alarms two voters, and waits until all have switched to PBFT.
+/// Raises the threat level at two voters, and waits until all voters have switched to PBFT.
 fn switch(cluster: &mut Cluster<Replica>) {
     for voter in cluster.voters().iter().skip(1).take(2) {
         signs(cluster, voter.0, 6);
@@ -46,7 +46,7 @@ fn has_switched(cluster: &Cluster<Replica>, node: u32) -> bool {
     cluster.events(node).iter().any(is)
 }
 
-/// A replica's events about a change that waits, or that ends a stopped history.
+/// Returns the node's events about deferred membership changes, and about changes that end a stopped history.
 fn told(cluster: &Cluster<Replica>, node: u32) -> Vec<hybrid::Event> {
     use hybrid::Event::{ChangeFree, ChangeWaits, EndedByConclusion};
     let of_change = |event: &Noted| match event {
@@ -56,7 +56,8 @@ fn told(cluster: &Cluster<Replica>, node: u32) -> Vec<hybrid::Event> {
     cluster.events(node).iter().filter_map(of_change).collect()
 }
 
-/// docs/hybrid.md, 6: from threat *medium* up a change waits. That costs no leader its term.
+/// At threat level *medium* or higher, a membership change is deferred without causing a leader change (docs/hybrid.md,
+/// section 6).
 #[test]
 fn from_medium_up_a_change_waits_and_in_calm_it_happens() {
     let mut cluster = mindful(1);
@@ -77,7 +78,7 @@ fn from_medium_up_a_change_waits_and_in_calm_it_happens() {
     cluster.assert_one_state();
 }
 
-/// At *low* a change does not wait.
+/// At threat level *low*, a membership change is not deferred.
 #[test]
 fn below_medium_a_change_happens_at_once() {
     let mut cluster = mindful(1);
@@ -88,7 +89,8 @@ fn below_medium_a_change_happens_at_once() {
     assert!((1..=4).all(|node| told(&cluster, node).is_empty()));
 }
 
-/// A liar that troubles the leaders cannot keep the operator out. Their turns pass, which is no threat by itself.
+/// A Byzantine node cannot block a membership change by raising the threat level at the leaders alone. Leadership moves
+/// to another node, which does not itself count as a threat.
 #[test]
 fn where_leaders_alone_feel_threatened_a_calm_one_follows_and_nobody_stops() {
     let mut cluster = mindful(2);
@@ -101,7 +103,8 @@ fn where_leaders_alone_feel_threatened_a_calm_one_follows_and_nobody_stops() {
     cluster.assert_one_state();
 }
 
-/// The operator asks before or after the switch. The change waits while PBFT runs, and happens after the return.
+/// Whether it is requested before or after the switch, a membership change is deferred while PBFT runs, and takes
+/// effect after the return to the two-round protocol.
 #[test]
 fn what_was_asked_for_under_threat_is_done_once_the_rounds_are_back() {
     for (seed, before) in (0..10).map(|seed| (seed, seed % 2 == 0)) {
@@ -127,7 +130,7 @@ fn what_was_asked_for_under_threat_is_done_once_the_rounds_are_back() {
     }
 }
 
-/// A liar brings a change into PBFT, which orders it. The change is void.
+/// A Byzantine node forwards a membership change to PBFT, which orders it. The change has no effect.
 #[test]
 fn a_change_that_pbft_orders_is_void() {
     let mut cluster = cluster::<Replica>(1, 3);
@@ -147,8 +150,9 @@ fn a_change_that_pbft_orders_is_void() {
     cluster.assert_one_state();
 }
 
-/// Two voters are alarmed at each moment of a change. If the surviving history holds the change, the epoch ends there
-/// and PBFT does not begin. Otherwise the change waits for the rounds.
+/// Two voters detect a threat at each possible point of a membership change. If the surviving history contains the
+/// change, the epoch ends there and PBFT does not start. Otherwise the change is deferred until the two-round protocol
+/// resumes.
 #[test]
 fn a_change_in_a_history_that_is_stopped_ends_the_epoch_where_that_is_concluded() {
     let (mut concluded, mut waited) = (0, 0);
@@ -184,7 +188,8 @@ fn a_change_in_a_history_that_is_stopped_ends_the_epoch_where_that_is_concluded(
     assert!((concluded > 3 && waited > 3) || !sweep::is_whole(), "{concluded} concluded, {waited} waited");
 }
 
-/// A node becomes a voter while it is down. The others then switch to PBFT in the new epoch, and may return.
+/// A node becomes a voter while it is down. The others then switch to PBFT in the new epoch, and optionally switch
+/// back.
 #[test]
 fn a_new_voter_comes_along_whatever_phase_the_others_are_in() {
     for back in [false, true] {
@@ -210,7 +215,7 @@ fn a_new_voter_comes_along_whatever_phase_the_others_are_in() {
     }
 }
 
-/// Each change begins another era. The dwell time counts from the first era of the epoch.
+/// Each membership change starts a new era. The dwell time must be computed from the first era of the current epoch.
 #[test]
 fn many_changes_do_not_put_the_way_back_off() {
     let mut cluster = cluster::<Replica>(1, 5);
@@ -226,7 +231,7 @@ fn many_changes_do_not_put_the_way_back_off() {
     cluster.assert_terms_rise();
 }
 
-/// Forged messages from a non-voter are no threat.
+/// Forged messages from a non-voter do not raise the threat level.
 #[test]
 fn signs_of_one_without_a_vote_count_for_nothing() {
     let mut cluster = cluster::<Replica>(1, 6);
@@ -240,8 +245,8 @@ fn signs_of_one_without_a_vote_count_for_nothing() {
     switch(&mut cluster);
 }
 
-/// Changes, threats, returns, crashes, cuts and loss come in any order. Half of the runs have a liar. Every entry that
-/// a client has believed keeps its place.
+/// Randomly interleaves membership changes, protocol switches, crashes, link failures and message loss. Half of the
+/// runs have a Byzantine node. Every entry acknowledged to a client must stay at its log index.
 #[test]
 fn nothing_proven_is_lost_over_epochs_switches_and_returns() {
     let (mut changes, mut switches) = (0, 0);
@@ -268,7 +273,7 @@ fn nothing_proven_is_lost_over_epochs_switches_and_returns() {
                     cluster.cut.insert(link);
                 }
                 4 => cluster.cut.clear(),
-                // Replica 1 keeps its vote, so that a run with a liar has one throughout.
+                // Never remove replica 1, so that the Byzantine node, if any, stays a voter throughout the run.
                 5..=7 => cluster.replace_any(&voters[1..]),
                 _ => {}
             }
@@ -290,7 +295,7 @@ fn nothing_proven_is_lost_over_epochs_switches_and_returns() {
     assert!((changes > 100 && switches > 60) || !sweep::is_whole(), "{changes} changes, {switches} runs with a switch");
 }
 
-/// Withholds a message, doubles it, repeats it in another epoch, or leaves it unchanged.
+/// Randomly drops a message, duplicates it, replays it in another epoch, or leaves it unchanged.
 fn noise(rng: &mut crate::rng::Rng, message: hybrid::Message) -> Vec<hybrid::Message> {
     match rng.below(8) {
         0 => Vec::new(),

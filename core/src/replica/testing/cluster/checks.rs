@@ -1,4 +1,4 @@
-//! Checks of safety and liveness. A failure names the seed.
+//! Safety and liveness checks. Failure messages include the seed.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ impl<S: Subject> Cluster<S> {
         }
     }
 
-    /// Compares a message with all that its sender has sent before, also in earlier incarnations.
+    /// Checks that a message does not conflict with any earlier one from its sender, including those before a restart.
     pub(super) fn check_promise(&mut self, from: NodeId, message: &S::Message) {
         let promise = S::promise(message).or_else(|| S::leaders_promise(message, from, &self.settings.voters));
         let Some((topic, statement)) = promise else { return };
@@ -26,7 +26,7 @@ impl<S: Subject> Cluster<S> {
         }
     }
 
-    /// Whether honest replicas have applied the same entries and kept their promises, and no replica has stopped.
+    /// Whether honest replicas have applied the same entries and never equivocated, and no replica has halted.
     pub(crate) fn agrees(&self) -> bool {
         self.contradictions.is_empty() && self.nodes.values().all(|node| node.broken().is_none())
     }
@@ -42,19 +42,20 @@ impl<S: Subject> Cluster<S> {
         self.honest().map(|node| node.machine().digest()).collect::<BTreeSet<_>>().len() == 1
     }
 
-    /// Whether they have also applied the same number of entries. A request without a session changes no state.
+    /// Like `has_one_state`, but also compares applied indexes, because a request without a session leaves the state
+    /// unchanged.
     pub(crate) fn is_level(&self) -> bool {
         self.honest().map(|node| node.applied()).collect::<BTreeSet<_>>().len() == 1 && self.has_one_state()
     }
 
-    /// Runs for so many milliseconds. Asserts that the replicas then agree and have one state.
+    /// Runs for `millis` milliseconds, then asserts that the replicas agree and have identical state.
     #[track_caller]
     pub(crate) fn settle(&mut self, millis: u64) {
         self.run(millis);
         self.wait_for(0, Self::has_one_state);
     }
 
-    /// Asserts that `done` holds within so many milliseconds, and that the replicas agree.
+    /// Asserts that `done` holds within `millis` milliseconds, and that the replicas agree.
     #[track_caller]
     pub(crate) fn wait_for(&mut self, millis: u64, done: impl Fn(&Self) -> bool) {
         let is_done = self.run_until(millis, done);
@@ -63,19 +64,20 @@ impl<S: Subject> Cluster<S> {
         assert!(is_done, "seed {}: not within {millis} ms{}", self.seed, status.collect::<String>());
     }
 
-    /// The milliseconds that a calm cluster may take: 2f+3 capped timers, and a second for the client's retry.
+    /// The liveness bound for a fault-free cluster, in milliseconds: 2f+3 maximum request timeouts, plus one second for
+    /// the client's retry.
     pub(super) fn patience(&self) -> u64 {
         let faulty = (self.voters().len() as u64 - 1) / 3;
         (2 * faulty + 3) * self.settings.request_timeout.1.0 / 1_000 + 1_000
     }
 
-    /// Asserts that all requests are answered within the time that a calm cluster may take.
+    /// Asserts that all requests complete within the liveness bound (see `patience`).
     #[track_caller]
     pub(crate) fn answer_all(&mut self) {
         self.wait_for(self.patience(), Self::all_done);
     }
 
-    /// Asserts that each of these requests still has its place in the log of every honest voter.
+    /// Asserts that each acknowledged request is still at its log index on every honest voter.
     #[track_caller]
     pub(crate) fn assert_kept(&self, believed: &[Reply]) {
         for reply in believed {
@@ -91,7 +93,7 @@ impl<S: Subject> Cluster<S> {
         assert!(terms.is_sorted(), "seed {}: {terms:?}", self.seed);
     }
 
-    /// The names of all kinds of events that any incarnation has noted.
+    /// The variant names of all events emitted so far, including those before restarts.
     pub(crate) fn kinds_of_events(&self) -> BTreeSet<String> {
         let name = |event: &S::Event| {
             let text = match event.clone().into() {

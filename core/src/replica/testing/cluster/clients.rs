@@ -1,4 +1,4 @@
-//! Clients. A client believes f+1 matching replies, and repeats an unanswered request to all voters.
+//! Simulated clients. A client waits for f+1 matching replies, and retries by broadcasting to all voters.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,12 +28,12 @@ impl Asked {
 }
 
 impl<S: Subject> Cluster<S> {
-    /// A client passes one bundle to the first voter.
+    /// Submits one bundle to the first voter.
     pub(crate) fn ask(&mut self, client: u64, numbers: &[u64]) {
         self.ask_at(&self.voters()[..1], client, numbers);
     }
 
-    /// A client passes one bundle to these replicas, without delay or loss.
+    /// Submits one bundle to the replicas in `to`, without delay or loss.
     pub(crate) fn ask_at(&mut self, to: &[NodeId], client: u64, numbers: &[u64]) {
         let bundle = self.bundle(client, numbers);
         self.await_replies(&bundle);
@@ -99,7 +99,7 @@ impl<S: Subject> Cluster<S> {
         Arc::new(Bundle::signed(CLUSTER, proposals, &*signer))
     }
 
-    /// Whether the client has answers to the whole bundle that starts with this number.
+    /// Whether all requests in the client's bundle that starts with `number` have completed.
     pub(crate) fn is_done(&self, client: u64, number: u64) -> bool {
         self.asked[&(client, number)].is_done()
     }
@@ -108,12 +108,12 @@ impl<S: Subject> Cluster<S> {
         self.asked.values().rev().all(Asked::is_done)
     }
 
-    /// The number of bundles that still lack an answer.
+    /// The number of bundles that have not completed.
     pub(crate) fn unanswered(&self) -> usize {
         self.asked.values().filter(|asked| !asked.is_done()).count()
     }
 
-    /// The replies that clients believe.
+    /// The replies that clients have accepted after f+1 matches.
     pub(crate) fn believed(&self) -> Vec<Reply> {
         self.asked.values().flat_map(|asked| asked.believed.values().cloned()).collect()
     }
@@ -130,7 +130,7 @@ impl<S: Subject> Cluster<S> {
         if let Some(asked) = earlier.find(holds)
             && let Some(believed) = asked.replies.entry(number).or_default().take(*reply, needed)
         {
-            // A request that is ordered twice is answered twice. The first answer counts.
+            // A request that is ordered twice gets two results. Keep the first.
             asked.believed.entry(number).or_insert_with(|| believed.clone());
         }
     }

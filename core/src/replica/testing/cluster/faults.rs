@@ -1,4 +1,4 @@
-//! Crashes, cut links and liars, by script or at random.
+//! Scripted and random fault injection: crashes, link failures and Byzantine nodes.
 
 use super::{CALM, Cluster, Happening, ROUGH, Subject, n};
 use crate::rng::Rng;
@@ -6,16 +6,16 @@ use crate::types::NodeId;
 
 /// A protocol whose messages the tests can falsify.
 pub(crate) trait Liar: Subject<Message: 'static> {
-    /// Replaces a message with lies, signed with the key of `by`.
+    /// Replaces a message with falsified ones, signed with the key of `by`.
     fn lie(rng: &mut Rng, by: NodeId, message: Self::Message) -> Vec<Self::Message>;
 
-    /// Whether a message is so rare that a liar falsifies it every time.
+    /// Whether this kind of message is so rare that a Byzantine node should falsify it every time.
     fn is_rare(_message: &Self::Message) -> bool {
         false
     }
 }
 
-/// One liar of four or two of seven. Successive seeds move them through all positions.
+/// Selects the Byzantine nodes: one of four, or two of seven. Successive seeds rotate them through all positions.
 pub(crate) fn liars_of(nodes: u32, seed: u64) -> Vec<NodeId> {
     let first = seed % u64::from(nodes);
     let places = [first, first + 1 + seed / 7 % 5].map(|place| n(1 + place as u32 % nodes));
@@ -23,7 +23,7 @@ pub(crate) fn liars_of(nodes: u32, seed: u64) -> Vec<NodeId> {
 }
 
 impl<S: Liar + 'static> Cluster<S> {
-    /// These replicas withhold, falsify and replay messages at random.
+    /// Makes `liars` Byzantine: they drop, falsify and replay messages at random.
     pub(crate) fn with_liars(mut self, liars: Vec<NodeId>) -> Self {
         self.liars.extend(&liars);
         let (mut rng, mut old) = (Rng::new(self.seed, 99), Vec::new());
@@ -45,7 +45,7 @@ impl<S: Liar + 'static> Cluster<S> {
         self
     }
 
-    /// As many replicas lie as the cluster tolerates.
+    /// Makes f replicas Byzantine, the maximum that the cluster tolerates.
     pub(crate) fn with_f_liars(self) -> Self {
         let liars = liars_of(self.nodes.len() as u32, self.seed);
         self.with_liars(liars)
@@ -84,14 +84,14 @@ impl<S: Subject> Cluster<S> {
         self.nodes.iter().filter(|(_, node)| node.is_down).map(|(id, _)| *id).collect()
     }
 
-    /// Cuts all links between these nodes and the others.
+    /// Partitions `group` from the other nodes.
     pub(crate) fn cut_off(&mut self, group: &[u32]) {
         for other in self.nodes.keys().filter(|other| !group.contains(&other.0)) {
             self.cut.extend(group.iter().flat_map(|node| [(n(*node), *other), (*other, n(*node))]));
         }
     }
 
-    /// Loses the messages that match, by sender, receiver and content.
+    /// Drops every message for which `is_lost(from, to, message)` is true.
     pub(crate) fn lose(&mut self, is_lost: impl Fn(NodeId, NodeId, &S::Message) -> bool + 'static) {
         let tamper = move |from, to, message| if is_lost(from, to, &message) { vec![] } else { vec![message] };
         self.tamper = Some(Box::new(tamper));
@@ -105,13 +105,13 @@ impl<S: Subject> Cluster<S> {
         n(1 + self.rng.below(self.nodes.len() as u64) as u32)
     }
 
-    /// A client passes a bundle of two requests to a random voter.
+    /// Submits a bundle of two requests to a random voter.
     pub(crate) fn ask_any(&mut self, number: u64) {
         let to = self.any_of(&self.voters());
         self.ask_at(&[to], 1 + number % 3, &[number, number + 1_000]);
     }
 
-    /// Crashes a random node for less than so many milliseconds.
+    /// Crashes a random node, and restarts it after a random delay of less than `millis` milliseconds.
     pub(crate) fn crash_any(&mut self, millis: u64) {
         let (node, delay) = (self.any_node(), self.rng.below(millis * 1_000));
         if !self.nodes[&node].is_down {
@@ -125,13 +125,14 @@ impl<S: Subject> Cluster<S> {
         self.cut.insert(link);
     }
 
-    /// Runs for a random time below so many milliseconds.
+    /// Runs for a random duration of less than `millis` milliseconds.
     pub(crate) fn pause(&mut self, millis: u64) {
         let micros = self.rng.below(millis * 1_000);
         self.run_micros(micros);
     }
 
-    /// Sends requests under loss, delay, duplicates, cuts, crashes and slow disks. Then calls [`Self::calm_down`].
+    /// Sends requests under message loss, delay and duplication, link failures, crashes and slow disks. Then calls
+    /// [`Self::calm_down`].
     pub(crate) fn rough_run(&mut self, rounds: u64) {
         self.network = ROUGH;
         for number in 1..=rounds {
@@ -147,19 +148,20 @@ impl<S: Subject> Cluster<S> {
         self.calm_down();
     }
 
-    /// Ends all faults but the lies.
+    /// Ends all network, disk and crash faults. Byzantine nodes stay Byzantine.
     pub(crate) fn heal(&mut self) {
         self.network = CALM;
         self.cut.clear();
         self.down().into_iter().for_each(|node| self.restart(node.0));
     }
 
-    /// Heals the cluster. Asserts that it answers all requests and reaches one state.
+    /// Heals the cluster, then asserts that all requests complete and the replicas converge.
     #[track_caller]
     pub(crate) fn calm_down(&mut self) {
         self.heal();
         self.answer_all();
-        // Replicas order requests of their own after the last answer. An idle one learns of them from status reports.
+        // Replicas may order their own requests after the last client reply. An idle replica learns of them from status
+        // reports.
         self.run(1_500);
         self.wait_for(self.patience(), Self::has_one_state);
     }

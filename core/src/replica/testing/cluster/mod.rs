@@ -1,7 +1,8 @@
-//! Replicas, clients and a network in virtual time, for any Byzantine protocol. One seed decides the whole run.
+//! A deterministic simulation of replicas, clients and a network, for any Byzantine fault-tolerant protocol.
 //!
-//! Each replica runs on the durable executor. `world` moves messages, writes and time. `clients` sends requests,
-//! `faults` injects crashes, cuts and lies, and `checks` judges the result.
+//! Time is virtual, and one seed determines the whole run. Each replica runs on the durable executor. `world` simulates
+//! the network, disks and clock, `clients` sends requests, `faults` injects crashes, link failures and Byzantine
+//! behaviour, and `checks` verifies the outcome.
 
 mod checks;
 mod clients;
@@ -40,13 +41,13 @@ pub(crate) type Tamper<M> = Box<dyn FnMut(NodeId, NodeId, M) -> Vec<M>>;
 pub(crate) struct Node<S: Subject> {
     executor: TestNode<S, Sessions<KeyValue>>,
     pub(crate) is_down: bool,
-    /// The lead of its wall clock over the cluster's time.
+    /// How far the node's wall clock is ahead of the cluster's time, in microseconds.
     skew: u64,
     /// The deadline for which a wake-up is queued.
     wake: Option<Mono>,
     /// The number of writes whose completion is queued.
     syncing: usize,
-    /// The time of the last queued report. Reports arrive in order.
+    /// The delivery time of the last queued executor report, used to keep reports in order.
     pub(super) reported_at: u64,
 }
 
@@ -72,36 +73,36 @@ pub(crate) struct Cluster<S: Subject> {
 
     pub(crate) seed: u64,
     pub(crate) rng: Rng,
-    /// In microseconds.
+    /// The virtual time, in microseconds.
     pub(crate) now: u64,
-    /// Future events, by time and then by the order of their planning.
+    /// Scheduled events, ordered by time and then by insertion order.
     queue: BTreeMap<(u64, u64), Happening<S::Message>>,
     planned: u64,
 
     pub(crate) network: Network,
-    /// Links that lose everything, from the first node to the second.
+    /// Directed links `(from, to)` that drop all messages.
     pub(crate) cut: BTreeSet<(NodeId, NodeId)>,
     pub(crate) tamper: Option<Tamper<S::Message>>,
-    /// The checks ignore these replicas.
+    /// The Byzantine replicas. Safety checks exclude them.
     pub(crate) liars: BTreeSet<NodeId>,
-    /// The disks of these nodes take ten seconds for a write.
+    /// Nodes whose disk writes take ten seconds.
     pub(crate) slow: BTreeSet<NodeId>,
     /// Whether a slow disk completes the first write quickly.
     pub(crate) slow_after_first_write: bool,
-    /// This node crashes after so many steps, and restarts 5 ms later.
+    /// Crashes this node after the given number of steps, and restarts it 5 ms later.
     pub(crate) crash_after: Option<(NodeId, u32)>,
-    /// This replica gets no request from this client.
+    /// Drops all requests from this client to this replica.
     pub(crate) deaf: Option<(NodeId, ClientId)>,
-    /// A client repeats an unanswered request after so many milliseconds.
+    /// The client retry interval, in milliseconds. `None` disables retries.
     pub(crate) retry_ms: Option<u64>,
 
-    /// The requests, by client and first number.
+    /// The submitted bundles, keyed by client and first request number.
     asked: BTreeMap<(u64, u64), Asked>,
     /// The entries that honest replicas have applied.
     pub(crate) applied: BTreeMap<LogIndex, Arc<Entry>>,
-    /// The batch that replies name for each entry.
+    /// The batch hash that replies report for each log index.
     batches: BTreeMap<LogIndex, Hash256>,
-    /// Each replica's first statement on each topic.
+    /// Each replica's first statement for each `Promise` key, used to detect equivocation.
     pub(crate) promised: BTreeMap<(NodeId, Vec<u64>), Hash256>,
     /// Every message with its sender and receiver, after tampering and before loss.
     pub(crate) sent: Vec<(NodeId, NodeId, S::Message)>,
@@ -116,12 +117,13 @@ pub(crate) fn n(number: u32) -> NodeId {
     NodeId(number)
 }
 
-/// All rules, or all but this one.
+/// Enables all rules, except that `rule` is disabled if `on` is false.
 pub(crate) fn switched(rule: Rule, on: bool) -> Switches {
     if on { Switches::all_on() } else { Switches::all_on().without(rule) }
 }
 
-/// Clients open a session and use it in one bundle, before they can know its name.
+/// The state machine accepts any session ID, because test clients open a session and use it in the same bundle, before
+/// they know its ID.
 fn blank_machine() -> Sessions<KeyValue> {
     Sessions::default().taking_any_session()
 }
@@ -172,7 +174,7 @@ impl<S: Subject> Cluster<S> {
         cluster.with_new_nodes(nodes)
     }
 
-    /// Starts more nodes on new disks. Those beyond the first voters are spares.
+    /// Starts `count` more nodes with empty disks. Nodes beyond the initial voters are spares.
     pub(crate) fn with_new_nodes(mut self, count: u32) -> Self {
         for node in (1..).skip(self.nodes.len()).take(count as usize).map(n) {
             self.start(node, DiskImage::formatted(CLUSTER, node, Membership::of(self.settings.voters.clone())));
@@ -190,7 +192,7 @@ impl<S: Subject> Cluster<S> {
     pub(crate) fn start(&mut self, node: NodeId, disk: DiskImage<S::Hard>) {
         let skew = self.rng.below(50_000);
         let mut executor = TestNode::start(&self.config, node, disk, blank_machine(), 7, self.clock(skew));
-        // Without a rule a replica may break the contract. `agrees` reports that.
+        // With a rule disabled, a replica may violate an invariant and halt. `agrees` reports that.
         executor.hook.may_halt = true;
         let fresh = Node { executor, is_down: false, skew, wake: None, syncing: 0, reported_at: 0 };
         if let Some(before) = self.nodes.insert(node, fresh) {
@@ -200,7 +202,7 @@ impl<S: Subject> Cluster<S> {
         self.dispatch(node);
     }
 
-    /// The time on a node whose wall clock leads by `skew`.
+    /// The current time on a node whose wall clock is `skew` microseconds ahead.
     pub(crate) fn clock(&self, skew: u64) -> Now {
         Now { mono: Mono(self.now), wall: Wall(self.now + skew) }
     }
@@ -217,13 +219,13 @@ impl<S: Subject> Cluster<S> {
         self.node(node).protocol()
     }
 
-    /// The voters of the newest epoch that any node has begun. Clients know them at once.
+    /// The voters of the latest epoch that any node has started. Clients learn of them immediately.
     pub(crate) fn voters(&self) -> Vec<NodeId> {
         let newest = self.nodes.values().filter_map(|node| node.protocol().epoch_and_voters()).max();
         newest.map_or(&self.settings.voters[..], |(_, voters)| voters).to_vec()
     }
 
-    /// The voters that are up and do not lie.
+    /// The honest voters that are running.
     pub(crate) fn honest(&self) -> impl Iterator<Item = &Node<S>> {
         let voters = self.voters().into_iter().filter(|voter| !self.liars.contains(voter));
         voters.filter_map(|voter| self.nodes.get(&voter)).filter(|node| !node.is_down)

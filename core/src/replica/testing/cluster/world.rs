@@ -1,4 +1,4 @@
-//! The network, the disks and the clock around the replicas.
+//! The simulated network, disks and clock.
 
 use std::mem::take;
 use std::sync::Arc;
@@ -20,17 +20,17 @@ pub(super) enum Happening<M> {
 }
 
 impl<S: Subject> Cluster<S> {
-    /// Runs for so many milliseconds.
+    /// Runs for `millis` milliseconds of virtual time.
     pub(crate) fn run(&mut self, millis: u64) {
         self.run_for(Span::from_millis(millis), |_| false);
     }
 
-    /// Runs until `done` holds, for at most so many milliseconds. Returns whether it holds.
+    /// Runs until `done` holds, for at most `millis` milliseconds. Returns whether it holds.
     pub(crate) fn run_until(&mut self, millis: u64, done: impl Fn(&Self) -> bool) -> bool {
         self.run_for(Span::from_millis(millis), done)
     }
 
-    /// Runs for so many microseconds.
+    /// Runs for `micros` microseconds of virtual time.
     pub(crate) fn run_micros(&mut self, micros: u64) {
         self.run_for(Span(micros), |_| false);
     }
@@ -176,7 +176,7 @@ impl<S: Subject> Cluster<S> {
         }
     }
 
-    /// Delays a message or a request, or loses it.
+    /// Schedules a message or request after a random delay, or drops it at the network's loss rate.
     pub(super) fn carry(&mut self, happening: Happening<S::Message>) {
         if !self.rng.chance_ppm(self.network.loss_ppm) {
             let delay = self.draw(self.network.delay);
