@@ -72,7 +72,7 @@ impl<'de, const N: usize> Visitor<'de> for Fixed<N> {
     }
 }
 
-/// Gives a newtype over an array of bytes its short form and its serialization.
+/// Implements `Display`, `Debug`, `Serialize` and `Deserialize` for a newtype over a byte array.
 macro_rules! fixed {
     ($name:ident) => {
         impl core::fmt::Display for $name {

@@ -23,10 +23,10 @@ impl Hash256 {
     }
 }
 
-/// Hashes piece by piece.
+/// An incremental SHA-256 hasher.
 ///
-/// The pieces are concatenated. If another piece follows one of variable length, hash that length first, with
-/// [`number`](Self::number).
+/// Inputs are concatenated without separators. Prefix a variable-length input with its length, using
+/// [`number`](Self::number), if more input follows it.
 #[derive(Clone, Debug, Default)]
 pub struct Hasher256(Sha256);
 

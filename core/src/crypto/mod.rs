@@ -1,24 +1,24 @@
 //! Identities, signatures and hashes.
 //!
-//! A node or client (an [`Identity`]) signs a [`Statement`]: canonical bytes that name the cluster, the configuration,
-//! the instance, the protocol and the message kind. The three together are a [`Claim`], and a [`Verifier`] checks
-//! claims. Executors verify all claims of a message, in batches, before a protocol sees it. [`Verified`] caches the
-//! claims that a node has verified.
+//! A node or client (an [`Identity`]) signs a [`Statement`]: canonical bytes that identify the cluster, the
+//! configuration, the instance, the protocol and the message kind. A [`Claim`] combines the signer, the statement and
+//! the signature, and a [`Verifier`] checks claims. Executors batch-verify all claims of a message before they deliver
+//! it to the protocol. [`Verified`] caches the claims that a node has verified.
 //!
-//! **One predicate.** A signature is valid by the rules of ZIP 215: canonical `s`, any encoding of `R` that decodes,
-//! and the equation times the cofactor. Single and batch verification accept the same set only with the cofactor. If
-//! they differed, two honest nodes could disagree about one certificate. Registration is stricter than the predicate:
-//! see [`Ed25519Ring::register`].
+//! **Validity rules.** Signatures are verified according to ZIP 215: `s` must be canonical, `R` may use any encoding
+//! that decodes, and the verification equation is cofactored. Only the cofactored equation makes single and batch
+//! verification accept the same signatures. If they differed, two honest nodes could disagree about a certificate. Key
+//! registration is stricter than verification: see [`Ed25519Ring::register`].
 //!
-//! **Why these crates.** `ed25519-dalek` 2 signs (RFC 8032), and `ed25519/predicate.rs` verifies with
+//! **Choice of crates.** `ed25519-dalek` 2 signs (RFC 8032), and `ed25519/predicate.rs` verifies with
 //! `curve25519-dalek` 4. Both are maintained (BSD-3-Clause), need no entropy, and use `sha2` 0.10 like the rest of the
-//! project; their next major versions use 0.11. The verifier of `ed25519-dalek` omits the cofactor, so a batch and its
-//! parts can differ. `ed25519-zebra` 4 has the right predicate, and the tests compare ours with it. But it decodes
-//! every key for every batch, assigns coefficients in hash map order, and always includes tables that the page omits.
-//! `ed25519-consensus` 2 depends on a fork of the curve and on `sha2` 0.9.
+//! project; their next major versions use 0.11. The verifier in `ed25519-dalek` is cofactorless, so batch and single
+//! verification can disagree. `ed25519-zebra` 4 implements ZIP 215, and the tests use it as a reference. However, it
+//! decodes every key for every batch, assigns coefficients in hash map order, and always includes precomputed tables
+//! that the web build omits. `ed25519-consensus` 2 depends on a fork of the curve library and on `sha2` 0.9.
 //!
-//! Not included: key storage, key generation, aggregate signatures (certificates are lists) and nonces (they belong to
-//! the channel). Read `statement` next.
+//! Out of scope: key storage, key generation, aggregate signatures (certificates are lists of signatures) and nonces
+//! (which the transport handles). See `statement` for the signed encoding.
 
 mod ed25519;
 mod fixed;
@@ -53,7 +53,7 @@ impl Claim {
     }
 }
 
-/// Signs for one identity.
+/// Signs statements on behalf of one identity.
 pub trait Signer: Debug + Send + Sync {
     /// The signer's identity.
     fn identity(&self) -> Identity;
@@ -62,16 +62,16 @@ pub trait Signer: Debug + Send + Sync {
     fn sign(&self, statement: &Statement) -> Signature;
 }
 
-/// Knows the keys of a cluster.
+/// Verifies signatures against the public keys of a cluster.
 pub trait Verifier: Debug + Send + Sync {
     /// Verifies all claims.
     ///
     /// # Errors
-    /// Names the signer of the first invalid claim. A claim of an unknown signer is invalid.
+    /// Returns `Forged` with the alleged signer of the first invalid claim. A claim by an unknown signer is invalid.
     fn verify(&self, claims: &[Claim]) -> Result<(), Forged>;
 }
 
-/// An invalid claim.
+/// The error returned for an invalid signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a signature that is said to be of {by} does not hold")]
 pub struct Forged {

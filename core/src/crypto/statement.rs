@@ -12,7 +12,8 @@ use smallvec::SmallVec;
 
 use super::hash::Hash256;
 
-/// Nothing else that our keys sign starts with this prefix. Its last byte is the version of the encoding.
+/// The domain separation prefix. Nothing else that the cluster's keys sign starts with it. The last byte is the
+/// encoding version.
 const PREFIX: &[u8; 12] = b"quorumscope\x01";
 
 /// The type tag of a number.
@@ -30,7 +31,7 @@ pub enum Family {
     Pbft = 1,
     /// `HotStuff`, with its timeout certificates.
     HotStuff = 2,
-    /// Raft with certificates, and the switch.
+    /// The hybrid protocol: Raft with certificates, and its protocol switch.
     Hybrid = 3,
     /// Client requests and their replies, in any protocol.
     Session = 4,
@@ -43,7 +44,7 @@ pub struct Domain {
     pub cluster: u64,
     /// The configuration number. It increases with each membership change.
     pub configuration: u64,
-    /// The protocol instance. It increases with each switch.
+    /// The protocol instance number. It increases with each protocol switch or epoch.
     pub instance: u64,
     /// The protocol.
     pub family: Family,
@@ -51,7 +52,7 @@ pub struct Domain {
 
 /// The canonical bytes of one statement.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Statement(SmallVec<[u8; 160]>); // four numbers and two hashes without an allocation
+pub struct Statement(SmallVec<[u8; 160]>); // fits four numbers and two hashes inline
 
 impl Statement {
     /// Starts a statement without fields. Each protocol numbers its kinds and defines their fields.

@@ -1,26 +1,27 @@
 //! A cache of verified claims.
 //!
 //! Certificates recur inside other messages: a view change repeats its sender's prepare certificates, and a proposal
-//! carries the certificate that every replica has just counted. A node caches each valid claim by a hash of signer,
-//! statement and signature. It does not cache failures, because a liar could fill the cache with them. Each node has
-//! its own cache for one [`Verifier`], which never changes an identity's key.
+//! carries the certificate that every replica has just verified. A node caches each valid claim by the hash of its
+//! signer, statement and signature. Failures are not cached, because a Byzantine node could fill the cache with them.
+//! Each node has its own cache for one [`Verifier`], which never changes an identity's key.
 
 use std::collections::VecDeque;
 
 use super::{Claim, Forged, Hash256, Hasher256, Verifier};
 use crate::few;
 
-/// This many new claims or more are merged in one pass. Each single insertion would move half of the cache.
+/// At least this many new claims are merged in a single pass, because each individual insertion shifts half of the
+/// cache on average.
 const MANY: usize = 8;
 
-/// The most claims handled at once. This keeps the work linear in the number of claims in a message.
+/// Maximum number of claims merged in one pass. This keeps the work linear in the number of claims in a message.
 const TOGETHER: usize = 512;
 
 /// A bounded cache of valid claims.
 #[derive(Clone, Debug)]
 pub struct Verified {
     capacity: usize,
-    /// Sorted.
+    /// The hashes of the cached claims, sorted for binary search.
     known: Vec<Hash256>,
     /// The same hashes, oldest first.
     order: VecDeque<Hash256>,
@@ -30,9 +31,9 @@ pub struct Verified {
 /// Cache statistics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Claims that went to the verifier.
+    /// The number of claims passed to the verifier.
     pub verified: u64,
-    /// Cache hits.
+    /// The number of cache hits.
     pub found: u64,
 }
 
@@ -49,7 +50,7 @@ impl Verified {
     /// The verifier's error for the first invalid claim. No claim is then added to the cache.
     pub fn check(&mut self, verifier: &dyn Verifier, claims: &[Claim]) -> Result<(), Forged> {
         if self.capacity == 0 {
-            self.counts.verified += claims.len() as u64; // counts of claims in memory fit
+            self.counts.verified += claims.len() as u64; // a `usize` always fits in a `u64`
             return verifier.verify(claims);
         }
         let names: Vec<_> = claims.iter().map(name).collect();
@@ -75,7 +76,7 @@ impl Verified {
         result
     }
 
-    /// How many claims were verified, and how many found.
+    /// Returns the cache statistics.
     #[must_use]
     pub fn counts(&self) -> Counts {
         self.counts
@@ -120,7 +121,7 @@ impl Verified {
     }
 }
 
-/// Signer and signature have a fixed width and go first, so no two claims have the same bytes.
+/// The cache key of a claim. The fixed-width signer and signature come first, so the hashed bytes are unambiguous.
 fn name(claim: &Claim) -> Hash256 {
     Hasher256::new().update(&claim.by.bytes()).update(&claim.signature.0).update(claim.statement.bytes()).finish()
 }

@@ -1,7 +1,6 @@
-//! Ed25519: a signer and a ring of public keys.
+//! The Ed25519 signer and key ring.
 //!
-//! `predicate` decides which signatures are valid, alone or in a batch. This module registers keys and decides when to
-//! verify in a batch.
+//! `predicate` implements single and batch verification. This module registers keys and chooses between the two.
 
 mod predicate;
 #[cfg(test)]
@@ -15,8 +14,8 @@ use litemap::LiteMap;
 use super::{Claim, Forged, Identity, PublicKey, Signature, Signer, Statement, Verifier};
 use predicate::{Key, Signed};
 
-/// The smallest number of claims to verify as a batch. A batch of two takes four fifths of the time of single checks,
-/// and a certificate of 64 takes half (the `crypto` benchmark).
+/// The minimum number of claims for batch verification. Compared with individual verification, a batch of 2 takes 80 %
+/// of the time and a batch of 64 takes 50 % (see the `crypto` benchmark).
 pub const BATCH_FROM: usize = 2;
 
 /// Signs for one identity (RFC 8032). Signing needs no entropy, so a statement has one signature.

@@ -55,7 +55,7 @@ pub(super) struct Signed<'a> {
     pub(super) signature: &'a Signature,
 }
 
-/// The numbers and points of one equation.
+/// The decoded terms of one verification equation.
 struct Parts {
     r: EdwardsPoint,
     s: Scalar,
@@ -105,7 +105,7 @@ pub(super) fn all_hold(batch: &[Signed<'_>]) -> bool {
     EdwardsPoint::vartime_multiscalar_mul(scalars, points).mul_by_cofactor().is_identity()
 }
 
-/// Binds the keys, the signatures and, by `k`, the messages.
+/// Derives the seed of the coefficients from the keys, the signatures and (through `k`) the messages.
 fn seed(batch: &[Signed<'_>], parts: &[Parts]) -> Hash256 {
     let mut hasher = Hasher256::new();
     hasher.update(b"quorumscope batch 1");

@@ -1,4 +1,4 @@
-//! Does the ring take and refuse what it should?
+//! Tests of Ed25519 signing, key registration and verification.
 
 use curve25519_dalek::constants::EIGHT_TORSION;
 use curve25519_dalek::edwards::EdwardsPoint;
@@ -154,7 +154,7 @@ fn a_signer_never_shows_its_secret() {
     assert_eq!(shown, format!("Ed25519Signer(n1, {key})"));
 }
 
-/// A change to an honest claim.
+/// A mutation of a valid claim.
 #[derive(Clone, Copy, Debug)]
 enum Change {
     Nothing,

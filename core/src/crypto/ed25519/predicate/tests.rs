@@ -1,4 +1,4 @@
-//! Is there one predicate, whichever way it is asked?
+//! Tests that single verification, batch verification and `ed25519-zebra` accept the same signatures.
 
 use curve25519_dalek::constants::EIGHT_TORSION;
 use ed25519_zebra::{Signature as TheirSignature, VerificationKey as TheirKey};
@@ -6,19 +6,19 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// The order of the group: `s` and `s + ORDER` are the same number to it.
+/// The group order, little-endian. `s` and `s + ORDER` are the same scalar.
 const ORDER: [u8; 32] = [
     0xed, 0xd3, 0xf5, 0x5c, 0x1a, 0x63, 0x12, 0x58, 0xd6, 0x9c, 0xf7, 0xa2, 0xde, 0xf9, 0xde, 0x14, 0, 0, 0, 0, 0, 0,
     0, 0, 0, 0, 0, 0, 0, 0, 0, 0x10,
 ];
 
-/// How a point is written down.
+/// The encoding of a curve point.
 #[derive(Clone, Copy, Debug)]
 enum Encoding {
     Canonical,
-    /// The neutral element as (0, p + 1), or with the sign of a zero.
+    /// One of three non-canonical encodings of the identity point, which use `y = p + 1`, a negative zero `x`, or both.
     NeutralAs(u8),
-    /// `y = p + below`, which only small numbers fit, with a sign: a point or not.
+    /// The non-canonical `y = p + below` (`below` < 19) with a sign bit. This may or may not decode to a point.
     Above(u8, bool),
 }
 
@@ -45,7 +45,7 @@ fn above_the_prime(below: u8, sign: bool) -> [u8; 32] {
     bytes
 }
 
-/// A change to a finished signature.
+/// A mutation applied after signing.
 #[derive(Clone, Copy, Debug)]
 enum Change {
     Nothing,
@@ -54,14 +54,14 @@ enum Change {
     OtherMessage,
 }
 
-/// A recipe for a signature by somebody who knows every secret and keeps to no rule.
+/// Parameters for a possibly malformed signature, crafted by an adversary who knows the secret key.
 #[derive(Clone, Copy, Debug)]
 struct Recipe {
-    /// With 0 the key is of small order.
+    /// The secret scalar. 0 gives a small-order key.
     secret: u64,
     key_torsion: usize,
     key_encoding: Encoding,
-    /// With 0 `R` is of small order.
+    /// The nonce. 0 gives a small-order `R`.
     nonce: u64,
     r_torsion: usize,
     r_encoding: Encoding,
@@ -158,7 +158,8 @@ fn recipe() -> impl Strategy<Value = Recipe> {
     ];
     (scalar(), torsion(), encoding(), scalar(), torsion(), encoding(), 0..3u8, change).prop_map(
         |(secret, key_torsion, key_encoding, nonce, r_torsion, r_encoding, message, change)| Recipe {
-            // Another encoding than that of its point makes no signature: only the neutral element has several.
+            // `NeutralAs` always encodes the identity point, so the scalar and torsion must be zero for a valid
+            // signature.
             secret: if matches!(key_encoding, Encoding::NeutralAs(_)) { 0 } else { secret },
             key_torsion: if matches!(key_encoding, Encoding::NeutralAs(_)) { 0 } else { key_torsion },
             key_encoding,
