@@ -1,7 +1,8 @@
-//! Detection and accusation of Byzantine replicas.
+//! Detection and reporting of Byzantine replicas.
 //!
-//! A replica checks verified messages for [`evidence`](crate::replica::evidence). It forwards what it finds, and
-//! proposes it when it leads. A convicted replica keeps its vote and its turns, because an instance has fixed members.
+//! A replica checks verified messages for [`evidence`](crate::replica::evidence) of misbehaviour. It broadcasts any
+//! evidence that it finds, and proposes the evidence when it is the leader. A convicted replica still votes and leads,
+//! because membership is fixed within an instance.
 
 use super::{BlockId, Config, Effects, HotStuff, Message, QuorumCertificate, Timeout, TimeoutCertificate, Vote};
 use crate::replica::evidence::{Accuser, Attestation, Signed};
@@ -15,7 +16,8 @@ pub(super) fn accuser<R: Rules>(config: &Config<R>, me: NodeId) -> Accuser {
 }
 
 impl<R: Rules> HotStuff<R> {
-    /// Checks the attestations in a message. It skips those that were already known, because they were not verified.
+    /// Checks the attestations in a message for conflicts. Skips redundant votes and certificates, because their
+    /// signatures were not verified.
     pub(super) fn listen(&mut self, from: NodeId, message: &Message) {
         if !self.accuser.is_on() {
             return;
@@ -58,8 +60,8 @@ impl<R: Rules> HotStuff<R> {
     }
 }
 
-/// Passes each attestation in a verified message to `take`, with its signer. Never pass a message whose verification
-/// the replica skipped as already known.
+/// Passes each attestation in a verified message to `take`, with its signer. Must not be called for a redundant message
+/// whose signature verification was skipped.
 pub(crate) fn attestations_in_hotstuff(message: &Message, from: NodeId, take: &mut impl FnMut(NodeId, Signed)) {
     let voted = |vote: &Vote| Signed {
         attestation: Attestation::Vote(BlockId { view: vote.view, block: vote.block }),
@@ -82,7 +84,7 @@ pub(crate) fn attestations_in_hotstuff(message: &Message, from: NodeId, take: &m
             timeout.vote.iter().for_each(|vote| take(from, voted(vote)));
         }
         Message::TimeoutCertificate(proof) => attestations_in_timeouts(proof, take),
-        // Hashes authenticate fetched blocks, so the signatures in them are not verified.
+        // Fetched blocks are authenticated by hash, so the signatures in them are not verified.
         Message::Blocks(_)
         | Message::Fetch(_)
         | Message::Checkpoint(_)

@@ -1,8 +1,8 @@
-//! HotStuff's blocks.
+//! HotStuff blocks.
 //!
-//! A block holds a batch and the certificate of its parent. The certificate defines the parent, so the two cannot
-//! disagree (HotStuff §4, Algorithm 1 "createLeaf"). The block's hash covers everything, including the certificate's
-//! signatures. A node that fetches a certified block by hash therefore verifies nothing in it.
+//! A block holds a batch and the QC for its parent. The QC defines the parent, so the two cannot disagree (HotStuff §4,
+//! Algorithm 1 "createLeaf"). The block's hash covers all fields, including the QC's signatures. A node that fetches a
+//! certified block by hash therefore needs to verify no signatures in it.
 //!
 //! Read `message` next for certificates, `block_tree` for the storage of blocks.
 
@@ -16,7 +16,8 @@ use crate::replica::Batch;
 use crate::replica::signed::hotstuff::{Header, hash};
 use crate::types::Term;
 
-/// A block. The receiver computes its hash.
+/// A batch of requests, together with the QC for the parent block. The hash is not transmitted; the receiver recomputes
+/// it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "Parts", into = "Parts")]
 pub struct Block {
@@ -26,7 +27,7 @@ pub struct Block {
     hash: Hash256,
 }
 
-/// A block on the wire.
+/// The serialized form of a block, without the hash.
 #[derive(Clone, Serialize, Deserialize)]
 struct Parts {
     view: Term,
@@ -47,50 +48,50 @@ impl From<Block> for Parts {
 }
 
 impl Block {
-    /// Creates a block of `view` that extends the block that `justify` certifies.
+    /// Creates a block in `view` whose parent is the block certified by `justify`.
     #[must_use]
     pub fn new(view: Term, justify: Arc<QuorumCertificate>, batch: Batch) -> Self {
         let hash = hash(view, &justify, &batch.hash());
         Self { view, justify, batch, hash }
     }
 
-    /// The fields that the block's hash covers.
+    /// Returns the fields that the block's hash covers.
     #[must_use]
     pub fn header(&self) -> Header {
         Header { view: self.view, justify: Arc::clone(&self.justify), batch: self.batch.hash() }
     }
 
-    /// The view that it was proposed in.
+    /// Returns the view in which the block was proposed.
     #[must_use]
     pub fn view(&self) -> Term {
         self.view
     }
 
-    /// The certificate of its parent.
+    /// Returns the QC for the parent block.
     #[must_use]
     pub fn justify(&self) -> &Arc<QuorumCertificate> {
         &self.justify
     }
 
-    /// The hash of its parent.
+    /// Returns the hash of the parent block.
     #[must_use]
     pub fn parent(&self) -> Hash256 {
         self.justify.block
     }
 
-    /// The batch that replicas execute once the block is committed.
+    /// Returns the batch that replicas execute once the block is committed.
     #[must_use]
     pub fn batch(&self) -> &Batch {
         &self.batch
     }
 
-    /// The block's hash.
+    /// Returns the block's hash.
     #[must_use]
     pub fn hash(&self) -> Hash256 {
         self.hash
     }
 
-    /// How many requests it has.
+    /// Returns the number of requests in the block.
     #[must_use]
     pub fn requests(&self) -> u64 {
         self.batch.len() as u64

@@ -1,12 +1,13 @@
-//! The tree of blocks in memory, and its bounds.
+//! The bounded in-memory block tree.
 //!
-//! Each block names its parent by hash (§4.2). The tree holds the blocks that may still commit. For lagging replicas,
-//! it also holds those committed since the last stable checkpoint. A block joins only if its parent is in the tree. It
-//! is either a proposal that this replica accepted (one per view) or a certified block that it fetched. The tree never
-//! drops the last committed block.
+//! Each block references its parent by hash (§4.2). The tree holds the blocks that may still commit. To serve lagging
+//! replicas, it also holds the blocks committed since the last stable checkpoint. A block is inserted only if its
+//! parent is in the tree. Each block is either an accepted proposal (one per view) or a fetched certified block. The
+//! last committed block is never dropped.
 //!
-//! `max_blocks` bounds the tree. Beyond it, the tree drops the oldest committed blocks first, then branches that
-//! compete with the highest certificate. A chain that cannot commit keeps growing by empty blocks (`proposals`).
+//! `max_blocks` bounds the size of the tree. Above that limit, the oldest committed blocks are dropped first, then
+//! branches that conflict with the highest QC. A chain that cannot commit keeps growing, but only by empty blocks (see
+//! `proposals`).
 
 use std::sync::Arc;
 
@@ -16,23 +17,22 @@ use super::block::Block;
 use crate::crypto::Hash256;
 use crate::types::Term;
 
-/// Blocks above a root.
+/// The known descendants of a root block, indexed by hash.
 #[derive(Clone, Debug)]
 pub(super) struct BlockTree {
-    /// The ancestor of all blocks: the genesis block or a checkpoint's block. The tree need not hold it.
+    /// The ancestor of all blocks: the genesis block or a checkpointed block. Not necessarily stored in `blocks`.
     root: Root,
     blocks: LiteMap<Hash256, Arc<Block>>,
-    /// A proposal has shown all replicas that blocks up to this view are committed.
+    /// The highest view whose commit a proposal has announced to all replicas.
     told: Term,
-    /// The views of later blocks that hold requests.
+    /// The views above `told` whose blocks contain requests.
     untold: Vec<Term>,
 }
 
-/// The root of a tree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Root {
     pub(super) view: Term,
-    /// `None` after a snapshot was installed, until a block names it.
+    /// The root block's hash. `None` after a snapshot was installed, until a QC supplies the hash.
     pub(super) block: Option<Hash256>,
 }
 
@@ -41,13 +41,13 @@ impl BlockTree {
         Self { root, blocks: LiteMap::new(), told: root.view, untold: Vec::new() }
     }
 
-    /// Records that a proposal has announced the commits up to this view.
+    /// Records that a proposal has announced all commits up to view `committed`.
     pub(super) fn tell(&mut self, committed: Term) {
         self.told = self.told.max(committed);
         self.untold.retain(|view| *view > committed);
     }
 
-    /// The view up to which proposals have announced the commits.
+    /// The highest view whose commit a proposal has announced.
     pub(super) fn told(&self) -> Term {
         self.told
     }
@@ -61,7 +61,7 @@ impl BlockTree {
         self.root
     }
 
-    /// Sets the root's hash from a certificate, unless it is known. Returns whether the root has this hash.
+    /// Sets the root's hash to `block` if it is still unknown. Returns whether the root's hash equals `block`.
     pub(super) fn name_root(&mut self, block: Hash256) -> bool {
         *self.root.block.get_or_insert(block) == block
     }
@@ -84,7 +84,7 @@ impl BlockTree {
         self.knows(&block.parent()) || (self.root.block.is_none() && block.justify().view == self.root.view)
     }
 
-    /// Adds a block that connects. Returns whether it is new.
+    /// Inserts a block if its parent is known. Returns whether the block was newly inserted.
     pub(super) fn insert(&mut self, block: &Arc<Block>) -> bool {
         if block.justify().view == self.root.view {
             self.name_root(block.parent());
@@ -96,12 +96,12 @@ impl BlockTree {
         is_new
     }
 
-    /// The block with this hash and its ancestors in the tree.
+    /// Iterates over the block with hash `from` and its ancestors in the tree, newest first.
     pub(super) fn chain(&self, from: Hash256) -> impl Iterator<Item = &Arc<Block>> {
         core::iter::successors(self.blocks.get(&from), |block| self.blocks.get(&block.parent()))
     }
 
-    /// Whether `block` is `ancestor`, or follows it.
+    /// Whether `block` is `ancestor` or one of its descendants.
     pub(super) fn extends(&self, block: Hash256, ancestor: Hash256) -> bool {
         block == ancestor || self.chain(block).any(|block| block.hash() == ancestor || block.parent() == ancestor)
     }
@@ -114,12 +114,11 @@ impl BlockTree {
         self.blocks.len()
     }
 
-    /// Keeps only the wanted blocks.
     pub(super) fn retain(&mut self, wanted: impl Fn(&Block) -> bool) {
         self.blocks.retain(|_, block| wanted(block));
     }
 
-    /// Moves the root, and drops the blocks that are not above it.
+    /// Sets a new root and drops all blocks at or below its view.
     pub(super) fn move_root(&mut self, root: Root) {
         self.root = root;
         self.blocks.retain(|_, block| block.view() > root.view);

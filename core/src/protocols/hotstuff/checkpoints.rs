@@ -1,10 +1,11 @@
 //! Checkpoints and pruning of blocks.
 //!
-//! After a fixed number of blocks with entries, each replica snapshots its state and broadcasts a signed checkpoint
-//! (PBFT §4.3; HotStuff leaves it open). A quorum of signatures makes the checkpoint stable. One write then replaces
-//! the log and the blocks up to it with the snapshot.
+//! After every `checkpoint_interval` non-empty blocks, each replica snapshots its state and broadcasts a signed
+//! checkpoint (PBFT §4.3; the HotStuff paper does not specify checkpoints). A quorum of signatures makes the checkpoint
+//! stable. A single write then replaces the log and the blocks up to the checkpoint with the snapshot.
 //!
-//! Bounded: one snapshot in progress, two unproven ones, and peers' votes for the next [`AHEAD`] checkpoints.
+//! Memory bounds: one snapshot in progress, two snapshots that are not yet stable, and peers' votes for the next
+//! [`AHEAD`] checkpoints.
 
 use std::sync::Arc;
 
@@ -16,11 +17,11 @@ use crate::rules::Rules;
 use crate::snapshot::Taken;
 use crate::types::{NodeId, Sequence};
 
-/// A replica keeps votes for this many checkpoints after the newest proven one. If it lags further, it catches up from
+/// A replica keeps votes for this many checkpoints beyond the latest stable one. If it lags further, it catches up from
 /// a checkpoint certificate.
 const AHEAD: u64 = 4;
 
-/// Snapshots that are kept until they are proven.
+/// The maximum number of snapshots kept while their checkpoints are not yet stable.
 const TAKEN: usize = 2;
 
 impl<R: Rules> HotStuff<R> {
@@ -29,8 +30,8 @@ impl<R: Rules> HotStuff<R> {
         self.stable.as_ref().map_or(Sequence(0), |stable| stable.checkpoint.sequence)
     }
 
-    /// Asks for a snapshot at the checkpoint that application has just reached, before the state moves on. If a
-    /// snapshot is still in progress, this replica skips the checkpoint.
+    /// Requests a snapshot at the checkpoint that the state machine has just reached, before further entries are
+    /// applied. Skips the checkpoint if another snapshot is still in progress.
     pub(super) fn snapshot_at(&mut self, at: Execution, out: &mut Effects) {
         if self.snapshots.is_idle() && at.sequence > self.low() {
             self.snapshots.take(at, out);
@@ -83,7 +84,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Records a checkpoint certificate. Returns whether it is the newest so far.
+    /// Records a checkpoint certificate. Returns whether it is newer than all known ones.
     pub(super) fn learn_stable(&mut self, proof: StableCheckpoint, out: &mut Effects) -> bool {
         let known = self.proven.as_ref().map_or(Sequence(0), |proven| proven.checkpoint.sequence);
         if proof.checkpoint.sequence <= known {
@@ -94,7 +95,7 @@ impl<R: Rules> HotStuff<R> {
         true
     }
 
-    /// Prunes the log and the blocks, if this replica has the snapshot of the newest proven checkpoint.
+    /// Prunes the log and the block tree if this replica has the snapshot for the latest checkpoint certificate.
     fn settle_checkpoint(&mut self, out: &mut Effects) {
         let Some(proof) = self.proven.clone() else { return };
         let Checkpoint { sequence, index, term, log_time, .. } = proof.checkpoint;

@@ -1,11 +1,11 @@
 //! The commit rule and execution.
 //!
 //! A block is committed once it, its child and its grandchild are certified in consecutive views (§5: "three-chain",
-//! with direct parents). Its ancestors commit with it. Their batches become log entries. Each replica applies the
-//! entries once they are durable, and answers the clients itself.
+//! with direct parents). Its ancestors commit with it, and their batches become log entries. Each replica applies the
+//! entries once they are durable, and replies to the clients directly.
 //!
-//! The views must be consecutive. Otherwise a quorum may be locked below the block while another branch is certified in
-//! between (trap: commit without consecutive views).
+//! The views must be consecutive. Otherwise a quorum may still be locked below the block while a conflicting branch is
+//! certified in one of the skipped views. Omitting this check is a known implementation pitfall.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::rules::{Rule, Rules};
 use crate::types::{LogIndex, Term};
 
 impl<R: Rules> HotStuff<R> {
-    /// Applies the commit rule to the block of the highest certificate. Its grandparent may commit.
+    /// Applies the commit rule to `third`, the block of the highest QC. This may commit its grandparent.
     pub(super) fn commit_by(&mut self, third: &Block, out: &mut Effects) {
         let Some((first, views)) = self.three_chain(third).filter(|(first, _)| self.is_new(first)) else { return };
         if self.commits(views) {
@@ -26,17 +26,17 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Applies the commit rule to a certified block below the highest certificate. Its grandparent may commit too.
+    /// Applies the commit rule to `third`, a certified block below the highest QC. This may commit its grandparent.
     pub(super) fn commit_beside(&mut self, third: &Block, certificate: &Arc<QuorumCertificate>, out: &mut Effects) {
         let Some((first, views)) = self.three_chain(third) else { return };
-        // Always true while all rules are on. With a rule switched off, this check must not stand in for it.
+        // Always true while all rules are enabled. This check must not compensate for a disabled rule.
         let follows = self.committed.block.is_none_or(|committed| self.tree.extends(first.hash(), committed));
         if !self.is_new(&first) || !self.commits(views) || !follows {
             return;
         }
         self.commit(&first, out);
         if self.is_over() {
-            // The instance has ended, so only the proof of its end still matters.
+            // The instance has ended, so only the QC that committed the final block still matters.
             self.high = Arc::clone(certificate);
             self.kernel.persist.changed();
         }
@@ -59,8 +59,8 @@ impl<R: Rules> HotStuff<R> {
         block.view() > self.committed.view && !self.held && !self.is_over()
     }
 
-    /// The view up to which `block` proves commits to its receivers. This replica may know of later commits, but from a
-    /// certificate on an abandoned branch that its peers do not have.
+    /// The highest view whose commit `block` proves to its receivers. This replica may know of later commits from a QC
+    /// on an abandoned branch, which its peers do not have.
     fn told_by(&self, block: &Block) -> Term {
         let thirds = self.tree.chain(block.parent()).take_while(|third| third.view() > self.tree.told());
         let mut chains = thirds.filter_map(|third| self.three_chain(third));
@@ -106,7 +106,7 @@ impl<R: Rules> HotStuff<R> {
         self.prune(known, &chain);
     }
 
-    /// Puts a committed block's batch into the log.
+    /// Appends a committed block's batch to the log.
     fn append(&mut self, block: &Arc<Block>, out: &mut Effects) {
         let after = self.kernel.log.last_index();
         let entries = self.kernel.append(block.batch(), block.view(), None);
@@ -121,7 +121,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Queues the replies and the checkpoint of a block whose entries follow `after`.
+    /// Queues the client replies, and the snapshot if one is due, for a block whose entries start after index `after`.
     fn await_application(&mut self, after: LogIndex, at: Committed, block: &Block) {
         let execution = Execution { sequence: at.sequence, last: at.index, hash: block.hash() };
         self.kernel.unanswered.push_back((after, execution));
@@ -146,7 +146,7 @@ impl<R: Rules> HotStuff<R> {
         if self.tree.len() <= self.config.settings.max_blocks as usize {
             return;
         }
-        // Drops a quarter at once, so that this is rare.
+        // Drop a quarter of the committed blocks at once to amortize the cost.
         let Some(last) = self.committed.block else { return };
         let kept: Vec<_> = self.tree.chain(last).cloned().collect();
         for block in kept.iter().skip(1).rev().take(kept.len() / 4) {
@@ -155,8 +155,8 @@ impl<R: Rules> HotStuff<R> {
         self.tree.move_root(Root { view: self.root.view, block: self.root.block });
     }
 
-    /// Drops the blocks that conflict with the highest certificate's chain, because the tree is too large. The replica
-    /// fetches one again if it is certified after all.
+    /// Shrinks an oversized tree by dropping the blocks that conflict with the highest QC's chain. A dropped block is
+    /// fetched again if it later turns out to be certified.
     pub(super) fn drop_forks(&mut self) {
         let high = self.high.view;
         let chain: Vec<_> = self.tree.chain(self.high.block).map(|block| block.hash()).collect();

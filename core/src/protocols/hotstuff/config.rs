@@ -1,6 +1,7 @@
-//! HotStuff's settings and their validation.
+//! HotStuff configuration and its validation.
 //!
-//! [`Settings`] are plain data, for files; [`Config`] adds the keys and the rules. `pacemaker` explains the timeouts.
+//! [`Settings`] is plain data that can be read from a file; [`Config`] adds the keys and the rules. See `pacemaker` for
+//! the timeouts.
 
 use std::sync::Arc;
 
@@ -13,35 +14,35 @@ use crate::replica::{Signers, Tolerance, pool};
 use crate::rules::AllOn;
 use crate::types::{NodeId, Span};
 
-/// Settings as they are in files, the same on all replicas.
+/// Serializable protocol settings. Must be the same on all replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct Settings {
-    /// The timeout of a view. It doubles with each failed view since the last commit.
+    /// The initial view timeout. Doubles with each failed view since the last commit.
     pub view_timeout: Span,
-    /// The cap on the timeout. It bounds the delay that an attacker can cause by making views fail.
+    /// The maximum view timeout. Bounds the delay that an attacker can cause by making views fail.
     pub max_view_timeout: Span,
-    /// After this long without an answer another replica is asked for missing blocks.
+    /// How long to wait for a response to a block or chunk request before trying another replica.
     pub fetch_retry: Span,
-    /// Most requests in one block.
+    /// The maximum number of requests in a block.
     pub max_batch_requests: u32,
-    /// Most payload bytes in one block. A block of one bundle may exceed it.
+    /// The maximum payload size of a block, in bytes. A block with a single bundle may exceed this limit.
     pub max_batch_bytes: u32,
-    /// The blocks with entries between two checkpoints; 0 disables checkpoints.
+    /// The number of non-empty blocks between checkpoints; 0 disables checkpoints.
     pub checkpoint_interval: u32,
-    /// Most blocks that are kept since the last checkpoint.
+    /// The maximum number of blocks kept since the last checkpoint.
     pub max_blocks: u32,
-    /// Most blocks in one answer.
+    /// The maximum number of blocks in one fetch response.
     pub max_blocks_per_answer: u32,
-    /// Most bytes of a snapshot in one message.
+    /// The maximum size of a snapshot chunk, in bytes.
     pub chunk_bytes: u32,
-    /// The largest snapshot that a replica fetches.
+    /// The maximum size of a fetched snapshot, in bytes.
     pub max_snapshot_bytes: u32,
-    /// Pending requests and remembered replies.
+    /// Limits on pending requests and cached replies.
     pub pool: pool::Limits,
-    /// The log times that a replica accepts.
+    /// Bounds on the timestamps that a replica accepts in proposals.
     pub tolerance: Tolerance,
-    /// Whether replicas look for evidence of lies, pass it on and ask for convictions.
+    /// Whether replicas detect Byzantine behaviour, broadcast the evidence and request convictions.
     pub evidence: bool,
 }
 
@@ -68,26 +69,26 @@ impl Default for Settings {
 /// A replica's configuration.
 #[derive(Clone, Debug)]
 pub struct Config<R = AllOn> {
-    /// The cluster's id. Signatures for another cluster are invalid.
+    /// The cluster ID. Signatures made for another cluster are invalid.
     pub cluster: u64,
-    /// The number of the configuration.
+    /// The configuration (epoch) number. Part of the signature domain.
     pub configuration: u64,
-    /// The instance of the protocol.
+    /// The protocol instance number. Part of the signature domain.
     pub instance: u64,
-    /// The voters, sorted and distinct. They apply at the first start; afterwards a node's store names the voters.
+    /// The voters, sorted and without duplicates. Used on first start; afterwards the stored membership applies.
     pub voters: Vec<NodeId>,
-    /// The initial state, unless it is empty. The caller has verified its proof.
+    /// The instance's initial state, or `None` to start from an empty state. The caller must have verified its proof.
     pub root: Option<Arc<Root>>,
-    /// Times and bounds.
+    /// Timeouts and size limits.
     pub settings: Settings,
-    /// The signing keys that this process has.
+    /// The signing keys available to this process.
     pub signers: Arc<dyn Signers>,
-    /// The rules that are on.
+    /// The enabled protocol rules.
     pub rules: R,
 }
 
 impl<R> Config<R> {
-    /// The usual settings for these voters.
+    /// Creates a configuration with default settings for the given voters.
     #[must_use]
     pub fn new(cluster: u64, voters: Vec<NodeId>, signers: Arc<dyn Signers>, rules: R) -> Self {
         let voters = few::distinct(voters);
@@ -102,10 +103,10 @@ impl<R> Config<R> {
         Domain { cluster, configuration, instance, family: Family::HotStuff }
     }
 
-    /// Refuses settings that cannot work.
+    /// Validates the voters and the settings.
     ///
     /// # Errors
-    /// The first invalid setting, with the remedy.
+    /// Returns an error that describes the first invalid setting.
     pub fn validate(&self) -> Result<(), ConfigError> {
         if self.voters.is_empty() {
             return Err(ConfigError::NoVoters);
@@ -118,10 +119,10 @@ impl<R> Config<R> {
 }
 
 impl Settings {
-    /// Refuses settings that cannot work.
+    /// Validates the settings.
     ///
     /// # Errors
-    /// The first invalid setting, with the remedy.
+    /// Returns an error that describes the first invalid setting.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let (low, high) = (self.view_timeout, self.max_view_timeout);
         if low == Span(0) || low > high {
@@ -151,30 +152,30 @@ impl Settings {
     }
 }
 
-/// Settings that cannot work.
+/// An invalid HotStuff configuration.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     /// The list of voters is empty.
     #[error("a cluster needs at least one voter")]
     NoVoters,
-    /// The list is not sorted, or names a voter twice.
+    /// The list of voters is unsorted or contains duplicates.
     #[error("voters must be sorted and named once each")]
     VotersUnsorted,
-    /// The range is empty or starts at zero.
+    /// `view_timeout` is zero or exceeds `max_view_timeout`.
     #[error("view_timeout must be above zero and not above its cap, and is {} to {} microseconds", low.0, high.0)]
     ViewTimeout {
-        /// The shortest.
+        /// The value of `view_timeout`.
         low: Span,
-        /// The longest.
+        /// The value of `max_view_timeout`.
         high: Span,
     },
-    /// A limit of zero would stop everything.
+    /// A setting that must be positive is zero.
     #[error("{name} must be above 0")]
     Zero {
         /// The setting's name.
         name: &'static str,
     },
-    /// A replica that lags by less than a checkpoint could not be helped.
+    /// `max_blocks` is too small to serve a replica that lags by less than one checkpoint interval.
     #[error("max_blocks ({blocks}) must be at least 4 x checkpoint_interval ({interval}) + 8")]
     Blocks {
         /// The value of `max_blocks`.
@@ -182,7 +183,7 @@ pub enum ConfigError {
         /// The value of `checkpoint_interval`.
         interval: u32,
     },
-    /// Clients would be refused while a block is only half full.
+    /// The request pool is too small: it would reject clients while a block is only half full.
     #[error("pool.requests ({requests}) must be at least 2 x max_batch_requests ({batch})")]
     Pool {
         /// The value of `pool.requests`.

@@ -1,4 +1,4 @@
-//! HotStuff's interface to [`Epochs`](epoch::Epochs). `instance` describes the start and the end.
+//! HotStuff's interface to [`Epochs`](epoch::Epochs). See `instance` for how an instance starts and ends.
 
 use std::sync::Arc;
 
@@ -39,7 +39,7 @@ impl<R: Rules> Instance for HotStuff<R> {
         Config { configuration: epoch, instance: epoch, voters, root, ..config.clone() }
     }
 
-    /// The hard state starts empty, because it follows from the root in [`Config`].
+    /// The hard state starts empty, because it is derived from the root in [`Config`].
     fn begin(_config: &Config<R>, _root: &Root, state: Option<&Arc<Snapshot>>, before: &Self) -> DiskImage<HardState> {
         let (log, base, snapshot) = match state {
             Some(state) => (Vec::new(), state.meta.base(), Some(state)),
@@ -54,7 +54,7 @@ impl<R: Rules> Instance for HotStuff<R> {
 
     fn succeed(&mut self, before: &Self) {
         self.kernel.persist = before.kernel.persist.clone();
-        // The log may have become shorter if the laboratory has switched off the rule that voids blocks after the end.
+        // The log may have shrunk if `Rule::EpochEndsAtChange`, which discards blocks after the final one, is disabled.
         self.kernel.persist.forget_after(self.kernel.log.last_index());
         self.kernel.applied = self.kernel.applied.max(before.kernel.applied);
         self.kernel.apply_asked = self.kernel.apply_asked.max(before.kernel.apply_asked);

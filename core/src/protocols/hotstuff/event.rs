@@ -1,189 +1,190 @@
-//! The events of a HotStuff replica.
+//! Events emitted by a HotStuff replica.
 //!
-//! Events are typed, in the past tense, and carry the values that decided them. They only inform: dropping them changes
-//! no behaviour.
+//! Each event is named in the past tense and carries the values that led to it. Events are informational only: dropping
+//! them does not change behaviour.
 
 use serde::{Deserialize, Serialize};
 
 use crate::crypto::Hash256;
 use crate::types::{LogIndex, NodeId, Span, Term, Wall};
 
-/// Something that a replica did or noticed.
+/// An observable action or state change of a HotStuff replica.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Event {
     /// The replica entered a view.
     ViewEntered {
-        /// The view.
+        /// The new view.
         view: Term,
-        /// Its leader.
+        /// The leader of the new view.
         leader: NodeId,
-        /// The reason.
+        /// Why the replica entered the view.
         reason: ViewReason,
     },
     /// The leader proposed a block (§5).
     Proposed {
-        /// Its view.
+        /// The block's view.
         view: Term,
-        /// The block.
+        /// The block's hash.
         block: Hash256,
-        /// The view of its parent, which its certificate certifies.
+        /// The view of the block's QC, which certifies the parent.
         justify: Term,
-        /// How many requests it has.
+        /// The number of requests in the block.
         requests: u64,
     },
-    /// A replica voted (§5).
+    /// The replica voted for a block (§5).
     Voted {
-        /// In this view.
+        /// The block's view.
         view: Term,
-        /// For this block.
+        /// The block's hash.
         block: Hash256,
         /// The view of the block's parent.
         justify: Term,
         /// The view of the voter's locked block.
         lock: Term,
     },
-    /// A replica did not vote.
+    /// The replica rejected a proposal and did not vote.
     VoteRefused {
-        /// In this view.
+        /// The block's view.
         view: Term,
-        /// For this block.
+        /// The block's hash.
         block: Hash256,
-        /// The reason.
+        /// Why the proposal was rejected.
         reason: VoteRefusal,
     },
-    /// A vote arrived.
+    /// The replica counted a vote.
     VoteCounted {
-        /// Its view.
+        /// The vote's view.
         view: Term,
-        /// For this block.
+        /// The hash of the block voted for.
         block: Hash256,
-        /// The voter.
+        /// The replica that cast the vote.
         voter: NodeId,
-        /// The votes so far.
+        /// The number of votes for this block so far.
         have: u32,
         /// The quorum size.
         needed: u32,
-        /// Whether it came inside a timeout.
+        /// Whether the vote was piggybacked on a timeout message.
         in_timeout: bool,
     },
     /// A quorum has voted for a block (§4.2, "QC").
     CertificateFormed {
         /// The block's view.
         view: Term,
-        /// The block.
+        /// The block's hash.
         block: Hash256,
-        /// The voters.
+        /// The replicas whose votes form the QC.
         voters: Vec<NodeId>,
     },
-    /// The replica has a new highest certificate.
+    /// The replica updated its highest QC.
     HighCertificate {
-        /// Its block's view.
+        /// The certified block's view.
         view: Term,
-        /// Its block.
+        /// The certified block's hash.
         block: Hash256,
     },
-    /// A certified block has a certified child: the replica is locked on it (§5).
+    /// The replica locked on a block, because both the block and its child are certified (§5).
     Locked {
-        /// Its view.
+        /// The locked block's view.
         view: Term,
-        /// The block.
+        /// The locked block's hash.
         block: Hash256,
     },
-    /// A block and its ancestors are committed: it has certified descendants in the next two views (§5).
+    /// A block and its ancestors were committed, because the block has certified descendants in the next two views
+    /// (§5).
     Committed {
-        /// Its view.
+        /// The block's view.
         view: Term,
-        /// The block.
+        /// The block's hash.
         block: Hash256,
-        /// How many blocks were committed at once.
+        /// The number of newly committed blocks, including ancestors.
         blocks: u64,
-        /// The last entry of the log now.
+        /// The last log index after the commit.
         index: LogIndex,
     },
     /// A chain of three certified blocks commits nothing, because their views are not consecutive (§5).
     CommitHeld {
-        /// Their views, the oldest first.
+        /// The views of the three blocks, oldest first.
         views: [Term; 3],
     },
     /// The replica timed out in a view: its timer expired, or f+1 others had timed out.
     TimedOut {
-        /// The view.
+        /// The view that timed out.
         view: Term,
-        /// The length of the timeout.
+        /// The duration of the view timeout.
         waited: Span,
-        /// How many others had timed out before.
+        /// The number of other replicas that had already timed out in this view.
         others: u32,
     },
-    /// A timeout arrived.
+    /// The replica counted a timeout message.
     TimeoutCounted {
-        /// The view.
+        /// The view that timed out.
         view: Term,
-        /// The sender.
+        /// The replica that timed out.
         voter: NodeId,
-        /// The timeouts so far.
+        /// The number of timeouts for this view so far.
         have: u32,
         /// The quorum size.
         needed: u32,
     },
     /// A quorum has timed out in a view (DiemBFT v4, "TC").
     TimeoutCertificateFormed {
-        /// The view.
+        /// The view that timed out.
         view: Term,
-        /// The view of the highest certificate that the timeouts report.
+        /// The view of the highest QC reported in the timeouts.
         highest: Term,
     },
     /// The replica requested a missing certified block.
     FetchBegan {
-        /// The block.
+        /// The block's hash.
         block: Hash256,
-        /// The view of its certificate.
+        /// The view of the block's QC.
         view: Term,
-        /// The peer that was asked.
+        /// The peer to which the request was sent.
         from: NodeId,
     },
     /// The missing blocks have arrived.
     Fetched {
-        /// The number of blocks.
+        /// The number of fetched blocks.
         blocks: u64,
-        /// The view of the newest.
+        /// The view of the newest fetched block.
         view: Term,
     },
     /// A quorum has signed a checkpoint. The blocks before it may be discarded.
     CheckpointStable {
-        /// The last entry in it.
+        /// The last log index that the checkpoint covers.
         index: LogIndex,
-        /// The signers.
+        /// The replicas that signed the checkpoint.
         signers: Vec<NodeId>,
     },
-    /// The replica fetches a proven snapshot, because the blocks that it lacks are pruned.
+    /// The replica started to fetch a stable checkpoint's snapshot, because the blocks that it needs have been pruned.
     TransferBegan {
-        /// The last entry in it.
+        /// The last log index that the snapshot covers.
         index: LogIndex,
-        /// The peer that serves it.
+        /// The peer that serves the snapshot.
         from: NodeId,
-        /// Its length in bytes.
+        /// The snapshot's size in bytes.
         bytes: u64,
     },
-    /// The bytes that arrived are not the proven state.
+    /// The fetched snapshot does not match the checkpoint certificate.
     TransferSpoilt {
         /// The sender of all chunks; `None` if there were several.
         by: Option<NodeId>,
     },
-    /// A proven snapshot replaces the log and the state.
+    /// The replica replaced its log and state with a verified snapshot.
     StateInstalled {
-        /// The last entry in it.
+        /// The last log index that the snapshot covers.
         index: LogIndex,
     },
     /// The replica ignored a message.
     Ignored {
         /// The sender.
         from: NodeId,
-        /// The reason.
+        /// Why the message was ignored.
         reason: IgnoreReason,
     },
     /// A message had an invalid signature.
     Forged {
-        /// The peer on whose channel it arrived.
+        /// The peer from which the message was received.
         from: NodeId,
     },
 }
@@ -193,55 +194,55 @@ pub enum Event {
 pub enum ViewReason {
     /// The node started.
     Started,
-    /// The view before has a certificate.
+    /// The previous view has a QC.
     Certificate,
     /// A quorum timed out in the previous view.
     TimeoutCertificate,
-    /// The replica's own timer expired, and it did not wait for a quorum (the rule of timeout certificates is off).
+    /// The replica's own timer expired. Only occurs if the rule `hotstuff.timeout-certificates` is disabled.
     Alone,
 }
 
 /// Why a replica did not vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum VoteRefusal {
-    /// It has voted or timed out in that view.
+    /// The replica has already voted or timed out in that view.
     Voted {
-        /// It no longer votes in views up to this one.
+        /// The highest view in which the replica has voted or timed out.
         voted: Term,
     },
-    /// The block neither follows the locked one nor brings a later certificate (Algorithm 1, "safeNode").
+    /// The block neither extends the locked block nor carries a QC from a later view (Algorithm 1, "safeNode").
     Unsafe {
-        /// The view of the block's certificate.
+        /// The view of the block's QC.
         justify: Term,
-        /// The view of the lock.
+        /// The view of the locked block.
         lock: Term,
     },
-    /// The block's log time is outside the tolerance.
+    /// The block's timestamp is outside the configured tolerance.
     LogTime {
         /// The leader's timestamp.
         stamp: Wall,
-        /// The voter's own clock.
+        /// The voter's wall-clock time.
         clock: Wall,
     },
     /// The leader has proposed two blocks in one view.
     Equivocation,
-    /// It has requests, and too many blocks before it are not committed.
+    /// The block contains requests but has too many uncommitted ancestors.
     TooLong,
 }
 
 /// Why a message was ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum IgnoreReason {
-    /// Its sender does not vote.
+    /// The sender is not a voter.
     NotAVoter,
-    /// It is of a view that is over.
+    /// The message belongs to a past view.
     Outdated,
-    /// No honest replica sends it.
+    /// The message is invalid; an honest replica would not send it.
     Malformed,
-    /// Its sender does not lead that view.
+    /// The sender is not the leader of the proposal's view.
     NotTheLeader,
-    /// Its certificate is of another view than its block.
+    /// The QC's view differs from the view of the block that it certifies.
     CertificateOfAnotherView,
-    /// It was not asked for.
+    /// The message is an unsolicited response.
     NotAsked,
 }

@@ -1,6 +1,6 @@
 //! Durable state.
 //!
-//! A replica stores its promises, its highest certificate, its commit point, and the blocks since the last stable
+//! A replica persists its voting state, its highest QC, its commit point, and the blocks since the last stable
 //! checkpoint. A quorum therefore has a durable copy of each certified block. A write carries only the changes, and
 //! [`Hard::absorb`] merges them.
 
@@ -19,20 +19,20 @@ use crate::types::{LogIndex, Sequence, Term, Wall};
 /// A commit point: a committed block and the log position after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Committed {
-    /// Its view.
+    /// The block's view.
     pub view: Term,
-    /// Its hash; not known right after a snapshot was installed.
+    /// The block's hash. `None` immediately after a snapshot was installed.
     pub block: Option<Hash256>,
-    /// How many blocks with entries are committed up to it.
+    /// The number of non-empty committed blocks, up to and including this one.
     pub sequence: Sequence,
-    /// The last entry up to it.
+    /// The last log index after this block was committed.
     pub index: LogIndex,
-    /// The log time of that entry.
+    /// The timestamp of the entry at `index`.
     pub log_time: Option<Wall>,
 }
 
 impl Default for Committed {
-    /// The genesis block.
+    /// Returns the commit point of the genesis block.
     fn default() -> Self {
         let (view, block) = (Term(0), Some(Hash256::ZERO));
         Self { view, block, sequence: Sequence(0), index: LogIndex::ZERO, log_time: None }
@@ -40,8 +40,8 @@ impl Default for Committed {
 }
 
 impl Committed {
-    /// The genesis block of an instance that starts from `root`. Its hash covers the state and the instance, so a block
-    /// never extends a block of another instance.
+    /// Returns the genesis block of an instance that starts from `root`. The hash covers the state and the instance, so
+    /// a block can never extend a block of another instance.
     #[must_use]
     pub fn before(root: &Checkpoint, domain: &Domain) -> Self {
         let Checkpoint { sequence, index, log_time, .. } = *root;
@@ -49,7 +49,7 @@ impl Committed {
         Self { view: Term(0), block: Some(block), sequence, index, log_time: Some(log_time) }
     }
 
-    /// The commit point after `block`, the next block, commits.
+    /// Returns the commit point after committing `block`, which must be the next block in the chain.
     #[must_use]
     pub fn with(self, block: &Block) -> Self {
         let batch = block.batch();
@@ -64,26 +64,26 @@ impl Committed {
     }
 }
 
-/// A replica's durable state apart from its log. In a write, lists and options hold what is new.
+/// A replica's durable state, excluding the log. In a write, `Vec` and `Option` fields contain only changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct HardState {
-    /// Votes, proposals, timeouts, the lock.
+    /// The voting state: the last vote, proposal and timeout, and the locked block.
     pub promises: Promises,
     /// The last committed block.
     pub committed: Committed,
-    /// The committed block that all of `blocks` follow.
+    /// The committed ancestor of all blocks in `blocks`.
     pub root: Committed,
-    /// The highest certificate (§4.2, "prepareQC"; §5, "genericQC").
+    /// The highest QC (§4.2, "prepareQC"; §5, "genericQC").
     pub high: Option<Arc<QuorumCertificate>>,
     /// The timeout certificate that ended the previous view.
     pub entered_by: Option<Arc<TimeoutCertificate>>,
     /// Blocks after `root`, committed or not.
     pub blocks: Vec<Arc<Block>>,
-    /// Blocks after `root` that the replica has dropped.
+    /// The hashes of blocks after `root` that the replica has dropped.
     pub dropped: Vec<Hash256>,
-    /// The newest proven checkpoint.
+    /// The latest stable checkpoint.
     pub stable: Option<Arc<StableCheckpoint>>,
-    /// The durable state of epochs. A write that starts an epoch discards all other fields.
+    /// The durable epoch state. A write that starts a new epoch resets all other fields.
     pub epoch: epoch::HardState,
 }
 

@@ -1,9 +1,9 @@
-//! State transfer, for a replica whose missing blocks are pruned.
+//! State transfer for a replica whose missing blocks have been pruned by its peers.
 //!
-//! A peer that has pruned the requested blocks answers with its checkpoint certificate. The replica fetches the
-//! snapshot in chunks (`replica::transfer`), stores it and restores from it. Then it fetches later blocks as usual. It
-//! clears its request pool, because the snapshot may include those requests, and clients retry. It keeps blocks and
-//! requests if the snapshot is the instance's initial state (`instance`).
+//! A peer that has pruned the requested blocks responds with its checkpoint certificate. The replica fetches the
+//! snapshot in chunks (`replica::transfer`), persists it and restores the state machine from it. Then it fetches later
+//! blocks as usual. It also clears its request pool, because the snapshot may already include those requests; clients
+//! retry. If the snapshot is the instance's initial state (see `instance`), the replica keeps its blocks and requests.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::rules::Rules;
 use crate::snapshot::Snapshot;
 use crate::types::{Mono, NodeId, Now};
 
-/// An incoming snapshot.
+/// A snapshot transfer in progress.
 #[derive(Clone, Debug)]
 pub(super) struct Incoming {
     transfer: Transfer,
@@ -26,7 +26,8 @@ pub(super) struct Incoming {
 }
 
 impl<R: Rules> HotStuff<R> {
-    /// Handles a checkpoint certificate. Its sender has pruned the requested blocks, or answers an old checkpoint vote.
+    /// Handles a checkpoint certificate, which a peer sends in response to a request for pruned blocks or to a stale
+    /// checkpoint vote.
     pub(super) fn on_stable(&mut self, now: Now, from: NodeId, proof: StableCheckpoint, out: &mut Effects) {
         if !proof.is_proven_after(self.config.root.as_deref(), &self.quorum) {
             return Self::ignore(from, IgnoreReason::Malformed, out);
@@ -59,11 +60,11 @@ impl<R: Rules> HotStuff<R> {
         out.send(incoming.transfer.source(), Message::FetchChunk(incoming.transfer.request()), None);
     }
 
-    /// Asks the next peer if the current one has not answered in time.
+    /// Retries the chunk request with the next peer if it has timed out.
     pub(super) fn retry_transfer(&mut self, now: Now, out: &mut Effects) {
         let Some(incoming) = &self.sync.incoming else { return };
         if incoming.transfer.proof().checkpoint.sequence <= self.committed.sequence && !self.held {
-            // The blocks have arrived after all.
+            // The missing blocks have arrived in the meantime, so the snapshot is no longer needed.
             self.sync.incoming = None;
             return;
         }
@@ -79,7 +80,8 @@ impl<R: Rules> HotStuff<R> {
         self.ask_for_chunk(now, out);
     }
 
-    /// Answers with a part of the stable snapshot, or with the proof of a newer one.
+    /// Responds with a chunk of the stable snapshot, or with its checkpoint certificate if another snapshot was
+    /// requested.
     pub(super) fn on_fetch_chunk(&mut self, from: NodeId, fetch: &FetchChunk, out: &mut Effects) {
         let (Some(stable), Some((_, snapshot))) = (&self.stable, self.snapshots.newest()) else { return };
         let bytes = self.config.settings.chunk_bytes;
@@ -112,8 +114,8 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Replaces the log with a proven snapshot. The state machine is restored only once that is durable: a restart in
-    /// between must find either the old log and state or the new ones.
+    /// Replaces the log with a verified snapshot. The state machine is restored only after the snapshot is durable, so
+    /// that a restart in between finds either the old log and state or the new ones.
     fn install(&mut self, proof: &Arc<StableCheckpoint>, snapshot: Snapshot, out: &mut Effects) {
         let (base, log_time) = (snapshot.meta.base(), Some(snapshot.meta.log_time));
         let (index, sequence) = (base.index, proof.checkpoint.sequence);
@@ -132,7 +134,7 @@ impl<R: Rules> HotStuff<R> {
         }
         self.kernel.unanswered.clear();
         self.due.clear();
-        // Only the votes for later checkpoints still count.
+        // Reset the snapshot state, keeping only the votes for later checkpoints.
         let fresh = Snapshots::new(self.config.settings.checkpoint_interval, None);
         self.snapshots.votes = std::mem::replace(&mut self.snapshots, fresh).votes;
         self.snapshots.stabilize(sequence);

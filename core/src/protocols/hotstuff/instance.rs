@@ -1,19 +1,20 @@
 //! The start and end of an instance.
 //!
-//! **The end.** An instance has fixed voters. It executes nothing after the first block that changes them, and later
-//! requests wait for the next instance. Leaders propose empty blocks to complete that block's three-chain. Replicas
-//! always snapshot the final state, with the new members. The snapshot is not a checkpoint of this instance, because a
-//! checkpoint does not say that it is the last. The block itself shows that it is final, so replicas store no extra
-//! marker.
+//! **End.** An instance has a fixed voter set. It executes nothing after the first block that contains a membership
+//! change, and later requests wait for the next instance. Leaders propose empty blocks to complete that block's
+//! three-chain. Replicas always snapshot the final state, with the new members. This snapshot is not a checkpoint of
+//! the instance, because a checkpoint does not indicate that the instance has ended. The final block can be recognized
+//! by its contents, so replicas store no extra marker.
 //!
-//! After the end, a replica ignores views. It repeats the final certificate with growing pauses, and sends it to any
-//! peer that is still in a view. One such replica is enough to bring all others to the end.
+//! After the end, a replica ignores consensus messages. It rebroadcasts the final QC with exponential backoff, and
+//! sends it to any peer that still proposes, votes or times out. One such replica is enough for all others to learn
+//! that the instance has ended.
 //!
-//! **The start.** The genesis block has view 0, and its hash covers the state and the instance. Sequence numbers and
-//! log indexes continue, and terms rise ([`Term::in_instance`]). A node that has the state continues at once. A node
-//! without it is *held*. It votes, because votes depend only on blocks, and it accepts as many blocks as the tree
-//! holds. It executes nothing until it has fetched the state from its signers or from the other voters. Then it commits
-//! the blocks that it has seen certified meanwhile.
+//! **Start.** The genesis block has view 0, and its hash covers the state and the instance. Sequence numbers and log
+//! indexes continue from the previous instance, and terms keep increasing ([`Term::in_instance`]). A node that has the
+//! initial state continues immediately. A node without it is *held*: it votes, because votes depend only on blocks, and
+//! it accepts blocks until the tree is full, but it executes nothing. Once it has fetched the state from the state's
+//! signers or from the other voters, it commits the blocks that were certified in the meantime.
 
 use std::sync::Arc;
 
@@ -28,20 +29,20 @@ use crate::replica::epoch::change::InvalidChange;
 use crate::rules::{Rule, Rules};
 use crate::types::{Mono, NodeId, Now, Sequence, Span, Term};
 
-/// The end of an instance.
+/// The state of an instance that has committed its final block.
 #[derive(Clone, Debug)]
 pub(super) struct End {
     /// The last block that is executed.
     pub(super) at: Committed,
     /// The members of the next instance.
     pub(super) members: Membership,
-    /// The time of the next broadcast of the final certificate, and the number of broadcasts so far.
+    /// When the final QC is next broadcast. `said` counts the broadcasts so far, for the backoff.
     say_at: Mono,
     said: u32,
 }
 
 impl<R> Config<R> {
-    /// The genesis block.
+    /// The commit point of the instance's genesis block.
     pub(super) fn beginning(&self) -> Committed {
         let root = self.root.as_ref();
         root.map_or_else(Committed::default, |root| Committed::before(&root.stable.checkpoint, &self.domain()))
@@ -54,7 +55,7 @@ impl<R> Config<R> {
 }
 
 impl<R: Rules> HotStuff<R> {
-    /// The term of the entries of a block in this view.
+    /// The term of the log entries produced by a block in `view`.
     pub(super) fn term_of(&self, view: Term) -> Term {
         view.in_instance(self.config.instance)
     }
@@ -64,12 +65,12 @@ impl<R: Rules> HotStuff<R> {
         if term < self.term_of(Term(0)) { Term(0) } else { term.within_instance() }
     }
 
-    /// The next members, if this block ends the instance.
+    /// The membership of the next instance, if `block` contains a valid membership change.
     pub(super) fn changed_by(&self, block: &Block, void: impl FnMut(InvalidChange)) -> Option<Membership> {
         self.kernel.successors(block.batch(), !self.on(Rule::EpochChangeByOperatorOnly), void)
     }
 
-    /// Checks whether an executed block ends the instance, and reports it.
+    /// Checks whether an executed block ends the instance, and emits the corresponding events.
     pub(super) fn execute_changes(&mut self, block: &Block, out: &mut Effects) {
         let has_ended = self.end.is_some();
         self.look_for_end(self.committed, block, |reason| out.note(|| epoch::Event::ChangeVoid { reason }.into()));
@@ -79,7 +80,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Records the end of the instance if this committed block changes the members.
+    /// Records the end of the instance if this committed block contains a valid membership change.
     pub(super) fn look_for_end(&mut self, at: Committed, block: &Block, void: impl FnMut(InvalidChange)) {
         if self.end.is_none()
             && let Some(members) = self.changed_by(block, void)
@@ -89,22 +90,22 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Whether this is the last block.
+    /// Whether `sequence` is the instance's final block.
     pub(super) fn is_end(&self, sequence: Sequence) -> bool {
         self.end.as_ref().is_some_and(|end| end.at.sequence == sequence)
     }
 
-    /// Whether execution has ended.
+    /// Whether the instance has ended and executes no further blocks.
     pub(super) fn is_over(&self) -> bool {
         self.end.is_some() && self.on(Rule::EpochEndsAtChange)
     }
 
-    /// The time of the next broadcast of the final certificate.
+    /// When the final QC is next broadcast.
     pub(super) fn end_deadline(&self) -> Option<Mono> {
         self.end.as_ref().filter(|_| self.is_over()).map(|end| end.say_at)
     }
 
-    /// Broadcasts the final certificate, if that is due.
+    /// Broadcasts the final QC if the backoff has elapsed.
     pub(super) fn say_end(&mut self, now: Now, out: &mut Effects) {
         let settings = &self.config.settings;
         let is_over = self.is_over();
@@ -115,7 +116,8 @@ impl<R: Rules> HotStuff<R> {
         self.broadcast(&Message::Certificate(Arc::clone(&self.high)), None, out);
     }
 
-    /// Ignores a message after the end, and sends the final certificate to a peer that is still in a view.
+    /// Ignores a message that arrives after the instance has ended. Sends the final QC to a peer that still proposes,
+    /// votes or times out.
     pub(super) fn show_end(&mut self, now: Now, to: NodeId, message: &Message, out: &mut Effects) {
         let goes_on = matches!(message, Message::Proposal(_) | Message::Vote(_) | Message::Timeout(_));
         if goes_on && self.may_answer(now, to) {
@@ -152,7 +154,8 @@ impl<R: Rules> HotStuff<R> {
         self.sync.is_hopeless = self.sync.incoming.is_none();
     }
 
-    /// The next peer to ask for this checkpoint's state: a voter, or for the initial state also one of its signers.
+    /// The next peer from which to fetch this checkpoint's snapshot: a voter or, for the initial state, one of its
+    /// signers.
     pub(super) fn next_source(&self, proof: &StableCheckpoint, after: NodeId) -> Option<NodeId> {
         let signers = if self.config.is_root(proof) { self.sources() } else { &[] };
         let sources = few::distinct(self.peers().chain(signers.iter().copied()).filter(|node| *node != self.kernel.id));

@@ -1,8 +1,8 @@
 //! HotStuff's messages and their signatures.
 //!
-//! Chained HotStuff's generic message (§5) is split into a proposal, a vote and a certificate. Timeouts follow DiemBFT
-//! (DiemBFT v4, "Pacemaker"). Senders sign their votes, proposals and timeouts. Certificates carry their own
-//! signatures, and hashes authenticate fetched data. A statement in a certificate covers only data that the certificate
+//! Chained HotStuff's generic message (§5) is split into a proposal, a vote and a QC. Timeouts follow DiemBFT (DiemBFT
+//! v4, "Pacemaker"). Senders sign their votes, proposals and timeouts. Certificates carry their own signatures, and
+//! fetched data is authenticated by hash. The signatures in a certificate cover only data that the certificate itself
 //! carries.
 
 use std::sync::Arc;
@@ -17,42 +17,42 @@ pub use crate::replica::signed::hotstuff::{QuorumCertificate, proposal_statement
 use crate::replica::{Certificate, Checkpoint, Chunk, FetchChunk, StableCheckpoint, epoch};
 use crate::types::{NodeId, Term};
 
-/// A message of HotStuff.
+/// A message between HotStuff replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
     /// The leader of a view proposes a block (§5, "generic").
     Proposal(Arc<Proposal>),
-    /// A vote, to the leader of the vote's own view.
+    /// A vote, sent to the leader of the vote's view.
     Vote(Vote),
-    /// A quorum's votes: to the leader of the next view, and to a node that lags behind.
+    /// A QC, sent to the leader of the next view or to a lagging replica.
     Certificate(Arc<QuorumCertificate>),
     /// Broadcast when a view makes no progress in time.
     Timeout(Box<Timeout>),
-    /// A quorum's timeouts, to a node that lags behind.
+    /// A TC, sent to a lagging replica.
     TimeoutCertificate(Arc<TimeoutCertificate>),
-    /// Asks for a certified block and its ancestors.
+    /// Requests a certified block and its ancestors.
     Fetch(Fetch),
-    /// The requested block, followed by its ancestors.
+    /// The response to `Fetch`: the requested block, followed by its ancestors.
     Blocks(Vec<Arc<Block>>),
     /// The sender's signed checkpoint.
     Checkpoint(Box<SignedCheckpoint>),
-    /// The proof of a checkpoint, to a node that needs blocks from before it.
+    /// A checkpoint certificate, sent to a replica that needs blocks from before the checkpoint.
     Stable(Box<StableCheckpoint>),
-    /// Asks for a part of the snapshot of a checkpoint.
+    /// Requests a chunk of a checkpoint's snapshot.
     FetchChunk(FetchChunk),
-    /// A part of a snapshot.
+    /// The response to `FetchChunk`: a snapshot chunk.
     Chunk(Chunk),
-    /// Evidence that a node has lied.
+    /// Evidence that a node is Byzantine.
     Evidence(Arc<Evidence>),
-    /// A message of an epoch after the first ([`epoch`]). An instance never sees this wrapper.
+    /// Wraps a message from any epoch but the first ([`epoch`]). Unwrapped before it reaches an instance.
     Later {
-        /// The epoch.
+        /// The epoch number.
         epoch: u64,
         /// The wrapped message.
         #[serde(deserialize_with = "flat")]
         message: Box<Message>,
     },
-    /// A message about epochs. An instance never sees it.
+    /// An epoch-change message. Never delivered to an instance.
     Epoch(Box<epoch::Message>),
 }
 
@@ -79,7 +79,7 @@ fn flat<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<Message>, D::E
 }
 
 impl Message {
-    /// Whether the message takes part in ordering blocks.
+    /// Whether this is a consensus message, i.e. one that takes part in ordering blocks.
     pub(super) fn is_of_views(&self) -> bool {
         match self {
             Self::Proposal(_)
@@ -100,14 +100,14 @@ impl Message {
     }
 }
 
-/// A proposed block.
+/// A leader's signed proposal of a block.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Proposal {
-    /// The block.
+    /// The proposed block.
     pub block: Arc<Block>,
     /// The timeout certificate of the previous view, if that view has no quorum certificate.
     pub entered_by: Option<Arc<TimeoutCertificate>>,
-    /// The leader's signature over view and hash.
+    /// The leader's signature over the block's view and hash.
     pub signature: Signature,
 }
 
@@ -118,20 +118,20 @@ pub struct Vote {
     pub view: Term,
     /// The block's hash.
     pub block: Hash256,
-    /// The voter's signature over view and hash.
+    /// The voter's signature over the block's view and hash.
     pub signature: Signature,
 }
 
-/// A replica times out in a view, and no longer votes in it.
+/// Announces that the sender has timed out in a view and will no longer vote in it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Timeout {
-    /// The view.
+    /// The view that timed out.
     pub view: Term,
-    /// The highest certificate that its sender has.
+    /// The sender's highest QC.
     pub high: Arc<QuorumCertificate>,
-    /// The timeout certificate that brought the sender into this view, if `high` is not of the previous view.
+    /// The TC with which the sender entered this view, if `high` is not from the previous view.
     pub entered_by: Option<Arc<TimeoutCertificate>>,
-    /// The sender's last vote. It helps to complete a certificate that a silent leader has lost.
+    /// The sender's last vote. Lets the next leader rebuild a QC that a failed leader did not forward.
     pub vote: Option<Vote>,
     /// The sender's signature over the view and the view of `high`.
     pub signature: Signature,
@@ -140,47 +140,47 @@ pub struct Timeout {
 /// Proof that a quorum has timed out in one view (DiemBFT v4, "TC").
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TimeoutCertificate {
-    /// The view.
+    /// The view that timed out.
     pub view: Term,
-    /// For each signature the view of its signer's highest certificate.
+    /// The view of each signer's highest QC, in the order of the signatures.
     pub highs: Vec<Term>,
     /// The timeouts' signatures.
     pub certificate: Certificate,
 }
 
-/// Asks for blocks.
+/// A request for a block and its ancestors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Fetch {
     /// The hash of the newest requested block.
     pub block: Hash256,
-    /// Only blocks of views above this one.
+    /// Restricts the response to blocks with a higher view than this.
     pub above: Term,
 }
 
 /// A checkpoint with one replica's signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SignedCheckpoint {
-    /// The state.
+    /// The checkpoint that the sender signed.
     pub checkpoint: Checkpoint,
     /// The sender's signature.
     pub signature: Signature,
 }
 
 impl QuorumCertificate {
-    /// The certificate of the genesis block. It needs no votes.
+    /// Returns the QC for the genesis block, which needs no votes.
     #[must_use]
     pub fn genesis() -> Self {
         Self::default()
     }
 
-    /// The certificate of an instance's genesis block. It needs no votes either.
+    /// Returns the QC for an instance whose genesis block has the hash `block`. This QC needs no votes.
     #[must_use]
     pub fn before(block: Hash256) -> Self {
         Self { block, ..Self::default() }
     }
 
-    /// Whether enough voters have signed. `first` is the genesis block, and `distinct` the rule
-    /// `hotstuff.distinct-signers`.
+    /// Whether a quorum has signed, or this is the QC for the genesis block `first`. `distinct` is the value of the
+    /// rule `hotstuff.distinct-signers`.
     pub(super) fn is_well_formed(&self, first: Hash256, quorum: &Byzantine, distinct: bool) -> bool {
         let is_first = *self == Self::before(first);
         is_first || (is_possible(self.view) && is_enough(&self.certificate, quorum, distinct))
@@ -188,19 +188,19 @@ impl QuorumCertificate {
 }
 
 impl TimeoutCertificate {
-    /// The view of the highest certificate that its signers reported.
+    /// Returns the view of the highest QC reported by any signer.
     #[must_use]
     pub fn highest(&self) -> Term {
         self.highs.iter().copied().max().unwrap_or_default()
     }
 
-    /// The view of the highest certificate that this signer reported.
+    /// The view of the highest QC reported by `voter`.
     pub(super) fn high_of(&self, voter: NodeId) -> Term {
         let named = self.certificate.voters().zip(&self.highs).find(|(named, _)| *named == voter);
         named.map_or(Term::MAX, |(_, high)| *high)
     }
 
-    /// Whether a quorum has signed, and every signer reports a certificate of an earlier view.
+    /// Whether a quorum has signed, and every signer reports a QC from an earlier view.
     pub(super) fn is_well_formed(&self, quorum: &Byzantine, distinct: bool) -> bool {
         is_possible(self.view)
             && self.highs.len() == self.certificate.signatures().len()
@@ -209,7 +209,7 @@ impl TimeoutCertificate {
     }
 }
 
-/// Whether an honest replica can be in this view.
+/// Whether `view` is in the range that honest replicas use.
 pub(super) fn is_possible(view: Term) -> bool {
     view > Term(0) && view < Term::MAX
 }

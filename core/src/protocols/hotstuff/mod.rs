@@ -1,29 +1,29 @@
-//! HotStuff: Byzantine consensus with a linear number of messages.
+//! HotStuff: Byzantine fault-tolerant consensus with linear message complexity.
 //!
 //! Chained HotStuff (Yin, Malkhi, Reiter, Golan Gueta and Abraham, "HotStuff: BFT
 //! Consensus with Linearity and Responsiveness", PODC '19, §4–§6), with the
 //! timeout certificates of DiemBFT v4 as its pacemaker.
 //!
 //! Time is divided into *views*, and the *leader* rotates with each view. The leader proposes a *block* that extends
-//! the highest certified block. Replicas send it their votes. A quorum of votes forms a *certificate*, which the next
-//! leader needs for its own block. A block's certificate is thus also the second phase of its parent and the third of
-//! its grandparent. A block is *committed* once it, its child and its grandchild are certified in three consecutive
-//! views. If a view makes no progress, *timeouts* from a quorum end it.
+//! the highest certified block. Replicas send their votes to the leader. A quorum of votes forms a *quorum certificate*
+//! (QC), which the next leader includes in its own block. The QC for a block thus also completes the second phase of
+//! its parent and the third phase of its grandparent. A block is *committed* once it, its child and its grandchild are
+//! certified in three consecutive views. If a view makes no progress, *timeouts* from a quorum form a *timeout
+//! certificate* (TC), which ends the view.
 //!
-//! Without faults a decision takes 2(n−1)+1 messages: the proposal, the votes to
-//! the leader of their own view, the certificate to the next leader. A timeout
-//! carries its sender's highest certificate and its last vote, so that the next
-//! live leader completes a certificate that a silent one would have lost.
+//! Without faults, a decision takes 2(n−1)+1 messages: the proposal, the votes to the leader of the same view, and the
+//! QC to the next leader. A timeout carries its sender's highest QC and last vote, so that the next live leader can
+//! rebuild a QC that a failed leader did not forward.
 //!
 //! Choices that the papers leave open:
-//! * A block's certificate defines its parent. There are no dummy blocks, and *consecutive* refers to views.
-//! * Every message that names a later view carries a proof of that view. A bare claim moves no replica, and one message
-//!   is enough to catch up.
-//! * Empty blocks produce no entry. Leaders propose them only while a block with requests is not known to be committed,
-//!   so an idle cluster is quiet.
-//! * A replica stores the promise of a vote, proposal or timeout before it sends the message.
+//! * A block's QC defines its parent. There are no dummy blocks, and *consecutive* refers to views.
+//! * Every message that refers to a later view carries a QC or TC that proves the view. An unproven view number never
+//!   advances a replica, and one message is enough to catch up.
+//! * Empty blocks produce no log entry. Leaders propose them only while a block with requests is not known to be
+//!   committed, so an idle cluster sends no messages.
+//! * A replica persists its voting state (`Promises`) before it sends a vote, proposal or timeout.
 //!
-//! Voters change from one instance to the next ([`epoch`](crate::replica::epoch)). Read `message` and `block` next,
+//! The voter set changes only between instances ([`epoch`](crate::replica::epoch)). Read `message` and `block` next,
 //! then `safety`, `proposals`, `votes`, `pacemaker` and `commit`; then `sync`, `instance` and `accuse`.
 
 mod accuse;
@@ -95,42 +95,42 @@ pub struct HotStuff<R: Rules = AllOn> {
     quorum: Byzantine,
     /// The hash of the genesis block.
     first: Hash256,
-    /// The current view: the one after that of its highest certificate or timeout certificate.
+    /// The current view: one above the view of the highest known QC or TC.
     view: Term,
     promises: Promises,
     committed: Committed,
-    /// The block that the tree begins after.
+    /// The committed block at the root of the block tree.
     root: Committed,
-    /// The highest certificate whose block is in the tree.
+    /// The highest QC whose block is in the tree.
     high: Arc<QuorumCertificate>,
-    /// The highest certificate, even if its block is missing.
+    /// The highest known QC, even if its block is missing.
     newest: Arc<QuorumCertificate>,
     entered_by: Option<Arc<TimeoutCertificate>>,
     tree: BlockTree,
-    /// The newest vote of each voter.
+    /// The latest vote from each voter.
     votes: LiteMap<NodeId, Vote>,
     pacemaker: Pacemaker,
     sync: Sync,
-    /// Whether it lacks the instance's initial state. It executes nothing until it has that.
+    /// Whether the instance's initial state is still missing. Execution is suspended until the state has been fetched.
     held: bool,
     end: Option<End>,
     snapshots: Snapshots,
     /// Committed blocks that need a snapshot once they are applied.
     due: VecDeque<Execution>,
-    /// The proof of the stored snapshot.
+    /// The checkpoint certificate of the stored snapshot.
     stable: Option<Arc<StableCheckpoint>>,
-    /// The newest proof of a checkpoint.
+    /// The latest known checkpoint certificate.
     proven: Option<Arc<StableCheckpoint>>,
-    /// The views of the certificate and the timeout certificate in the last write.
+    /// The views of the QC and the TC that were last written to storage.
     written: (Term, Term),
-    /// Own votes and timeouts that count once they are durable.
+    /// This replica's own votes and timeouts. Each is counted once its write is durable.
     own: VecDeque<(Ticket, Own)>,
     store_lost: bool,
     started: Mono,
     accuser: Accuser,
 }
 
-/// A message that a replica also counts itself.
+/// An outgoing vote or timeout that the sender also counts towards its own quorum.
 #[derive(Clone, Debug)]
 enum Own {
     Vote(Vote),
@@ -201,7 +201,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
             accuser: accuse::accuser(config, node),
             config: Arc::new(config.clone()),
         };
-        // A block may name the root that a snapshot did not.
+        // A snapshot does not include the root block's hash, but a stored child block may supply it.
         replica.name_root();
         if let (Some(stable), Some(snapshot)) = (&replica.stable, image.snapshot.clone()) {
             replica.snapshots.serve(Checkpointed { checkpoint: stable.checkpoint, chain: Hash256::ZERO, snapshot });
@@ -218,7 +218,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
         match input {
             Input::Receive { from, message } => self.receive(now, from, message, out),
             Input::DeadlineReached => self.on_deadline(now, out),
-            // A node that has no vote orders nothing.
+            // Non-voters do not order requests.
             Input::Requests(_) if !self.quorum.is_voter(self.kernel.id) => {}
             Input::Requests(bundles) => self.kernel.pool.take_in(now.mono, bundles, out),
             Input::Written(ticket) => self.kernel.persist.complete(ticket),
@@ -231,7 +231,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
             Input::Forged { from } => out.note(|| Event::Forged { from }.into()),
             // Only signed requests are ordered.
             Input::Propose(_) => refuse_unsigned(&input, out),
-            // One replica cannot prove that its state is current, so linearizable reads go through the log.
+            // A single replica cannot prove that its state is current, so linearizable reads go through the log.
             Input::Read(requests) => {
                 for request in requests {
                     if request.how == ReadHow::Stale {
@@ -241,7 +241,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
                     }
                 }
             }
-            // Leaders rotate, and an instance has fixed members.
+            // Neither applies: leaders rotate, and membership is fixed within an instance.
             Input::TransferLeadership { .. } | Input::Reconfigure(_) => {}
         }
         self.follow_up(now, out);
@@ -272,31 +272,31 @@ impl<R: Rules> Protocol for HotStuff<R> {
 }
 
 impl<R: Rules> HotStuff<R> {
-    /// The replica's id.
+    /// Returns this replica's node ID.
     #[must_use]
     pub fn id(&self) -> NodeId {
         self.kernel.id
     }
 
-    /// Its current view.
+    /// Returns the current view.
     #[must_use]
     pub fn view(&self) -> Term {
         self.view
     }
 
-    /// The last block that it knows to be committed.
+    /// Returns the latest block that this replica knows to be committed.
     #[must_use]
     pub fn committed(&self) -> &Committed {
         &self.committed
     }
 
-    /// Its log: all of it is committed.
+    /// Returns the log, which contains only committed entries.
     #[must_use]
     pub fn log(&self) -> &Log {
         &self.kernel.log
     }
 
-    /// The blocks of its tree, in no particular order.
+    /// Returns the blocks in the block tree, in no particular order.
     #[must_use]
     pub fn blocks(&self) -> Vec<Arc<Block>> {
         self.tree.iter().cloned().collect()
@@ -314,7 +314,7 @@ impl<R: Rules> HotStuff<R> {
         self.leader(view) == Some(self.kernel.id)
     }
 
-    /// All voters but this one.
+    /// All voters except this replica.
     fn peers(&self) -> impl Iterator<Item = NodeId> {
         self.quorum.voters().iter().copied().filter(|voter| *voter != self.kernel.id)
     }
@@ -329,8 +329,8 @@ impl<R: Rules> HotStuff<R> {
         out.note(|| Event::Ignored { from, reason }.into());
     }
 
-    /// Ends every step: counts own durable votes, proposes, updates the timer and issues the step's write. With an
-    /// immediate executor, it repeats while completed work allows more.
+    /// Runs at the end of every step: counts this replica's durable votes, proposes, updates the timer and issues the
+    /// step's write. If the executor completes writes synchronously, repeats until nothing is left to write.
     fn follow_up(&mut self, now: Now, out: &mut Effects) {
         self.accuse(now, out);
         loop {

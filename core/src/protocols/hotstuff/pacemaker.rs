@@ -1,20 +1,19 @@
 //! The pacemaker: timeouts and view changes.
 //!
 //! The pacemaker follows DiemBFT v4. When its timer expires, a replica broadcasts a timeout and stops voting in that
-//! view. It also does so after f+1 timeouts from others. Timeouts from a quorum form a certificate, which starts the
-//! next view. A replica repeats its timeout until the view ends.
+//! view. It does the same after receiving f+1 timeouts. Timeouts from a quorum form a timeout certificate (TC), which
+//! starts the next view. A replica retransmits its timeout until the view ends.
 //!
-//! Each timeout carries its sender's highest certificate and last vote. The next leader extends the highest certificate
-//! that a quorum reports. If a leader collected a quorum of votes and fell silent, the next leader rebuilds the lost
-//! certificate (trap: with one silent leader of four nothing ever commits).
+//! Each timeout carries its sender's highest QC and last vote. The next leader extends the highest QC that a quorum
+//! reports. If a leader fails after collecting a quorum of votes, the next leader rebuilds the lost QC. Without this,
+//! one silent leader in a cluster of four can prevent all commits.
 //!
 //! The timeout doubles with each failed view, and a commit resets it. A cap bounds the delay that an attacker can cause
 //! (trap 35). The timer runs only while work is pending, and only a quorum can restart it.
 //!
-//! A leader whose disk hangs is replaced like one that has crashed: it proposes
-//! nothing that is not durable.
+//! A leader with a stalled disk is replaced like a crashed one, because it sends a proposal only after persisting it.
 //!
-//! Bounded: one timeout of each voter, its newest.
+//! Memory bound: only the latest timeout from each voter is kept.
 
 use std::sync::Arc;
 
@@ -31,20 +30,20 @@ use crate::types::{Mono, NodeId, Now, Span, Term};
 /// A replica's view timer and the timeouts that it has received.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pacemaker {
-    /// Runs while work is pending.
+    /// The view timer. Runs only while work is pending.
     pub(super) timer: Option<Timer>,
-    /// Failed views since the last commit.
+    /// The number of failed views since the last commit.
     pub(super) failures: u32,
-    /// How often the replica has repeated its timeout in this view. Each repeat lengthens the timer.
+    /// The number of times that the timeout was retransmitted in this view. Each retransmission doubles the timer.
     repeats: u32,
-    /// The newest timeout of each voter.
+    /// The latest timeout from each voter.
     timeouts: LiteMap<NodeId, Timeout>,
-    /// When this replica last answered each voter's repeated timeout.
+    /// When this replica last responded to each voter's retransmitted timeout.
     answered: LiteMap<NodeId, Mono>,
-    /// This replica's last timeout: its view, the view of its highest certificate, and the signature.
+    /// This replica's last signed timeout: its view, the view of the highest QC, and the signature.
     signed: Option<(Term, Term, Signature)>,
     pub(super) last_vote: Option<Vote>,
-    /// When something in the state machine expires, on the node's monotonic clock.
+    /// The time of the next expiry in the state machine, on the node's monotonic clock.
     expiry: Option<Mono>,
 }
 
@@ -62,7 +61,7 @@ impl Pacemaker {
         self.timeouts.iter().filter(move |(_, timeout)| timeout.view == view).map(|(voter, _)| *voter)
     }
 
-    /// How many timeouts are kept.
+    /// The number of stored timeouts.
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
         self.timeouts.len()
@@ -70,7 +69,7 @@ impl Pacemaker {
 }
 
 impl<R: Rules> HotStuff<R> {
-    /// How long the current view may take.
+    /// The timeout for the current view, including backoff.
     pub(super) fn view_timeout(&self) -> Span {
         let settings = &self.config.settings;
         let doublings = self.pacemaker.failures.saturating_add(self.pacemaker.repeats).min(40);
@@ -82,7 +81,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Starts or stops the timer. It runs while work is pending.
+    /// Starts the view timer if work is pending, and stops it otherwise.
     pub(super) fn tend_timer(&mut self, now: Now) {
         self.pacemaker.expiry = self.next_expiry(now);
         let wanted = self.wants_progress(now) && self.quorum.is_voter(self.kernel.id);
@@ -113,7 +112,8 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Broadcasts a timeout for the current view, or repeats it. The promise not to vote in the view is durable first.
+    /// Broadcasts or retransmits a timeout for the current view. The message is sent only after the promise not to vote
+    /// in this view is durable.
     fn give_up(&mut self, now: Now, out: &mut Effects) {
         let view = self.view;
         if view >= Term::MAX {
@@ -144,7 +144,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// This replica's timeout for the current view. It is signed once for each highest certificate.
+    /// Builds this replica's timeout for the current view. Reuses the signature until the highest QC changes.
     fn timeout(&mut self) -> Option<Timeout> {
         let (view, high) = (self.view, Arc::clone(&self.newest));
         let signature = match self.pacemaker.signed {
@@ -171,7 +171,7 @@ impl<R: Rules> HotStuff<R> {
         }
         let again = self.pacemaker.timeouts.get(&from).is_some_and(|known| known.view >= timeout.view);
         if timeout.view < self.view {
-            // A timeout that merely crossed the end of its view needs no answer: the certificate is on its way.
+            // A timeout that was in flight when its view ended needs no response: the certificate is in flight too.
             if again || timeout.view.next() < self.view {
                 self.help(from, &timeout.high, out);
             }
@@ -181,7 +181,7 @@ impl<R: Rules> HotStuff<R> {
             return Self::ignore(from, IgnoreReason::Outdated, out);
         }
         if again && self.pacemaker.has_given_up(self.view) && self.may_answer(now, from) {
-            // It may have missed ours.
+            // The sender may have missed this replica's timeout.
             let after = self.kernel.persist.promise();
             if let Some(own) = self.timeout() {
                 out.send(from, Message::Timeout(Box::new(own)), after);
@@ -190,8 +190,8 @@ impl<R: Rules> HotStuff<R> {
         self.count_timeout(now, from, timeout, out);
     }
 
-    /// Limits the answers to repeated timeouts. The receiver takes an answer for a repetition and answers in turn, so a
-    /// liar or a duplicating network could cause a storm.
+    /// Rate-limits responses to retransmitted timeouts. The receiver treats such a response as a retransmission and
+    /// responds in turn, so a Byzantine node or duplicated messages could otherwise cause a message storm.
     pub(super) fn may_answer(&mut self, now: Now, voter: NodeId) -> bool {
         let pause = self.config.settings.view_timeout;
         let may = self.pacemaker.answered.get(&voter).is_none_or(|last| now.mono >= *last + pause);
@@ -201,7 +201,7 @@ impl<R: Rules> HotStuff<R> {
         may
     }
 
-    /// Brings a node that lags behind into the current view.
+    /// Sends a lagging replica the QC and TC that it needs to enter the current view.
     fn help(&self, lagging: NodeId, high: &QuorumCertificate, out: &mut Effects) {
         if high.view < self.newest.view {
             out.send(lagging, Message::Certificate(Arc::clone(&self.newest)), None);
@@ -213,7 +213,8 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Counts a verified timeout of the current view. With f+1 the replica joins them, and a quorum ends the view.
+    /// Counts a verified timeout for the current view. With f+1 timeouts this replica also times out; with a quorum it
+    /// forms a TC.
     pub(super) fn count_timeout(&mut self, now: Now, voter: NodeId, timeout: Timeout, out: &mut Effects) {
         let view = timeout.view;
         self.pacemaker.timeouts.insert(voter, timeout);
@@ -237,12 +238,12 @@ impl<R: Rules> HotStuff<R> {
         let of_view = || self.pacemaker.timeouts.iter().filter(|(_, timeout)| timeout.view == view);
         let signatures = of_view().map(|(voter, timeout)| (*voter, timeout.signature));
         let certificate = Certificate::of(signatures, needed);
-        // Both lists are in the order of voters.
+        // Both lists are sorted by voter.
         let highs = of_view().map(|(_, timeout)| timeout.high.view).take(needed as usize).collect();
         TimeoutCertificate { view, highs, certificate }
     }
 
-    /// Takes a verified timeout certificate: its view is over.
+    /// Handles a verified TC by entering the following view, unless the TC is stale.
     pub(super) fn learn_timeout_certificate(&mut self, now: Now, proof: &Arc<TimeoutCertificate>, out: &mut Effects) {
         if proof.view < self.view || !self.on(Rule::HotStuffTimeoutCertificates) {
             return;

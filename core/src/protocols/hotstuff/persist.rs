@@ -1,4 +1,4 @@
-//! The hard state in a HotStuff replica's writes. [`crate::replica::persist`] has the shared part.
+//! Persistence of HotStuff's hard state. See [`crate::replica::persist`] for the protocol-independent part.
 
 use std::sync::Arc;
 
@@ -13,13 +13,13 @@ use crate::types::{Now, Term, Ticket};
 pub(super) type Persist = persist::Persist<HardState>;
 
 impl Persist {
-    /// Forces a write of the promises and certificates. Returns its ticket.
+    /// Schedules a write of the voting state and the certificates. Returns the write's ticket.
     pub(super) fn changed(&mut self) -> Ticket {
         self.hard();
         self.open().ticket
     }
 
-    /// Writes a new block.
+    /// Adds a new block to the pending write.
     pub(super) fn block(&mut self, block: &Arc<Block>) {
         self.hard().blocks.push(Arc::clone(block));
     }
@@ -29,14 +29,14 @@ impl Persist {
         self.hard().dropped.extend(blocks);
     }
 
-    /// Writes a checkpoint certificate.
+    /// Adds a checkpoint certificate to the pending write.
     pub(super) fn stable(&mut self, proof: &Arc<StableCheckpoint>) {
         self.hard().stable = Some(Arc::clone(proof));
     }
 }
 
 impl<R: Rules> HotStuff<R> {
-    /// The fields that every write of the hard state holds.
+    /// The fields included in every write of the hard state.
     pub(super) fn hard_state(&self) -> HardState {
         HardState {
             promises: self.promises,
@@ -48,7 +48,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Issues the step's write, if any. It includes a certificate only if that is new.
+    /// Issues the step's pending write, if any. Omits the QC and the TC if they have already been written.
     pub(super) fn flush(&mut self, out: &mut Effects) -> Option<Ticket> {
         if !self.kernel.persist.is_open() {
             return None;
@@ -66,7 +66,7 @@ impl<R: Rules> HotStuff<R> {
         self.kernel.persist.flush(whole, last, out)
     }
 
-    /// Counts own votes and timeouts that are durable.
+    /// Counts this replica's own votes and timeouts once they are durable.
     pub(super) fn count_own(&mut self, now: Now, out: &mut Effects) {
         while let Some((ticket, _)) = self.own.front()
             && (self.kernel.persist.is_complete(*ticket) || !self.on(Rule::HotStuffPersistBeforeVote))

@@ -1,8 +1,8 @@
-//! Making proposals and handling them.
+//! Creating and handling proposals.
 //!
-//! A leader proposes once it can prove its view, and extends its highest certificate (§5, "createLeaf"). It proposes
-//! only while requests are pending, or while a block with requests is not known to all replicas as committed. An idle
-//! cluster is quiet.
+//! A leader proposes once it has a QC or TC for the previous view. The new block extends its highest QC (§5,
+//! "createLeaf"). It proposes only while requests are pending, or while the commit of a block with requests has not
+//! been announced to all replicas. An idle cluster therefore sends no messages.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ impl<R: Rules> HotStuff<R> {
         !self.kernel.pool.is_empty() || self.tree.has_untold() || self.tick_is_due(now)
     }
 
-    /// Whether something has expired by this replica's clock but not in log time, so that a tick is needed.
+    /// Whether an expiry is due by the wall clock but not yet in log time, so that a tick entry must advance log time.
     fn tick_is_due(&self, now: Now) -> bool {
         let previous = self.committed.log_time.unwrap_or_default();
         self.kernel.expiry.is_some_and(|at| previous < at && at <= now.wall)
@@ -35,8 +35,8 @@ impl<R: Rules> HotStuff<R> {
         Some(now.mono + (at - now.wall))
     }
 
-    /// Proposes a block if this replica leads the view. The promise is durable before the proposal is sent: after a
-    /// restart the replica must not propose another block.
+    /// Proposes a block if this replica leads the view. The view is persisted before the proposal is sent, so that the
+    /// replica cannot propose a second block after a restart.
     pub(super) fn propose_if_due(&mut self, now: Now, out: &mut Effects) {
         let view = self.view;
         let may = self.leads(view) && self.promises.proposed < view && self.promises.voted < view;
@@ -47,7 +47,7 @@ impl<R: Rules> HotStuff<R> {
             _ if self.high.view.next() == view => None,
             Some(proof) if proof.view.next() == view && self.high.view >= proof.highest() => Some(Arc::clone(proof)),
             _ if !self.on(Rule::HotStuffTimeoutCertificates) => None,
-            // The certificate that peers reported has not arrived yet.
+            // The highest QC reported in the TC has not arrived yet.
             Some(_) | None => return,
         };
         let Some(signer) = self.kernel.signer.clone() else { return };
@@ -67,7 +67,7 @@ impl<R: Rules> HotStuff<R> {
         self.vote(&block, out);
     }
 
-    /// The batch of pending requests that are in no ancestor of the next block.
+    /// Builds a batch from the pending requests that are not already in an ancestor of the next block.
     fn next_batch(&mut self, now: Now) -> Batch {
         self.kernel.pool.undo_all();
         let (mut previous, mut length, mut ends) = (None, 0, false);
@@ -80,13 +80,13 @@ impl<R: Rules> HotStuff<R> {
             }
         }
         let settings = &self.config.settings;
-        // Requests wait while uncommitted blocks pile up. After a block that ends the instance, blocks only drain the
-        // pipeline.
+        // Hold requests back while there are too many uncommitted blocks. After the instance's final block, propose
+        // only empty blocks to drain the pipeline.
         if length > settings.max_blocks / 2 || (ends && self.on(Rule::EpochEndsAtChange)) {
             return Batch::null();
         }
         let bundles = self.kernel.pool.take(settings.max_batch_requests, settings.max_batch_bytes);
-        // Some uncommitted block always exists. If one has a log time, it serves as the tick.
+        // There is always an uncommitted block. If one of them has a timestamp, it serves as the tick.
         let passes = previous.is_some();
         let previous = previous.or(self.committed.log_time);
         if bundles.is_empty() && (passes || !self.tick_is_due(now)) {
@@ -115,7 +115,7 @@ impl<R: Rules> HotStuff<R> {
         self.held && self.tree.len() > self.config.settings.max_blocks as usize
     }
 
-    /// Takes a proposal (§5, Algorithm 3, "as a replica").
+    /// Handles a proposal (§5, Algorithm 3, "as a replica").
     pub(super) fn on_proposal(&mut self, now: Now, from: NodeId, proposal: &Arc<Proposal>, out: &mut Effects) {
         let block = &proposal.block;
         let is_here = self.learn_certificate(now, block.justify(), Some(from), out);
@@ -123,7 +123,7 @@ impl<R: Rules> HotStuff<R> {
             self.learn_timeout_certificate(now, proof, out);
         }
         if block.view() < self.view && self.sync.misses(block) {
-            // The next proposal overtook this one.
+            // This proposal arrived after its successor, and its block is the one being fetched.
             return self.on_blocks(now, from, core::slice::from_ref(block), out);
         }
         if block.view() < self.view {
@@ -134,13 +134,14 @@ impl<R: Rules> HotStuff<R> {
             return;
         }
         if block.view() > self.view {
-            // Nothing proves that view: the rule of timeout certificates is off.
+            // The view is unproven, which is only possible if `hotstuff.timeout-certificates` is disabled.
             return Self::ignore(from, IgnoreReason::Malformed, out);
         }
         self.consider(now, block, out);
     }
 
-    /// Votes for a block of the current view whose parent is in the tree, or notes the reason to refuse.
+    /// Votes for a block of the current view whose parent is in the tree, or emits an event with the reason for
+    /// rejecting it.
     fn consider(&mut self, now: Now, block: &Arc<Block>, out: &mut Effects) {
         let is_other = |known: &Arc<Block>| known.view() == block.view() && known.hash() != block.hash();
         let refusal = if self.tree.iter().any(is_other) && self.on(Rule::HotStuffVoteOncePerView) {
@@ -161,7 +162,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Refuses a block with requests that has more uncommitted ancestors than an honest leader allows.
+    /// Rejects a block with requests if it has more uncommitted ancestors than an honest leader would allow.
     fn piles_up(&self, block: &Block) -> Option<VoteRefusal> {
         let committed = self.committed.view;
         let before = self.tree.chain(block.parent()).take_while(|block| block.view() > committed).count();
@@ -169,7 +170,7 @@ impl<R: Rules> HotStuff<R> {
         too_long.then_some(VoteRefusal::TooLong)
     }
 
-    /// Refuses a timestamp outside the tolerance. The very first is checked against the clock alone.
+    /// Rejects a timestamp outside the tolerance. The first timestamp in the log is checked only against the clock.
     fn disbelieves(&self, clock: Wall, block: &Block) -> Option<VoteRefusal> {
         let stamp = block.batch().log_time()?;
         let stamped = |block: &Arc<Block>| block.batch().log_time().filter(|_| block.view() > self.committed.view);

@@ -1,9 +1,9 @@
 //! The voting rules.
 //!
 //! HotStuff's safety rules (§4, Algorithm 1 "safeNode"; §5, Algorithm 3) are pure functions. They take the replica's
-//! promises, a block and the tree, and may return a refusal. A replica votes once per view, in rising views. The block
-//! must extend the locked block, or carry a certificate of a later view than the lock. Such a certificate shows that a
-//! quorum has seen no commit of the locked block.
+//! voting state, a block and the tree, and may return a reason to reject the block. A replica votes at most once per
+//! view, in increasing views. The block must extend the locked block, or carry a QC from a later view than the lock.
+//! Such a QC shows that a quorum has seen no commit of the locked block.
 //!
 //! Deviation: a timeout counts as a vote in its view (DiemBFT v4, "Safety"). A replica never votes in a view after it
 //! has timed out there.
@@ -17,20 +17,20 @@ use super::event::VoteRefusal;
 use super::message::QuorumCertificate;
 use crate::types::Term;
 
-/// The promises of a replica's votes, proposals and timeouts. They are durable before those messages are sent.
+/// A replica's voting state. Persisted before the vote, proposal or timeout that changed it is sent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Promises {
     /// The replica no longer votes in views up to this one.
     pub voted: Term,
     /// The replica no longer proposes in views up to this one.
     pub proposed: Term,
-    /// The last vote.
+    /// The block that the replica last voted for.
     pub vote: Option<BlockId>,
-    /// The block that it is locked on (§4.2, "lockedQC").
+    /// The locked block (§4.2, "lockedQC").
     pub lock: BlockId,
 }
 
-/// The voting rules that are on.
+/// The enabled voting rules.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Guards {
     /// `hotstuff.vote-once-per-view`.
@@ -46,13 +46,13 @@ impl Promises {
             return Some(VoteRefusal::Voted { voted: self.voted });
         }
         let justify = block.justify().view;
-        // Algorithm 1, "safeNode": the block extends the locked one, or its certificate is of a later view.
+        // Algorithm 1, "safeNode": the block extends the locked block, or its QC is from a later view than the lock.
         let is_safe = justify > self.lock.view || tree.extends(block.parent(), self.lock.block);
         (guards.safe_node && !is_safe).then_some(VoteRefusal::Unsafe { justify, lock: self.lock.view })
     }
 
-    /// Locks the parent of `certified`, because both have certificates (§5, "commit phase on b*'s grandparent").
-    /// Returns whether the lock moved.
+    /// Locks the parent of `certified`, because both blocks have a QC (§5, "commit phase on b*'s grandparent"). Returns
+    /// whether the lock changed.
     pub(super) fn lock_parent_of(&mut self, certified: &Block) -> bool {
         let QuorumCertificate { view, block, .. } = **certified.justify();
         let is_later = view > self.lock.view;

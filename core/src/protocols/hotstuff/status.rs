@@ -10,46 +10,46 @@ use crate::replica::evidence::Conviction;
 use crate::rules::Rules;
 use crate::types::Term;
 
-/// A status lists the blocks of this many recent views.
+/// The number of recent views whose blocks the status lists.
 const RECENT: u64 = 16;
 
 /// The HotStuff-specific part of a replica's status.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Replica {
-    /// Its view.
+    /// The current view.
     pub view: Term,
-    /// Its locked block.
+    /// The locked block.
     pub lock: BlockId,
-    /// The block of its highest certificate.
+    /// The block certified by the highest QC.
     pub high: BlockId,
-    /// It votes in no view up to this one any more.
+    /// The highest view in which the replica has voted or timed out.
     pub voted: Term,
-    /// The blocks of the recent views, by view.
+    /// The blocks from recent views, sorted by view.
     pub blocks: Vec<BlockStatus>,
     /// The convictions that the replica has applied.
     #[serde(default)]
     pub convictions: Vec<Conviction>,
 }
 
-/// A block of the tree.
+/// The status of one block in the block tree.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct BlockStatus {
-    /// Its hash.
+    /// The block's hash.
     pub hash: Hash256,
-    /// Its parent.
+    /// The parent block's hash.
     pub parent: Hash256,
-    /// Its view.
+    /// The view in which the block was proposed.
     pub view: Term,
-    /// Whether the replica knows of a certificate for it.
+    /// Whether the replica knows a QC for the block.
     pub certified: bool,
-    /// Whether it is committed.
+    /// Whether the block is committed.
     pub committed: bool,
-    /// How many requests it has.
+    /// The number of requests in the block.
     pub requests: u64,
 }
 
 impl<R: Rules> HotStuff<R> {
-    /// The replica's role in its view.
+    /// Returns the replica's role in the current view.
     #[must_use]
     pub fn role(&self) -> Role {
         match (self.store_lost || !self.quorum.is_voter(self.kernel.id), self.leads(self.view)) {
@@ -59,7 +59,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Its view as a term that rises across instances.
+    /// Returns the current view as a term, which increases monotonically across instances.
     #[must_use]
     pub fn term(&self) -> Term {
         self.term_of(self.view)

@@ -1,12 +1,11 @@
 //! Fetching missing blocks.
 //!
-//! A replica requests a missing certified block by hash, with its ancestors down to the last commit. The hashes
-//! authenticate the answer, so it needs no signature. After a timeout the replica asks the next peer. If no peer has
-//! the block, it waits for the next certificate.
+//! A replica requests a missing certified block by hash, together with its ancestors down to the last committed block.
+//! The response is authenticated by the hashes, so it needs no signature. After a timeout the replica tries the next
+//! peer. If no peer has the block, it waits for the next QC.
 //!
-//! Bounded (trap: blocks fetched without a bound): one chain at a time, of no
-//! more blocks than the tree may hold, one request on its way, and one proposal
-//! that waits for its parent.
+//! Unbounded fetching is a known pitfall. A replica fetches one chain at a time, of at most `max_blocks` blocks. It has
+//! at most one request in flight, and buffers at most one proposal whose parent is missing.
 
 use std::sync::Arc;
 
@@ -21,13 +20,13 @@ use crate::types::{LogIndex, Mono, NodeId, Now, Ticket};
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sync {
     fetching: Option<Fetching>,
-    /// A later certificate whose block is missing too: it comes next.
+    /// A later QC whose block is also missing and will be fetched next.
     next: Option<(Arc<QuorumCertificate>, NodeId)>,
     /// A proposal whose parent is missing.
     waiting: Option<(NodeId, Arc<Proposal>)>,
     /// An incoming snapshot.
     pub(super) incoming: Option<Incoming>,
-    /// The write and the index of a fetched snapshot that is not durable yet.
+    /// The write ticket and last log index of a fetched snapshot that is not durable yet.
     pub(super) installing: Option<(Ticket, LogIndex)>,
     /// Whether the instance's initial state cannot be fetched, because it exceeds the size limit.
     pub(super) is_hopeless: bool,
@@ -36,13 +35,13 @@ pub(super) struct Sync {
 /// A chain of blocks that is being fetched.
 #[derive(Clone, Debug)]
 struct Fetching {
-    /// Certifies the first of them.
+    /// The QC for the newest block of the chain.
     target: Arc<QuorumCertificate>,
-    /// The newest first; each one is the parent of the one before it.
+    /// The blocks fetched so far, newest first. Each block is followed by its parent.
     chain: Vec<Arc<Block>>,
-    /// The next missing block.
+    /// The hash of the next missing block.
     missing: Hash256,
-    /// The peer that was asked.
+    /// The peer to which the last request was sent.
     asked: NodeId,
     deadline: Mono,
 }
@@ -54,7 +53,7 @@ impl Sync {
         [blocks, state].into_iter().flatten().min()
     }
 
-    /// Whether a snapshot is being fetched, or `node` has been asked for blocks.
+    /// Whether a snapshot is being fetched, or a block request to `node` is outstanding.
     pub(super) fn has_asked(&self, node: NodeId) -> bool {
         self.incoming.is_some() || self.fetching.as_ref().is_some_and(|fetching| fetching.asked == node)
     }
@@ -64,7 +63,7 @@ impl Sync {
         self.fetching.as_ref().is_some_and(|fetching| fetching.missing == block.hash())
     }
 
-    /// Buffers a proposal until its parent arrives. Only that of the latest view is kept.
+    /// Buffers a proposal until its parent arrives. Keeps only the proposal with the highest view.
     pub(super) fn wait_with(&mut self, from: NodeId, proposal: &Arc<Proposal>) {
         let later = |(_, known): &(NodeId, Arc<Proposal>)| known.block.view() < proposal.block.view();
         if self.waiting.as_ref().is_none_or(later) {
@@ -72,12 +71,12 @@ impl Sync {
         }
     }
 
-    /// Cancels all fetches of blocks.
+    /// Cancels all block fetches.
     pub(super) fn end(&mut self) {
         (self.fetching, self.next, self.waiting) = (None, None, None);
     }
 
-    /// How many blocks are kept here.
+    /// The number of fetched blocks that are buffered.
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
         self.fetching.as_ref().map_or(0, |fetching| fetching.chain.len())
@@ -85,7 +84,7 @@ impl Sync {
 }
 
 impl<R: Rules> HotStuff<R> {
-    /// Requests the missing block of this certificate.
+    /// Requests the missing block that `certificate` certifies.
     pub(super) fn want(
         &mut self,
         now: Now,
@@ -124,7 +123,7 @@ impl<R: Rules> HotStuff<R> {
         out.send(fetching.asked, Message::Fetch(Fetch { block: fetching.missing, above }), None);
     }
 
-    /// Asks the next peer if the current one has not answered in time.
+    /// Retries the block request with the next peer if it has timed out.
     pub(super) fn retry_fetch(&mut self, now: Now, out: &mut Effects) {
         let late = |fetching: &&Fetching| now.mono >= fetching.deadline;
         let Some(fetching) = self.sync.fetching.as_ref().filter(late) else { return };
@@ -140,12 +139,12 @@ impl<R: Rules> HotStuff<R> {
         self.ask_for_blocks(now, out);
     }
 
-    /// The peer after this one, in a circle.
+    /// The peer after `node` in round-robin order.
     pub(super) fn next_peer(&self, node: NodeId) -> Option<NodeId> {
         self.peers().find(|peer| *peer > node).or_else(|| self.peers().next())
     }
 
-    /// Answers with the block and its ancestors in the tree, up to the size limit.
+    /// Responds with the requested block and its ancestors in the tree, up to the size limit.
     pub(super) fn on_fetch(&mut self, from: NodeId, fetch: &Fetch, out: &mut Effects) {
         let settings = &self.config.settings;
         let mut bytes = 0;
@@ -184,7 +183,7 @@ impl<R: Rules> HotStuff<R> {
             return self.connect(now, out);
         }
         if lost || fetching.chain.len() > self.config.settings.max_blocks as usize {
-            // The chain is too long, or does not extend the last commit. Another certificate will come.
+            // The chain is too long, or does not extend the last committed block. Wait for the next QC.
             self.sync.fetching = None;
             return Self::ignore(from, IgnoreReason::Malformed, out);
         }
@@ -196,8 +195,9 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Resumes the fetch after the state was replaced; the fetched blocks may connect now. Drops blocks from before the
-    /// new state: they can never connect, and no peer has their ancestors (found by an exploration with liars).
+    /// Resumes the fetch after a snapshot was installed, because the fetched blocks may now connect to the tree. Drops
+    /// blocks older than the snapshot: they can never connect, and no peer has their ancestors (a case found by
+    /// simulation with Byzantine nodes).
     pub(super) fn resume_fetch(&mut self, now: Now, out: &mut Effects) {
         let (committed, root) = (self.committed.view, self.root.view);
         let Some(fetching) = &mut self.sync.fetching else { return };
@@ -214,14 +214,14 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Starts to fetch for the queued certificate, if it is still above the highest.
+    /// Starts fetching the block of the queued QC, if that QC is still above the highest QC.
     fn fetch_next(&mut self, now: Now, asked: Option<NodeId>, out: &mut Effects) {
         if let Some((next, from)) = self.sync.next.take().filter(|(next, _)| next.view > self.high.view) {
             self.want(now, &next, asked.or(Some(from)), out);
         }
     }
 
-    /// Processes the complete fetched chain, oldest first, then the queued certificate and proposal.
+    /// Processes the complete fetched chain, oldest block first, then the queued QC and the buffered proposal.
     fn connect(&mut self, now: Now, out: &mut Effects) {
         let Some(Fetching { target, chain, asked, .. }) = self.sync.fetching.take() else { return };
         let (blocks, view) = (chain.len() as u64, target.view);

@@ -1,8 +1,8 @@
 //! Validation of messages and signatures.
 //!
-//! [`HotStuff::list_claims`] lists every signature of a message, including nested certificates (trap 32). The replica
-//! checks the message's structure on receipt. It skips votes for views that already have a certificate, because it
-//! never uses them.
+//! [`HotStuff::list_claims`] lists every signature in a message, including those in nested certificates (trap 32). The
+//! replica checks the message's structure on receipt. Votes for views that already have a QC are not verified, because
+//! they are never used.
 
 use std::sync::Arc;
 
@@ -13,7 +13,8 @@ use crate::rules::{Rule, Rules};
 use crate::types::{NodeId, Now, Term};
 
 impl<R: Rules> HotStuff<R> {
-    /// Lists the signatures to verify. An ignored message lists none, so a liar cannot waste verification time with it.
+    /// Lists the signatures to verify. Lists none for a message that will be ignored, so that a Byzantine node cannot
+    /// waste verification time with it.
     pub(super) fn list_claims(&self, from: NodeId, message: &Message, claims: &mut Vec<Claim>) {
         if self.refuses(from, message).is_some() || (self.is_over() && message.is_of_views()) {
             return;
@@ -30,7 +31,7 @@ impl<R: Rules> HotStuff<R> {
                 block.batch().claims(self.config.cluster, claims);
             }
             Message::Vote(vote) => self.claim_vote(&domain, from, vote, claims),
-            // A known certificate changes nothing, now or later.
+            // A stale certificate can no longer have any effect, so skip its verification.
             Message::Certificate(certificate) if self.is_settled(certificate) => {}
             Message::TimeoutCertificate(proof) if proof.view < self.view => {}
             Message::Certificate(certificate) => self.claim_certificate(&domain, certificate, claims),
@@ -46,12 +47,12 @@ impl<R: Rules> HotStuff<R> {
             }
             Message::TimeoutCertificate(proof) => self.claim_timeout_certificate(&domain, Some(proof), claims),
             Message::Checkpoint(signed) => claims.push(signed.checkpoint.claim(&domain, from, signed.signature)),
-            // The initial state is already proven.
+            // The proof of the initial state has already been verified.
             Message::Stable(proof) if self.config.is_root(proof) => {}
             Message::Stable(proof) => proof.claims(&domain, claims),
             Message::Evidence(evidence) if self.accuser.is_moot(evidence) => {}
             Message::Evidence(evidence) => claims.extend(evidence.claims(self.config.cluster)),
-            // Hashes authenticate these, or they assert nothing.
+            // These messages are either authenticated by hash or plain requests.
             Message::Fetch(_) | Message::Blocks(_) | Message::FetchChunk(_) | Message::Chunk(_) => {}
             Message::Later { .. } | Message::Epoch(_) => {}
         }
@@ -85,12 +86,12 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Whether a certificate that comes by itself changes nothing, now or later.
+    /// Whether a standalone QC is too old to have any effect, now or later.
     fn is_settled(&self, certificate: &QuorumCertificate) -> bool {
         certificate.view <= self.committed.view.min(self.high.view)
     }
 
-    /// Whether this vote is still useful: its view has no certificate yet.
+    /// Whether this vote is still useful, i.e. its view is above that of the highest QC.
     pub(super) fn wants_vote(&self, vote: &Vote) -> bool {
         vote.view > self.high.view
     }
@@ -107,7 +108,7 @@ impl<R: Rules> HotStuff<R> {
         match message {
             Message::Proposal(proposal) => self.on_proposal(now, from, &proposal, out),
             Message::Vote(vote) => self.on_vote(now, from, vote, out),
-            // Its signatures were not verified.
+            // The signatures of a stale QC were not verified, so it must not be used.
             Message::Certificate(certificate) if self.is_settled(&certificate) => {}
             Message::Certificate(certificate) => self.on_certificate(now, &certificate, from, out),
             Message::Timeout(timeout) => self.on_timeout(now, from, *timeout, out),
@@ -119,12 +120,12 @@ impl<R: Rules> HotStuff<R> {
             Message::FetchChunk(fetch) => self.on_fetch_chunk(from, &fetch, out),
             Message::Chunk(chunk) => self.on_chunk(now, from, &chunk, out),
             Message::Evidence(evidence) => drop(self.accuser.take(from, evidence, out)),
-            // `fits` has rejected these.
+            // Already rejected by `fits`.
             Message::Later { .. } | Message::Epoch(_) => {}
         }
     }
 
-    /// The reason to ignore this message, regardless of its signatures. A refusal is permanent.
+    /// The reason to ignore this message regardless of its signatures, if any. A rejection is permanent.
     fn refuses(&self, from: NodeId, message: &Message) -> Option<IgnoreReason> {
         let gives_state = matches!(message, Message::Chunk(_)) && self.gives_root(from);
         if from == self.kernel.id || !(self.quorum.is_voter(from) || gives_state) {
@@ -138,7 +139,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Whether an honest replica may have sent it.
+    /// Whether the message is well formed, i.e. an honest replica could have sent it.
     fn fits(&self, message: &Message) -> bool {
         match message {
             Message::Proposal(proposal) => {
@@ -205,8 +206,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Whether `justify` is at least as high as every certificate that the timeouts report (DiemBFT v4, "safe to
-    /// extend").
+    /// Whether `justify` is at least as high as every QC reported in the TC (DiemBFT v4, "safe to extend").
     fn may_extend(&self, justify: &QuorumCertificate, entered_by: Option<&Arc<TimeoutCertificate>>) -> bool {
         let told = entered_by.map_or(Term(0), |proof| proof.highest());
         justify.view >= told || !self.on(Rule::HotStuffTimeoutCertificates)

@@ -1,8 +1,8 @@
 //! Votes and quorum certificates.
 //!
-//! A replica sends its vote to the leader of the vote's own view (trap: votes that go to the next leader are lost with
-//! it). A quorum of votes for one block forms its certificate, which the leader sends to the next leader. A replica
-//! keeps only the newest vote of each voter. That bounds the memory, and older votes are of no use.
+//! A replica sends its vote to the leader of the vote's own view; votes sent to the next leader would be lost if that
+//! leader failed. A quorum of votes for one block forms a QC, which the leader sends to the next leader. A replica
+//! keeps only the latest vote from each voter. This bounds memory use, and older votes are not needed.
 
 use std::sync::Arc;
 
@@ -14,8 +14,8 @@ use crate::rules::{Rule, Rules};
 use crate::types::{NodeId, Now, Term};
 
 impl<R: Rules> HotStuff<R> {
-    /// Votes for a block of the current view that is in the tree (§5, Algorithm 3). The vote waits for the write that
-    /// stores its promise: a replica that forgot its vote could vote again.
+    /// Votes for a block of the current view that is in the tree (§5, Algorithm 3). The vote is sent only after it is
+    /// durable; otherwise the replica could vote again in the same view after a crash.
     pub(super) fn vote(&mut self, block: &Block, out: &mut Effects) {
         let (view, hash) = (block.view(), block.hash());
         self.promises.voted = self.promises.voted.max(view);
@@ -27,7 +27,7 @@ impl<R: Rules> HotStuff<R> {
         });
         let Some(vote) = self.signed_vote() else { return };
         let Some(leader) = self.leader(view) else { return };
-        // Count the vote here too, because timeouts may bring the other votes.
+        // Count the vote locally too, because the other votes may arrive in timeout messages.
         self.own.push_back((ticket, Own::Vote(vote)));
         if leader != self.kernel.id {
             let after = self.on(Rule::HotStuffPersistBeforeVote).then_some(ticket);
@@ -35,7 +35,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// The last vote, signed; the same statement has the same signature each time.
+    /// The last vote, signed. Signing is deterministic, so the same vote always has the same signature.
     pub(super) fn signed_vote(&mut self) -> Option<Vote> {
         let BlockId { view, block } = self.promises.vote?;
         if let Some(vote) = self.pacemaker.last_vote.filter(|vote| (vote.view, vote.block) == (view, block)) {
@@ -86,7 +86,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// The voters whose votes in this view have arrived.
+    /// The voters from which a vote for `view` has been received.
     pub(super) fn voters_in(&self, view: Term) -> impl Iterator<Item = NodeId> {
         self.votes.iter().filter(move |(_, vote)| vote.view == view).map(|(voter, _)| *voter)
     }
@@ -96,8 +96,8 @@ impl<R: Rules> HotStuff<R> {
         self.votes.iter().filter(move |(_, vote)| same(vote)).map(|(voter, _)| *voter)
     }
 
-    /// Handles a verified certificate (§5, Algorithm 3). It may become the highest, lock its block's parent, commit the
-    /// grandparent, and end its view. Returns whether its block is in the tree, and otherwise requests the block.
+    /// Handles a verified QC (§5, Algorithm 3). The QC may become the highest QC, lock its block's parent, commit the
+    /// grandparent, and end its view. Returns whether the certified block is in the tree; requests the block if not.
     pub(super) fn learn_certificate(
         &mut self,
         now: Now,
@@ -137,9 +137,10 @@ impl<R: Rules> HotStuff<R> {
         true
     }
 
-    /// Handles a certificate that arrived alone, or whose block has arrived. A certificate below the highest can still
-    /// commit if it is on another branch. No replica continues past the end of an instance, but some may have extended
-    /// a competing branch (found by an exploration with liars).
+    /// Handles a standalone QC, or a QC whose block has just been fetched. A QC below the highest one can still commit
+    /// a block if it is on another branch. This matters at the end of an instance: replicas that have committed the
+    /// final block stop, while others may have extended a competing branch (a case found by simulation with Byzantine
+    /// nodes).
     pub(super) fn on_certificate(
         &mut self,
         now: Now,
@@ -148,7 +149,7 @@ impl<R: Rules> HotStuff<R> {
         out: &mut Effects,
     ) {
         let QuorumCertificate { view, block: hash, .. } = **certificate;
-        // If certificates name no view, the replica cannot tell which is lower.
+        // If signatures do not cover the view, the replica cannot tell which QC is lower.
         if view > self.high.view || !self.on(Rule::HotStuffCertificateNamesView) {
             self.learn_certificate(now, certificate, Some(from), out);
         } else if let Some(block) = self.tree.get(&hash).cloned() {
@@ -160,7 +161,7 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    /// Handles a certificate of the tree's root, whose hash a snapshot does not include.
+    /// Handles a QC for the tree's root block, whose hash is not included in a snapshot.
     fn learn_root(&mut self, now: Now, certificate: &Arc<QuorumCertificate>, out: &mut Effects) -> bool {
         let QuorumCertificate { view, block, .. } = **certificate;
         if view < self.root.view || !self.tree.name_root(block) {
@@ -174,7 +175,7 @@ impl<R: Rules> HotStuff<R> {
         true
     }
 
-    /// Takes the root's hash over from the tree.
+    /// Copies the root block's hash from the tree, if it was unknown.
     pub(super) fn name_root(&mut self) {
         if self.root.block.is_none() {
             self.root.block = self.tree.root().block;

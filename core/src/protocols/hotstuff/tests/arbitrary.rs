@@ -1,4 +1,4 @@
-//! No message makes a replica panic or exceed its bounds on memory, whether its signatures hold or not.
+//! Fuzz tests: no message makes a replica panic or exceed its memory bounds, whether or not its signatures are valid.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::types::{Digest, LogIndex, NodeId, Sequence, Term, Wall};
 
 struct Liar {
     rng: Rng,
-    /// The blocks so far. Later messages may ask for them or certify them.
+    /// The blocks generated so far. Later messages may request or certify them.
     blocks: Vec<Arc<Block>>,
     batches: Vec<Batch>,
 }

@@ -1,4 +1,4 @@
-//! Certificates of abandoned branches: one replica has such a certificate, and the others have built beside it.
+//! Tests for QCs on abandoned branches: one replica has such a QC, while the others have extended another branch.
 
 use std::sync::Arc;
 
@@ -10,7 +10,8 @@ use crate::replica::epoch::Instance as _;
 use crate::replica::request::OPERATOR;
 use crate::replica::testing::epochs::{change_by, swap};
 
-/// A chain of the views 1, 2 and 3, and a block of view 5 that follows the second. The first block has a request.
+/// Builds a chain in views 1, 2 and 3, and a fork in view 5 that extends the second block. The first block contains a
+/// request.
 fn fork(cluster: &Cluster) -> [Arc<Block>; 4] {
     fork_with(cluster, batch(cluster, 1))
 }
@@ -23,13 +24,13 @@ fn fork_with(cluster: &Cluster, batch: Batch) -> [Arc<Block>; 4] {
     [first, second, third, other]
 }
 
-/// Proposes the block of view 5.
+/// Proposes the fork block in view 5.
 fn go_on(cluster: &mut Cluster, other: &Arc<Block>) {
     let entered_by = given_up(cluster, 4, 2);
     propose(cluster, other, Some(entered_by));
 }
 
-/// Proposes the block of view 5, and a child that certifies it.
+/// Proposes the fork block in view 5, then a child that carries its QC.
 fn go_on_beside(cluster: &mut Cluster, other: &Arc<Block>) {
     go_on(cluster, other);
     let next = block(6, &certified(cluster, other), Batch::null());
@@ -37,8 +38,8 @@ fn go_on_beside(cluster: &mut Cluster, other: &Arc<Block>) {
     assert_eq!(committed(cluster), 0);
 }
 
-/// §5: three certified blocks of consecutive views commit the first, whatever else is certified. Otherwise two of four
-/// replicas could end their instance by a certificate that the others ignore.
+/// §5: three certified blocks in consecutive views commit the first, regardless of other QCs. Otherwise two of four
+/// replicas could end their instance based on a QC that the others ignore.
 #[test]
 fn a_certificate_beside_the_highest_one_commits() {
     let mut cluster = alone(|_| {});
@@ -52,7 +53,7 @@ fn a_certificate_beside_the_highest_one_commits() {
     assert_eq!(committed(&cluster), 1);
 }
 
-/// The replica fetches the block if it lacks it.
+/// The replica fetches the missing block of a QC below its highest one.
 #[test]
 fn the_block_of_a_certificate_beside_the_highest_one_is_fetched() {
     let mut cluster = alone(|_| {});
@@ -69,7 +70,7 @@ fn the_block_of_a_certificate_beside_the_highest_one_is_fetched() {
     assert_eq!(committed(&cluster), 1);
 }
 
-/// A replica that has ended sends the certificate that committed the end, even if it has a higher one.
+/// After its instance has ended, a replica sends the QC that committed the final block, even if it has a higher QC.
 #[test]
 fn an_end_that_was_committed_beside_the_highest_certificate_is_proven_by_what_committed_it() {
     let mut cluster = alone(|_| {});
@@ -92,15 +93,16 @@ fn an_end_that_was_committed_beside_the_highest_certificate_is_proven_by_what_co
     };
     cluster.run(10);
     assert_eq!(certificates(&cluster), vec![Arc::clone(&beside); 3]);
-    // It sends the same certificate after a restart.
+    // The replica sends the same QC after a restart.
     cluster.sent.clear();
     cluster.restart(ALONE);
     cluster.run(10);
     assert_eq!(certificates(&cluster), vec![beside; 3]);
 }
 
-/// A replica commits by a certificate that only it has. Blocks on another branch do not prove that commit to the
-/// others. So the replica stays active until a chain holds the proof; otherwise its own views would stall them.
+/// A replica commits using a QC that no other replica has. Blocks on another branch do not prove this commit to the
+/// others. The replica must therefore stay active until a proposed chain contains the proof; otherwise the views that
+/// it leads would stall.
 #[test]
 fn a_commit_that_no_chain_proves_to_the_others_is_not_told_yet() {
     for told in [false, true] {

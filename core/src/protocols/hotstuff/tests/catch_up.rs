@@ -1,4 +1,4 @@
-//! A lagging replica gets the blocks or the state that it lacks.
+//! Catch-up tests: a lagging replica fetches the missing blocks or a snapshot.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ pub(super) fn chain(cluster: &Cluster, last: u64) -> Vec<Arc<Block>> {
     (1..=last).map(next).collect()
 }
 
-/// A stable checkpoint after the block of this view, and its bytes. Each block counts as one entry.
+/// Builds a stable checkpoint at the block in `view`, and the snapshot data. Each block counts as one entry.
 fn state_after(cluster: &Cluster, view: u64) -> (StableCheckpoint, Bytes) {
     let machine = cluster.node(ALONE).machine();
     let data = machine.snapshot();
@@ -43,8 +43,8 @@ fn state_after(cluster: &Cluster, view: u64) -> (StableCheckpoint, Bytes) {
     (StableCheckpoint { checkpoint, certificate: Certificate::of(signed.into_iter(), 3) }, data)
 }
 
-/// The replica has two blocks and is fetching their ancestors when it installs a state between the two. It stops
-/// fetching, because the newer block follows that state.
+/// The replica has fetched two blocks and is fetching their ancestors when it installs a snapshot taken between the
+/// two. The fetch stops, because the newer block directly extends the snapshot.
 #[test]
 fn a_state_that_was_installed_ends_the_search_for_what_came_before_it() {
     let mut cluster = alone(|config| config.settings.max_blocks_per_answer = 2);

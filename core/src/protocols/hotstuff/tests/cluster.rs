@@ -1,4 +1,4 @@
-//! HotStuff in the shared test cluster.
+//! HotStuff-specific helpers for the shared test cluster.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -49,7 +49,7 @@ impl Cluster {
         self.replica(node).instance()
     }
 
-    /// The number of a node's events that match.
+    /// Counts the events of `node` that satisfy `wanted`.
     pub(super) fn count(&self, node: u32, wanted: impl Fn(&Event) -> bool) -> usize {
         self.own_events(node).filter(wanted).count()
     }
@@ -70,7 +70,7 @@ impl Cluster {
         }
     }
 
-    /// Runs for so many milliseconds. Then calls [`Self::check`], and asserts that all requests are answered.
+    /// Runs for `millis` milliseconds, then calls [`Self::check`] and asserts that every request has a response.
     #[track_caller]
     pub(super) fn finish(&mut self, millis: u64) {
         self.run(millis);
@@ -78,7 +78,7 @@ impl Cluster {
         assert_eq!(self.unanswered(), 0, "seed {}", self.seed);
     }
 
-    /// Ends all faults but the lies, and calls [`Self::finish`].
+    /// Heals all faults except Byzantine behaviour, then calls [`Self::finish`].
     #[track_caller]
     pub(super) fn heal_and_finish(&mut self, millis: u64) {
         self.heal();
@@ -86,7 +86,7 @@ impl Cluster {
         self.finish(millis);
     }
 
-    /// Client 1 sends these requests, one every `millis`.
+    /// Sends the given requests from client 1, one every `millis` milliseconds.
     pub(super) fn ask_each(&mut self, numbers: impl Iterator<Item = u64>, millis: u64) {
         for number in numbers {
             self.ask_all(1, number);

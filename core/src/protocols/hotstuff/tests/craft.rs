@@ -1,4 +1,4 @@
-//! Hand-made messages, signed with the keys of their supposed senders.
+//! Builders for test messages, signed with the keys of the simulated senders.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::replica::{Batch, Certificate};
 use crate::rules::Switches;
 use crate::types::{NodeId, Term, Wall};
 
-/// The replica that gets the messages. It leads the views 4, 8, and so on. Node 2 leads view 1.
+/// The replica under test, which leads views 4, 8, and so on. Node 2 leads view 1.
 pub(super) const ALONE: u32 = 1;
 
 /// A cluster of four in which only node 1 is up.
@@ -32,7 +32,7 @@ fn domain(cluster: &Cluster) -> Domain {
     cluster.config.domain()
 }
 
-/// A batch with one request of this number, or the null batch for 0.
+/// A batch with one request numbered `number`, or the null batch if `number` is 0.
 pub(super) fn batch(cluster: &Cluster, number: u64) -> Batch {
     if number == 0 {
         return Batch::null();
@@ -57,7 +57,7 @@ pub(super) fn vote(cluster: &Cluster, by: u32, view: u64, block: Hash256) -> Vot
     Vote { view: Term(view), block, signature: sign(n(by), &statement) }
 }
 
-/// A certificate for a block under this view, by these voters.
+/// A QC for `block` in `view`, signed by `voters`.
 pub(super) fn certified_as(cluster: &Cluster, view: u64, block: Hash256, voters: &[u32]) -> Arc<QuorumCertificate> {
     let statement = vote_statement(&domain(cluster), Term(view), &block, true);
     let signatures = voters.iter().map(|voter| (n(*voter), sign(n(*voter), &statement)));
@@ -68,13 +68,13 @@ pub(super) fn certified(cluster: &Cluster, block: &Block) -> Arc<QuorumCertifica
     certified_as(cluster, block.view().0, block.hash(), &[2, 3, 4])
 }
 
-/// A certificate with exactly these signatures, even if a signer repeats.
+/// A certificate with exactly these signatures, including any duplicate signers.
 pub(super) fn certificate_of(list: &[(NodeId, Signature)]) -> Certificate {
     let bytes = postcard::to_allocvec(list).expect("a list");
     postcard::from_bytes(&bytes).expect("the same encoding")
 }
 
-/// The timeout certificate of three replicas whose highest certificates are of the view `high`.
+/// A TC for `view` from three replicas whose highest QCs are from view `high`.
 pub(super) fn given_up(cluster: &Cluster, view: u64, high: u64) -> Arc<TimeoutCertificate> {
     let statement = timeout_statement(&domain(cluster), Term(view), Term(high));
     let signatures = [2, 3, 4].map(|voter| (n(voter), sign(n(voter), &statement)));
@@ -105,14 +105,14 @@ pub(super) fn timeout(
     Message::Timeout(Box::new(Timeout { view: Term(view), high: Arc::clone(high), entered_by, vote, signature }))
 }
 
-/// Passes a proposal to the replica, and waits for its disk.
+/// Delivers a proposal to the replica, and waits for its write to complete.
 pub(super) fn propose(cluster: &mut Cluster, block: &Arc<Block>, entered_by: Option<Arc<TimeoutCertificate>>) {
     let message = proposal(cluster, block, entered_by);
     cluster.deliver(n(leader(block.view().0)), n(ALONE), message);
     cluster.run(1);
 }
 
-/// The votes that have left the replica: view and block.
+/// The view and block hash of each vote that the replica has sent.
 pub(super) fn votes(cluster: &Cluster) -> Vec<(u64, Hash256)> {
     let of = |message: &Message| match message {
         Message::Vote(vote) => Some((vote.view.0, vote.block)),
@@ -121,7 +121,7 @@ pub(super) fn votes(cluster: &Cluster) -> Vec<(u64, Hash256)> {
     cluster.messages().filter_map(of).collect()
 }
 
-/// Proposes a chain of certified blocks of these views to the replica. Each has one request.
+/// Proposes a chain of certified blocks in the given views to the replica. Each block contains one request.
 pub(super) fn chain(cluster: &mut Cluster, views: &[u64]) -> Vec<Arc<Block>> {
     let mut justify = genesis();
     let mut blocks: Vec<Arc<Block>> = Vec::new();

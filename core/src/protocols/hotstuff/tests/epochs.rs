@@ -1,4 +1,4 @@
-//! The voters of a HotStuff cluster change under loss, delay, lies and crashes.
+//! HotStuff membership changes under message loss, delay, Byzantine behaviour and crashes.
 //!
 //! `replica::epoch` has the tests that all protocols share.
 
@@ -15,12 +15,12 @@ use crate::sweep;
 use crate::types::{ClientId, LogIndex, Term};
 
 impl Cluster {
-    /// The operator sends its request `number`, which ends `epoch`.
+    /// Submits a membership change that ends `epoch`, as the operator's request `number`.
     fn change(&mut self, number: u64, epoch: u64, promote: &[u32], remove: &[u32]) {
         self.submit(change_by(OPERATOR, epoch, number, swap(promote, remove)));
     }
 
-    /// Asserts that these nodes are the voters of this epoch, have begun it, and have the same state.
+    /// Asserts that `nodes` are the voters of `epoch`, have started that epoch, and have the same state.
     #[track_caller]
     fn assert_are_in(&self, epoch: u64, nodes: &[u32]) {
         assert_eq!((self.voters(), self.is_in(epoch), self.is_level()), (ids(nodes), true, true));
@@ -30,13 +30,13 @@ impl Cluster {
         self.epoch_events(node, |event| matches!(event, epoch::Event::Begun { with_state: false, .. }))
     }
 
-    /// The last entry of each epoch.
+    /// The last log index of each epoch.
     fn ends(&self) -> BTreeMap<u64, LogIndex> {
         let epoch = |term: Term| (0..).find(|epoch| term < Term(0).in_instance(epoch + 1)).expect("some");
         self.applied.values().map(|entry| (epoch(entry.term), entry.index)).collect()
     }
 
-    /// Calls [`Self::check`], and asserts that the applied entries have no gap and their terms rise.
+    /// Calls [`Self::check`], and asserts that the applied entries have no gaps and that their terms never decrease.
     #[track_caller]
     fn check_order(&self) {
         self.check();
@@ -45,7 +45,7 @@ impl Cluster {
     }
 }
 
-/// Four voters that have executed twenty requests, and so many spare nodes.
+/// A cluster of four voters that have executed twenty requests, plus `spares` non-member nodes.
 fn four_and(spares: u32, seed: u64) -> Cluster {
     let mut cluster = start_with(4, seed, |config| config.settings.checkpoint_interval = 8).with_new_nodes(spares);
     cluster.ask_each(1..=20, 20);
@@ -121,7 +121,7 @@ fn all_voters_are_replaced_at_once() {
     cluster.check_order();
 }
 
-/// Of two racing changes the first in the order counts. The other one names an epoch that has ended.
+/// Of two concurrent membership changes, the one ordered first wins. The other refers to an epoch that has ended.
 #[test]
 fn of_racing_changes_one_happens() {
     for seed in sweep::seeds(0..40) {
@@ -167,7 +167,8 @@ fn only_the_operator_changes_who_votes() {
     }
 }
 
-/// Blocks after the change are void, however many are in flight. The next epoch executes their requests once.
+/// Blocks after a membership change are not executed, however many are in flight. The next epoch executes their
+/// requests exactly once.
 #[test]
 fn nothing_is_executed_behind_the_end_and_what_waits_is_executed_once() {
     let run = |seed: u64, on: bool| {
@@ -184,7 +185,7 @@ fn nothing_is_executed_behind_the_end_and_what_waits_is_executed_once() {
             }
             cluster.pause(4);
         }
-        // The proof is delayed, so an instance that does not stop executes more.
+        // The epoch proof is delayed, so an instance that fails to stop has time to execute more blocks.
         cluster.run(200);
         cluster.tamper = None;
         cluster.run(2_000);
@@ -208,7 +209,7 @@ fn nothing_is_executed_behind_the_end_and_what_waits_is_executed_once() {
     assert!((0..60).any(|seed| !run(seed, false).agrees()), "without the rule replicas execute different entries");
 }
 
-/// A liar sends each peer another end, and proofs of an epoch of its own.
+/// A Byzantine node sends each peer a different final state, and forged proofs of an epoch in which only it votes.
 #[test]
 fn nobody_follows_a_link_that_one_liar_has_signed() {
     let run = |seed: u64, on: bool| {
@@ -258,7 +259,7 @@ fn a_replica_that_crashes_at_any_step_of_a_change_comes_along_and_breaks_no_prom
 fn a_new_voter_votes_before_it_has_the_state_and_executes_nothing_until_then() {
     let mut cluster = four_and(1, 7);
     cluster.crash(4);
-    // The new voter hears nothing from the replicas that have the state.
+    // Drop all messages to the new voter from the replicas that have the state.
     cluster.cut = [1, 2, 3].map(|node| (n(node), n(5))).into();
     cluster.change(1, 0, &[5], &[1]);
     cluster.run(500);
@@ -283,7 +284,7 @@ fn a_new_voter_votes_before_it_has_the_state_and_executes_nothing_until_then() {
     cluster.check_order();
 }
 
-/// The operator replaces, adds and removes random voters. The result has at least four.
+/// Submits a random membership change that replaces, adds or removes voters. At least four voters remain.
 fn change_any(cluster: &mut Cluster, number: u64) {
     let voters = cluster.voters();
     let drawn = cluster.nodes.keys().filter(|_| cluster.rng.below(3) == 0);

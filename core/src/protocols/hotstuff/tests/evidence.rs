@@ -1,4 +1,4 @@
-//! Liars are convicted. Honest replicas are not, even after crashes and restarts (trap 37).
+//! Byzantine nodes are convicted. Honest replicas never are, even after crashes and restarts (trap 37).
 
 use proptest::prelude::*;
 
@@ -24,7 +24,7 @@ fn gather(cluster: &Cluster) -> Gathered {
     gathered
 }
 
-/// The runs have 133 liars in all.
+/// The runs contain 133 Byzantine nodes in total.
 #[test]
 fn liars_are_convicted_and_nobody_else() {
     let (mut tally, mut decided) = (Tally::default(), 0);

@@ -1,7 +1,7 @@
-//! Up to f replicas lie under their own keys. The others agree and stay live.
+//! Tests with up to f Byzantine replicas that sign with their own keys. The honest replicas stay safe and live.
 //!
-//! A liar is an honest replica whose messages change on their way out. It sends different proposals, votes and states
-//! to different peers. The laboratory has more kinds of adversaries.
+//! A Byzantine replica is simulated by tampering with the outgoing messages of an honest one. It sends different
+//! proposals, votes and states to different peers. The simulator in `lab` has more kinds of adversaries.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -21,19 +21,19 @@ use crate::rules::Rule;
 use crate::sweep;
 use crate::types::{Digest, NodeId, Term, Wall};
 
-/// The shared memory of all liars.
+/// State shared by all Byzantine replicas.
 struct Liars {
     domain: Domain,
-    /// The second block that a liar has proposed in a view.
+    /// The conflicting blocks that Byzantine leaders have proposed, with their views.
     others: Vec<(Term, Hash256)>,
-    /// The latest log time in any proposal. Voters accept it in a second block.
+    /// The latest timestamp in any proposal. Conflicting blocks reuse it, so that voters accept them.
     stamp: Wall,
 }
 
 impl Cluster {
-    /// These replicas withhold or falsify four of five messages. Returns the counter of those messages.
+    /// Makes the given replicas drop or falsify 80 % of their messages. Returns a counter of the affected messages.
     ///
-    /// Their logs and their promises before the change stay honest, so the cluster still checks them.
+    /// Their logs and their messages before tampering remain honest, so the cluster still checks them.
     pub(super) fn let_lie(&mut self, names: Vec<NodeId>) -> Rc<Cell<u64>> {
         let mut liars = Liars { domain: self.config.domain(), others: Vec::new(), stamp: self.clock(0).wall };
         let (mut rng, count) = (Rng::new(self.seed, 99), Rc::new(Cell::new(0)));
@@ -79,7 +79,7 @@ impl Liars {
                 twice.chain([Message::Vote(vote)]).collect()
             }
             Message::Timeout(timeout) => {
-                // The liar hides its vote, and its certificate if it can.
+                // The Byzantine replica omits its vote and, if possible, its highest QC.
                 let Timeout { view, entered_by, .. } = *timeout;
                 let low = entered_by.as_ref().filter(|proof| proof.highest() == Term(0));
                 let high = if low.is_some() { Arc::default() } else { timeout.high };
@@ -106,7 +106,7 @@ impl Liars {
         }
     }
 
-    /// Sends each peer another end, and proofs of an epoch in which only the liar votes.
+    /// Sends each peer a different final state, and forged proofs of an epoch in which only the sender votes.
     fn lie_about_epochs(&self, from: NodeId, to: NodeId, message: epoch::Message) -> Vec<Message> {
         let domain = |epoch| Domain { configuration: epoch, instance: epoch, ..self.domain };
         let sign = |checkpoint: &Checkpoint, epoch| sign(from, &proof::statement(checkpoint, &domain(epoch)));
@@ -133,7 +133,8 @@ impl Liars {
     }
 }
 
-/// A random run with f liars, and then a calm. Returns the cluster and the number of lies.
+/// A random run with f Byzantine replicas, followed by a period without network faults. Returns the cluster and the
+/// number of tampered messages.
 fn run_and_count(nodes: u32, seed: u64) -> (Cluster, u64) {
     let mut cluster = start_with(nodes, seed, small);
     let lies = cluster.let_lie(liars_of(nodes, seed));
@@ -165,7 +166,7 @@ fn up_to_f_liars_neither_split_the_others_nor_stop_them() {
     assert!(lies > 7_000 || !sweep::is_whole(), "{lies}");
 }
 
-/// Two quorums share an honest voter. Two sets that are one vote short may share none.
+/// Any two quorums share an honest voter. With quorums that are one vote smaller, they may share none.
 #[test]
 fn where_quorums_are_one_vote_short_two_halves_decide_apart() {
     for off in [false, true] {

@@ -1,4 +1,5 @@
-//! Liveness: the cluster commits with silent leaders at any position and after storms. It is quiet when idle.
+//! Liveness tests: the cluster commits with silent leaders at any position and after periods of heavy faults, and sends
+//! no messages when idle.
 
 use std::collections::BTreeSet;
 
@@ -55,8 +56,8 @@ fn an_idle_cluster_is_quiet() {
     assert!((1..=4).all(|node| cluster.instance(node).log().last_index().0 == 1), "all have executed it");
 }
 
-/// A replica answers a repeated timeout with its own. Without a pause between answers, two replicas would answer each
-/// other for ever, and each duplicate would add to the rate.
+/// A replica responds to a retransmitted timeout with its own. Without rate limiting, two replicas would respond to
+/// each other forever, and each duplicated message would increase the rate.
 #[test]
 fn replicas_that_can_end_no_view_say_so_seldom() {
     let mut cluster = start(4, 1);
@@ -83,7 +84,8 @@ fn after_a_storm_all_is_answered() {
     }
 }
 
-/// Trap: a restart between installing the snapshot and truncating the log; blocks fetched without a bound.
+/// Covers two known pitfalls: a restart between installing the snapshot and truncating the log, and unbounded block
+/// fetching.
 #[test]
 fn whoever_lags_behind_gets_blocks_or_where_they_are_gone_the_proven_state() {
     for (missed, by_state) in [(5, false), (100, true)] {
@@ -140,7 +142,7 @@ fn clusters_of_any_size_make_progress() {
     }
 }
 
-/// A leader with a due expiry appends a tick.
+/// A leader appends a tick entry when an expiry is due.
 #[test]
 fn what_expires_in_an_idle_cluster_does_so_by_an_entry_that_has_nothing_but_its_time() {
     for silent in [None, Some(2), Some(3)] {
@@ -159,7 +161,7 @@ fn what_expires_in_an_idle_cluster_does_so_by_an_entry_that_has_nothing_but_its_
     }
 }
 
-/// An immediate executor reports only results.
+/// HotStuff also works with a synchronous executor, which outputs only the responses.
 #[test]
 fn an_executor_that_does_everything_at_once_gets_the_same_answers() {
     let config = start(4, 1).config;

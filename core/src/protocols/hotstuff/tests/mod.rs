@@ -1,4 +1,4 @@
-//! Tests of HotStuff: the claims of the paper and of DiemBFT v4, and bugs that other systems have shipped.
+//! HotStuff tests: properties from the paper and from DiemBFT v4, and known bugs of other implementations.
 //!
 //! Most tests run the shared test cluster. `paper`, `beside`, `catch_up` and `traps` pass messages from `craft` to a
 //! single replica.

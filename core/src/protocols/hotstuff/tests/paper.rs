@@ -1,4 +1,4 @@
-//! Claims of the HotStuff paper, each with its rule on and off.
+//! Tests of the properties stated in the HotStuff paper, each with its rule enabled and disabled.
 
 use std::sync::Arc;
 
@@ -53,7 +53,7 @@ fn a_later_certificate_frees_a_locked_replica() {
     assert!(votes(&cluster).contains(&(6, next.hash())));
 }
 
-/// §4: a replica votes once a view; the vote for another block of that view is refused.
+/// §4: a replica votes at most once per view, and rejects a second block in the same view.
 #[test]
 fn of_two_blocks_in_one_view_one_gets_a_vote() {
     for off in [false, true] {
@@ -66,7 +66,7 @@ fn of_two_blocks_in_one_view_one_gets_a_vote() {
     }
 }
 
-/// §5: "b is committed" once a three-chain with direct parents follows it (trap: without *consecutive* views).
+/// §5: "b is committed" once a three-chain with direct parents follows it. The views must be *consecutive*.
 #[test]
 fn three_certified_blocks_commit_only_where_their_views_follow_each_other() {
     for (views, off, expected) in [
@@ -81,7 +81,7 @@ fn three_certified_blocks_commit_only_where_their_views_follow_each_other() {
     }
 }
 
-/// §4: a certificate needs n−f votes: two quorums share an honest voter.
+/// §4: a QC needs n−f votes, so that any two quorums share an honest voter.
 #[test]
 fn a_certificate_of_fewer_than_a_quorum_is_refused() {
     for off in [false, true] {
@@ -94,13 +94,13 @@ fn a_certificate_of_fewer_than_a_quorum_is_refused() {
     }
 }
 
-/// Trap: a certificate whose view differs from its block's. A liar presents the certificate of view 1 as one of view 7.
+/// A QC's view must match its block's. Here a Byzantine node relabels the QC for view 1 as a QC for view 7.
 #[test]
 fn a_certificate_cannot_be_renamed_to_a_later_view() {
     for off in [false, true] {
         let mut cluster = without(Rule::HotStuffCertificateNamesView, off);
         let first = chain(&mut cluster, &[1]).remove(0);
-        // Without the rule the signed statement has no view either.
+        // With the rule disabled, the signature does not cover the view.
         let signed_as = if off { 0 } else { 1 };
         let honest = certified_as(&cluster, signed_as, first.hash(), &[2, 3, 4]);
         let renamed = Arc::new(QuorumCertificate { view: Term(7), ..(*honest).clone() });
@@ -120,7 +120,7 @@ fn even_a_quorum_cannot_certify_a_block_in_another_view() {
     assert_eq!((cluster.count(ALONE, |event| *event == refused), cluster.instance(ALONE).view()), (1, Term(1)));
 }
 
-/// Trap: certificates that are not verified when they come inside another message.
+/// Certificates nested in another message must be verified too.
 #[test]
 fn a_forged_certificate_inside_another_message_is_found() {
     for off in [false, true] {
@@ -143,7 +143,7 @@ fn a_forged_certificate_inside_another_message_is_found() {
     }
 }
 
-/// Trap: duplicate signers counted twice.
+/// Duplicate signers in a certificate must count only once.
 #[test]
 fn a_signer_that_is_named_three_times_is_one() {
     for off in [false, true] {
@@ -157,7 +157,7 @@ fn a_signer_that_is_named_three_times_is_one() {
     }
 }
 
-/// §4: the state behind a vote survives a crash (trap: the lock or the last voted view is not durable).
+/// §4: the locked block and the last voted view must survive a crash.
 #[test]
 fn a_vote_leaves_after_what_it_promises_is_durable() {
     for off in [false, true] {
@@ -185,7 +185,7 @@ fn a_log_time_that_is_far_from_the_voters_clock_gets_no_vote() {
     }
 }
 
-/// DiemBFT v4, "Safety": a timeout is the end of voting in its view.
+/// DiemBFT v4, "Safety": a replica never votes in a view after it has timed out in that view.
 #[test]
 fn whoever_has_given_a_view_up_does_not_vote_in_it() {
     let mut cluster = alone(|_| {});
@@ -199,7 +199,7 @@ fn whoever_has_given_a_view_up_does_not_vote_in_it() {
     assert!(refusals(&cluster).contains(&VoteRefusal::Voted { voted: Term(1) }));
 }
 
-/// Trap: a leader that got votes and fell silent. The next one completes its certificate from the timeouts.
+/// A leader fails after receiving votes. The next leader rebuilds the QC from the votes in the timeouts.
 #[test]
 fn votes_in_timeouts_complete_the_certificate_of_a_silent_leader() {
     for off in [false, true] {
@@ -224,8 +224,8 @@ fn votes_in_timeouts_complete_the_certificate_of_a_silent_leader() {
     }
 }
 
-/// The same in a whole cluster. One of four replicas is silent and one link loses votes, so the leader of every fourth
-/// view never gets a quorum of votes directly.
+/// Votes in timeouts are required for liveness in a full cluster. One of four replicas is silent and one link drops
+/// votes, so the leader of every fourth view never receives a quorum of votes directly.
 #[test]
 fn without_votes_in_timeouts_one_silent_replica_and_one_cut_link_stop_everything() {
     for off in [false, true] {
@@ -238,8 +238,8 @@ fn without_votes_in_timeouts_one_silent_replica_and_one_cut_link_stop_everything
     }
 }
 
-/// DiemBFT v4, "Pacemaker": timeout certificates bring replicas into one view. Without them a replica that waits alone
-/// runs ahead, and the others never reach its view.
+/// DiemBFT v4, "Pacemaker": timeout certificates synchronize views. Without them, a replica that times out alone runs
+/// ahead, and the others never reach its view.
 #[test]
 fn without_timeout_certificates_views_that_were_apart_stay_apart() {
     for off in [false, true] {
@@ -254,7 +254,7 @@ fn without_timeout_certificates_views_that_were_apart_stay_apart() {
     }
 }
 
-/// Trap: an attacker that makes views fail can double an uncapped timer without end.
+/// Without a cap, an attacker that makes views fail can double the timeout indefinitely.
 #[test]
 fn without_a_cap_one_silent_leader_makes_everybody_wait_ever_longer() {
     for off in [false, true] {
@@ -326,7 +326,7 @@ fn a_decision_takes_two_n_minus_one_plus_one_messages() {
     }
 }
 
-/// Trap: votes for future views kept without a bound; a replica led into a far view by a claim.
+/// Votes for future views use bounded memory, and an unproven view number does not advance a replica.
 #[test]
 fn of_each_peer_one_vote_is_kept_and_no_claim_leads_into_a_far_view() {
     let mut cluster = alone(|_| {});
@@ -347,8 +347,8 @@ fn of_each_peer_one_vote_is_kept_and_no_claim_leads_into_a_far_view() {
     assert_eq!(cluster.instance(ALONE).view(), Term(40), "one message with its proof is enough");
 }
 
-/// A replica may report a certificate in its timeout although it lacks the block. Otherwise one more silent replica
-/// would stop the cluster.
+/// A replica reports a QC in its timeout even if it lacks the certified block. Otherwise one more silent replica would
+/// stall the cluster.
 #[test]
 fn whoever_lacks_a_certified_block_still_gives_views_up() {
     let mut cluster = alone(|_| {});

@@ -1,4 +1,4 @@
-//! Agreement, kept promises and liveness after a calm, over many seeds.
+//! Randomized tests of agreement, durability of votes, and liveness once faults end.
 
 use std::sync::Arc;
 
@@ -9,8 +9,8 @@ use crate::sweep;
 use crate::types::NodeId;
 
 impl Cluster {
-    /// Forty rounds of requests, loss, slow disks, cuts and crashes. `each_round` adds to them. The node `absent` crashes
-    /// early and stays down.
+    /// Runs forty rounds of requests with message loss, slow disks, partitions and crashes. Calls `each_round` once per
+    /// round. The node `absent` crashes early and stays down.
     pub(super) fn storm(&mut self, absent: Option<NodeId>, mut each_round: impl FnMut(&mut Self)) {
         self.network = STORM;
         self.network.delay.1 = 1_000 + self.rng.below(200_000);
@@ -38,7 +38,8 @@ impl Cluster {
     }
 }
 
-/// A storm, and then a calm. In every fifth run one replica misses nearly all of the storm.
+/// Runs a period of random faults, then a fault-free period. In every fifth run, one replica is down for nearly all of
+/// the first period.
 pub(super) fn run(nodes: u32, seed: u64) -> Cluster {
     let mut cluster = start_with(nodes, seed, small);
     let absent = seed.is_multiple_of(5).then(|| cluster.any_node());
@@ -63,7 +64,7 @@ fn whatever_is_lost_late_or_crashes_replicas_agree_and_after_a_calm_all_is_answe
     assert!(seen.iter().all(|count| *count > 10) || !sweep::is_whole(), "each path is taken: {seen:?}");
 }
 
-/// Trap: the lock or the last voted view is not durable.
+/// The locked block and the last voted view must survive a crash at any step.
 #[test]
 fn a_replica_that_crashes_at_any_step_breaks_no_promise() {
     for (node, steps) in sample([1, 2, 3].into_iter().flat_map(|node| (1..120).map(move |steps| (node, steps)))) {

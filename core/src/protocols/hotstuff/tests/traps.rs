@@ -1,12 +1,12 @@
-//! Bugs that other systems have shipped (trap 35). `paper` and `live` cover the rest of them.
+//! Tests for known bugs of other implementations (trap 35). `paper` and `live` cover the remaining ones.
 
 use super::super::Message;
 use super::catch_up::chain;
 use super::cluster::n;
 use super::craft::{ALONE, alone, certified};
 
-/// Trap 35: fetching blocks without a bound. A replica abandons a chain that outgrows the limit of its tree without
-/// meeting the tree.
+/// Block fetching must be bounded (trap 35). A replica abandons a fetched chain that exceeds `max_blocks` without
+/// connecting to the block tree.
 #[test]
 fn a_chain_of_missing_blocks_is_given_up_once_it_is_longer_than_the_tree_may_be() {
     const KEPT: usize = 24;
