@@ -1,8 +1,9 @@
-//! Catch-up: retransmission of what a replica has missed.
+//! Catch-up for replicas that have missed messages.
 //!
-//! A waiting replica periodically reports its progress. Its peers answer with what it lacks: the start of the term,
-//! committed links with their proof, the leader's history, or a checkpoint certificate. Answers carry their own proofs,
-//! so any peer may send them. A replica answers each peer at most once in half a retransmission interval.
+//! A waiting replica periodically reports its progress. Its peers respond with whatever it is missing: the votes that
+//! started the term, committed links with their certificate, the leader's history, or a checkpoint certificate.
+//! Responses are self-authenticating, so any peer may send them. A replica responds to each peer at most once per half
+//! retransmission interval.
 
 use std::sync::Arc;
 
@@ -15,11 +16,11 @@ use crate::replica::Bundle;
 use crate::rules::Rules;
 use crate::types::{NodeId, Now, Sequence, Span};
 
-/// The most bundles that are relayed again at once.
+/// The maximum number of bundles forwarded to the leader in one retransmission.
 const RELAYED_AGAIN: usize = 16;
 
 impl<R: Rules> Rounds<R> {
-    /// Whether this replica waits for its peers.
+    /// Whether this replica is waiting for messages from its peers.
     pub(super) fn waits(&self) -> bool {
         let behind = self.committed < self.low() || self.snapshots.fetching().is_some();
         let unfinished = self.chain.last() > self.committed || !self.kernel.pool.is_empty();
@@ -29,7 +30,7 @@ impl<R: Rules> Rounds<R> {
         !self.active || !self.rooted || behind || unfinished || self.wished > self.term
     }
 
-    /// Reports its progress, and resends messages that peers may have missed.
+    /// Broadcasts a status report, and retransmits messages that peers may have missed.
     pub(super) fn ask_around(&mut self, now: Now, out: &mut Effects) {
         if self.waits() {
             out.note(|| Event::AskedForMissing { committed: self.committed }.into());
@@ -55,7 +56,7 @@ impl<R: Rules> Rounds<R> {
         self.go_on_with_transfer(out);
     }
 
-    /// Relays requests to the leader, if that is another replica.
+    /// Forwards requests to the leader, unless this replica is the leader.
     pub(super) fn relay(&self, bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
         let leader = self.leader().filter(|leader| *leader != self.kernel.id && self.active && !self.is_silent());
         if let Some(leader) = leader.filter(|_| !bundles.is_empty()) {
@@ -98,7 +99,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Sends the committed links after `after`, each run with its commit certificate.
+    /// Sends the committed links after `after`, as one message per commit certificate.
     fn send_decided(&self, to: NodeId, mut after: Sequence, out: &mut Effects) {
         let limit = u64::from(self.config.settings.max_batch_bytes);
         let (mut count, mut bytes) = (0, 0);

@@ -1,7 +1,8 @@
 //! The hash chain of batches.
 //!
-//! The chain starts after a base with a known hash. The replica keeps acknowledged links by hash after it truncates
-//! them. They may be prepared elsewhere, and then a later leader needs their bodies.
+//! The chain starts after a base with a known hash. A replica retains acknowledged links after truncating them, so that
+//! they can be fetched by hash. They may have been prepared on another replica, in which case a later leader needs
+//! their contents.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use super::link::{ChainLink, Mark};
 use crate::crypto::Hash256;
 use crate::types::Sequence;
 
-/// Consecutive links.
+/// A sequence of consecutive links after `base`.
 #[derive(Clone, Debug)]
 pub(super) struct Chain {
     base: Sequence,
@@ -25,12 +26,12 @@ impl Chain {
         Self { base, base_hash, links: VecDeque::new(), kept: Vec::new() }
     }
 
-    /// The sequence number of its last link.
+    /// The sequence number of the last link.
     pub(super) fn last(&self) -> Sequence {
         Sequence(self.base.0 + self.links.len() as u64)
     }
 
-    /// The hash of the whole chain.
+    /// The hash of the last link, which covers the whole chain.
     pub(super) fn tip(&self) -> Hash256 {
         self.links.back().map_or(self.base_hash, |link| link.hash())
     }
@@ -48,7 +49,7 @@ impl Chain {
         if sequence == self.base { Some(self.base_hash) } else { self.get(sequence).map(|link| link.hash()) }
     }
 
-    /// Whether this history is a prefix of the chain.
+    /// Whether the history identified by `mark` is a prefix of the chain.
     pub(super) fn contains(&self, mark: &Mark) -> bool {
         self.hash_at(mark.sequence) == Some(mark.hash)
     }
@@ -62,7 +63,7 @@ impl Chain {
         continues
     }
 
-    /// Removes the links after `after`, and keeps those up to `acknowledged` aside.
+    /// Removes the links after `after`. Retains and returns the removed links up to `acknowledged`.
     pub(super) fn truncate(&mut self, after: Sequence, acknowledged: Option<Sequence>) -> Vec<Arc<ChainLink>> {
         let from = self.place(after.next()).unwrap_or(0).min(self.links.len());
         let removed: Vec<Arc<ChainLink>> = self.links.drain(from..).collect();
@@ -72,17 +73,18 @@ impl Chain {
         kept
     }
 
-    /// Restores a link that was kept aside.
+    /// Restores a retained link during recovery.
     pub(super) fn keep(&mut self, link: Arc<ChainLink>) {
         self.kept.push(link);
     }
 
-    /// Drops the truncated links up to `committed`: no other history is needed there.
+    /// Drops the retained links up to `committed`, because a conflicting history can no longer be chosen there.
     pub(super) fn settle(&mut self, committed: Sequence) {
         self.kept.retain(|link| link.sequence() > committed);
     }
 
-    /// Drops the links up to `through`. If the chain lacks that history, it restarts empty after a base with this hash.
+    /// Drops the links up to `through`. If the chain's hash there is not `hash`, resets the chain to an empty one with
+    /// that base.
     pub(super) fn forget(&mut self, through: Sequence, hash: Hash256) {
         if through <= self.base {
             return;
@@ -103,13 +105,13 @@ impl Chain {
         self.links.range(from..)
     }
 
-    /// The number of links, including those kept aside.
+    /// The number of links, including truncated ones that are retained.
     #[cfg(test)]
     pub(super) fn held(&self) -> usize {
         self.links.len() + self.kept.len()
     }
 
-    /// All links, including truncated ones that are kept.
+    /// All links, including truncated ones that are retained.
     #[cfg(test)]
     pub(super) fn all(&self) -> impl Iterator<Item = &Arc<ChainLink>> {
         self.kept.iter().chain(&self.links)

@@ -1,16 +1,18 @@
-//! The end and the start of an epoch in the two rounds.
+//! The end and the start of an epoch in the two-round protocol.
 //!
-//! **The end.** Execution stops after the first link with a valid change of voters, whether a commit or a stop decision
-//! reaches it. Later links stay in the history, so their certificates remain valid, but they produce no entries. Their
-//! requests wait for the next epoch. The replica always snapshots the final state, with the new members. That snapshot
-//! is not a checkpoint of this instance. The links show where the end is, so the replica stores no marker. It keeps
-//! voting and acknowledging to help the others, but neither proposes nor times out.
+//! **End.** Execution stops after the first link with a valid membership change, whether that link is committed
+//! normally or executed as part of the start history. Later links stay in the history, so their certificates remain
+//! valid, but they produce no entries. Their requests wait for the next epoch. The replica always snapshots the final
+//! state, with the new members. That snapshot is not a checkpoint of this instance. The end can be recovered from the
+//! links, so the replica stores no marker. It keeps voting and acknowledging to help the others, but neither proposes
+//! nor times out.
 //!
-//! **Under threat**, a change waits in the pool and does not start the timer. If a threatened leader delays it too
-//! long, the leader loses its term. That alone does not raise the threat level.
+//! **Under threat**, a membership change stays in the request pool and does not start the request timer. If a leader
+//! with a raised threat level defers a change for too long, the other replicas replace it. That alone does not raise
+//! the threat level.
 //!
-//! **The start.** The epoch's initial state is its stable checkpoint. A node that lacks it acknowledges nothing. It
-//! fetches the state from its signers, even if they no longer vote.
+//! **Start.** The epoch's initial state is its first stable checkpoint. A node without that state sends no
+//! acknowledgements. It fetches the state from the state's signers, even if they are no longer voters.
 
 use std::sync::Arc;
 
@@ -41,17 +43,18 @@ impl<R: Rules> Rounds<R> {
         Some((made.checkpoint, Arc::clone(&made.snapshot)))
     }
 
-    /// Whether execution has ended.
+    /// Whether the epoch has ended and no further links are executed.
     pub(super) fn is_over(&self) -> bool {
         self.ended.is_some() && self.on(Rule::EpochEndsAtChange)
     }
 
-    /// Whether the epoch ends here.
+    /// Whether the epoch ends at `sequence`.
     pub(super) fn is_end(&self, sequence: Sequence) -> bool {
         self.ended.as_ref().is_some_and(|(end, _)| *end == sequence)
     }
 
-    /// Records the end of the epoch if this executed link changes the members. Recovery calls it too.
+    /// Records the end of the epoch if this executed link contains a valid membership change. Also called during
+    /// recovery.
     pub(super) fn look_for_change(&mut self, link: &ChainLink, void: impl FnMut(InvalidChange)) {
         let looks = self.config.epoch.is_some() && era_of(self.kernel.domain.instance) < MAX_ERA;
         if self.ended.is_none() && looks {
@@ -60,7 +63,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Like `look_for_change`, and reports the result as events.
+    /// Like `look_for_change`, but also emits events for the result.
     pub(super) fn execute_change(&mut self, link: &ChainLink, out: &mut Effects) {
         let was_over = self.ended.is_some();
         self.look_for_change(link, |reason| out.note(|| epoch::Event::ChangeVoid { reason }.into()));
@@ -70,17 +73,17 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Sets whether membership changes must wait.
+    /// Sets whether membership changes are deferred.
     pub fn hold_changes(&mut self, holds: bool) {
         self.holds_changes = holds;
     }
 
-    /// Whether this request is held back until the threat passes.
+    /// Whether `bundle` is a membership change that is deferred because of the threat level.
     pub(super) fn holds(&self, bundle: &Bundle) -> bool {
         self.holds_changes && change::asks(bundle)
     }
 
-    /// Whether this replica leads and holds back a membership change until the threat passes.
+    /// Whether this replica is the leader and is deferring a membership change because of the threat level.
     #[must_use]
     pub fn keeps_change(&self) -> bool {
         self.holds_changes && self.leads() && self.kernel.pool.has_unproposed_but(|bundle| !change::asks(bundle))
@@ -91,7 +94,7 @@ impl<R: Rules> Rounds<R> {
         self.kernel.pool.waiting()
     }
 
-    /// Nothing in the state machine expires before this log time.
+    /// Sets the log time of the earliest expiry in the state machine.
     pub fn expires_at(&mut self, expiry: Option<Wall>) {
         self.kernel.expiry = expiry;
     }
@@ -107,13 +110,13 @@ impl<R: Rules> Rounds<R> {
         self.root.as_ref().is_some_and(|root| self.committed < root.proof.checkpoint.sequence)
     }
 
-    /// Whether `node` may have this epoch's initial state, even if it no longer votes.
+    /// Whether `node` may have this epoch's initial state, even if it is no longer a voter.
     #[must_use]
     pub fn is_source(&self, node: NodeId) -> bool {
         self.config.root().is_some_and(|root| root.sources.contains(&node))
     }
 
-    /// Fetches the epoch's root from a signer of the epoch proof, if this replica lacks that state.
+    /// Fetches the epoch's initial state from a signer of the epoch proof, if this replica does not have it.
     pub(super) fn fetch_root(&mut self, out: &mut Effects) {
         let Some(root) = self.root.clone().filter(|_| self.lacks_root()) else { return };
         let known = self.stable.as_ref() == Some(&root);
@@ -145,7 +148,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// The newest stable snapshot of this replica, and the hash of its bytes.
+    /// Returns the hash and contents of this replica's latest stable snapshot.
     #[must_use]
     pub fn newest_state(&self) -> Option<(Hash256, &Arc<Snapshot>)> {
         self.snapshots.newest()

@@ -1,8 +1,9 @@
 //! Checkpoints and state transfer.
 //!
-//! After a fixed number of links, a replica signs the hash of its state *with the chain hash*, so a node that installs
-//! the state can continue the history. A quorum of matching votes makes the checkpoint stable, and the replica discards
-//! the links and the log before it. A lagging node fetches the proven snapshot in chunks (`replica::transfer`).
+//! Every `checkpoint_interval` links, a replica signs the hash of its state *together with the chain hash*, so that a
+//! node that installs the state can continue the history. A quorum of matching votes makes the checkpoint stable, and
+//! the replica discards the links and the log before it. A lagging node fetches the stable snapshot in chunks
+//! (`replica::transfer`).
 
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ use crate::snapshot::Taken;
 use crate::types::{NodeId, Now, Sequence};
 
 impl<R: Rules> Rounds<R> {
-    /// Its stable checkpoint, with the proof.
+    /// Returns the latest stable checkpoint, with its certificate.
     #[must_use]
     pub fn stable(&self) -> Option<&Arc<Stable>> {
         self.stable.as_ref()
@@ -34,7 +35,7 @@ impl<R: Rules> Rounds<R> {
             return self.snapshots.keep(&mut self.kernel, made, proven, out);
         }
         if self.is_end(sequence) {
-            // The final state is no checkpoint: a node that installed it would not know that it is the last.
+            // The final state is not a checkpoint: a node that installed it would not know that the epoch has ended.
             self.snapshots.end = Some(made);
             return;
         }
@@ -52,7 +53,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Repeats this replica's vote for its newest pending checkpoint.
+    /// Retransmits this replica's vote for its latest pending checkpoint.
     pub(super) fn say_checkpoint_again(&self, out: &mut Effects) {
         if let Some(made) = self.snapshots.pending.last()
             && let Some((_, signature)) = self.snapshots.votes.said(self.kernel.id, made.checkpoint.sequence)
@@ -113,7 +114,8 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Links of one interval before the stable checkpoint stay in memory for replicas that are a little slow.
+    /// Discards old links, but keeps one checkpoint interval before the stable checkpoint for slightly lagging
+    /// replicas.
     fn forget_old(&mut self) {
         let through = self.snapshots.retained_after(self.committed.min(self.low()));
         if let Some(hash) = self.chain.hash_at(through) {
@@ -135,7 +137,7 @@ impl<R: Rules> Rounds<R> {
         self.begin_transfer(from, stable, out);
     }
 
-    /// Repeats the request for a chunk, to the next peer if the last one is silent.
+    /// Retransmits the chunk request, switching to the next peer if the last one did not respond.
     pub(super) fn go_on_with_transfer(&mut self, out: &mut Effects) {
         self.fetch_root(out);
         self.request_chunk(self.timers.rounds > 0, out);
@@ -177,7 +179,8 @@ impl<R: Rules> Rounds<R> {
         self.root(now, out);
     }
 
-    /// Restarts the history after a checkpoint. A replica with another history acknowledges nothing more in this term.
+    /// Resets the chain to start at an installed checkpoint. If the local history did not contain the checkpoint, the
+    /// replica acknowledges nothing more in this term.
     fn forget_history(&mut self, sequence: Sequence, chain: Hash256) {
         if self.chain.hash_at(sequence) != Some(chain) {
             if let Some(accepted) = self.accepted.as_mut().filter(|accepted| accepted.term == self.term) {

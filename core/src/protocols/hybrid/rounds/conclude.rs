@@ -1,7 +1,7 @@
-//! The conclusion of a stopped instance.
+//! Execution of the final history of a stopped instance.
 //!
-//! The opening decides the final history. The replica executes it without a commit certificate, and fetches missing
-//! links by hash. Then PBFT takes over, and this instance only serves its history to lagging peers.
+//! The opening instance decides the final history. The replica executes this history without a commit certificate, and
+//! fetches missing links by hash. Then PBFT takes over, and this instance only serves its history to lagging peers.
 
 use std::sync::Arc;
 
@@ -47,13 +47,13 @@ impl<R: Rules> Rounds<R> {
         applied && self.snapshots.is_idle()
     }
 
-    /// The newest snapshot, durable or being written.
+    /// Returns the latest snapshot, whether durable or still being written.
     #[must_use]
     pub fn newest_snapshot(&self) -> Option<&Arc<Snapshot>> {
         self.snapshots.newest().map(|(_, snapshot)| snapshot)
     }
 
-    /// Hands over to another protocol: this one stops applying entries and answering clients. Returns the pending
+    /// Stops applying entries and responding to clients, so that another protocol can take over. Returns the pending
     /// requests.
     pub fn retire(&mut self) -> Vec<Arc<Bundle>> {
         let waiting = self.kernel.pool.waiting().cloned().collect();

@@ -1,158 +1,161 @@
-//! The events of a replica in the two rounds.
+//! Events emitted by a replica of the two-round protocol.
 //!
-//! Events are typed, in the past tense, and carry the values that decided them. Dropping them changes no behaviour.
+//! Each event is named in the past tense and carries the values that led to it. Dropping events does not change
+//! behaviour.
 
 use serde::{Deserialize, Serialize};
 
 use crate::crypto::Hash256;
 use crate::types::{LogIndex, NodeId, Sequence, Span, Term};
 
-/// Something that a replica did or noticed.
+/// An observable action or state change of a replica in the two-round protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Event {
-    /// The replica started from its store.
+    /// The replica recovered from its stored state.
     Recovered {
-        /// Its term.
+        /// The recovered term.
         term: Term,
         /// The last executed sequence number.
         committed: Sequence,
     },
-    /// A follower passed requests on to the leader.
+    /// A follower forwarded client requests to the leader.
     RequestsRelayed {
-        /// The leader.
+        /// The leader to which the requests were sent.
         leader: NodeId,
-        /// How many bundles.
+        /// The number of forwarded bundles.
         bundles: u64,
     },
     /// The leader appended a batch to its history.
     Proposed {
-        /// In this term.
+        /// The leader's term.
         term: Term,
-        /// The sequence number.
+        /// The batch's sequence number.
         sequence: Sequence,
-        /// The chain hash after it.
+        /// The chain hash, including this batch.
         hash: Hash256,
-        /// How many requests it holds.
+        /// The number of requests in the batch.
         requests: u64,
     },
-    /// A follower accepted a link.
+    /// A follower appended a link from the leader to its history.
     LinkAccepted {
-        /// In this term.
+        /// The current term.
         term: Term,
-        /// The sequence number.
+        /// The link's sequence number.
         sequence: Sequence,
-        /// The chain hash after it.
+        /// The chain hash, including this link.
         hash: Hash256,
     },
-    /// A follower refused a link.
+    /// A follower rejected a link from the leader.
     LinkRefused {
-        /// In this term.
+        /// The current term.
         term: Term,
-        /// The sequence number.
+        /// The link's sequence number.
         sequence: Sequence,
-        /// The reason.
+        /// Why the link was rejected.
         reason: Refusal,
     },
-    /// The replica holds a higher prepare certificate. The first round is over for the history that it covers.
+    /// The replica obtained a higher prepare certificate, which completes the first round for the history that it
+    /// covers.
     Prepared {
         /// The certificate's term.
         term: Term,
-        /// The last sequence number that it covers.
+        /// The last sequence number that the certificate covers.
         sequence: Sequence,
-        /// The chain hash there.
+        /// The chain hash at `sequence`.
         hash: Hash256,
-        /// The replicas that acknowledged it.
+        /// The replicas whose acknowledgements form the certificate.
         by: Vec<NodeId>,
     },
-    /// The replica holds a commit certificate: the second round is over.
+    /// The replica obtained a commit certificate, which completes the second round.
     Committed {
         /// The certificate's term.
         term: Term,
-        /// The last sequence number that it covers.
+        /// The last sequence number that the certificate covers.
         sequence: Sequence,
-        /// The chain hash there.
+        /// The chain hash at `sequence`.
         hash: Hash256,
-        /// The replicas that named the prepare certificate.
+        /// The replicas that confirmed the prepare certificate.
         by: Vec<NodeId>,
     },
-    /// A committed batch became entries of the log.
+    /// A committed batch was appended to the log.
     Executed {
-        /// The sequence number.
+        /// The batch's sequence number.
         sequence: Sequence,
-        /// How many entries.
+        /// The number of appended entries.
         entries: u64,
-        /// The log's last index after it.
+        /// The last log index after the append.
         last: LogIndex,
     },
-    /// A peer sent committed links with their proof.
+    /// The replica caught up using committed links and their commit certificate from a peer.
     CaughtUp {
-        /// The last sequence number.
+        /// The last sequence number that the certificate covers.
         sequence: Sequence,
-        /// The sender.
+        /// The peer that sent the links.
         from: NodeId,
     },
-    /// The replica wishes for another term. It continues in its current one.
+    /// The replica sent a wish for the next term. It keeps participating in the current term.
     Wished {
-        /// The term that it wishes for.
+        /// The requested term.
         term: Term,
-        /// The reason.
+        /// Why the replica wants a new term.
         reason: WishReason,
     },
     /// The replica adopted a later term and left all earlier ones.
     TermAdopted {
-        /// The term before.
+        /// The previous term.
         from: Term,
         /// The new term.
         to: Term,
     },
     /// A term's leader counted a vote.
     VoteCounted {
-        /// For this term.
+        /// The term that the vote is for.
         term: Term,
-        /// The voter.
+        /// The replica that cast the vote.
         from: NodeId,
-        /// The votes so far.
+        /// The number of votes for this term so far.
         count: u32,
         /// The quorum size.
         needed: u32,
     },
-    /// A quorum has voted: the term begins.
+    /// The replica entered a term for which a quorum has voted.
     TermEntered {
-        /// The term.
+        /// The new term.
         term: Term,
-        /// Its leader.
+        /// The leader of the new term.
         leader: NodeId,
-        /// The highest certificate among the votes. The term's history continues from it.
+        /// The term and sequence number of the highest prepare certificate among the votes. The new term's history
+        /// continues from there.
         goes_on: Option<(Term, Sequence)>,
     },
     /// The state at a checkpoint was hashed and signed.
     CheckpointTaken {
-        /// The sequence number.
+        /// The checkpoint's sequence number.
         sequence: Sequence,
-        /// The last entry in it.
+        /// The last log index that the checkpoint covers.
         index: LogIndex,
         /// The hash of the snapshot.
         snapshot: Hash256,
     },
     /// A quorum has signed a checkpoint.
     CheckpointStable {
-        /// The sequence number.
+        /// The checkpoint's sequence number.
         sequence: Sequence,
-        /// The signers.
+        /// The replicas that signed the checkpoint.
         by: Vec<NodeId>,
-        /// Whether this replica has the state.
+        /// Whether this replica has the checkpoint's snapshot.
         held: bool,
     },
-    /// The replica began to fetch the state of a checkpoint.
+    /// The replica started to fetch a checkpoint's snapshot.
     TransferBegan {
         /// The checkpoint's sequence number.
         sequence: Sequence,
-        /// The peer that serves it.
+        /// The peer that serves the snapshot.
         from: NodeId,
-        /// How many bytes there are.
+        /// The snapshot's size in bytes.
         bytes: u64,
     },
-    /// A snapshot did not have the proven hash and was thrown away.
+    /// A fetched snapshot did not match the checkpoint's hash and was discarded.
     TransferSpoilt {
         /// The checkpoint's sequence number.
         sequence: Sequence,
@@ -163,75 +166,75 @@ pub enum Event {
     Transferred {
         /// The checkpoint's sequence number.
         sequence: Sequence,
-        /// The last entry in it.
+        /// The last log index that the snapshot covers.
         index: LogIndex,
     },
-    /// The replica waits for something and asked for what is missing.
+    /// The replica is waiting for its peers, and broadcast a status report to request missing messages.
     AskedForMissing {
         /// The last executed sequence number.
         committed: Sequence,
     },
-    /// The replica acknowledges nothing more in this instance.
+    /// The replica has permanently stopped acknowledging in this instance.
     Stopped {
-        /// Its highest prepare certificate.
+        /// The term and sequence number of the replica's highest prepare certificate.
         prepared: Option<(Term, Sequence)>,
     },
     /// A message had an invalid signature.
     Forged {
-        /// The peer on whose channel it arrived.
+        /// The peer from which the message was received.
         from: NodeId,
     },
     /// The replica ignored a message.
     Ignored {
         /// The sender.
         from: NodeId,
-        /// The reason.
+        /// Why the message was ignored.
         reason: Ignored,
     },
 }
 
-/// Why a replica wishes for another term.
+/// Why a replica requests a new term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum WishReason {
-    /// A request waited this long.
+    /// A pending request timed out after this duration.
     RequestWaited(Span),
-    /// The term did not begin within this time.
+    /// The new term did not start within this duration.
     LeadMissing(Span),
 }
 
-/// Why a link is refused.
+/// Why a follower rejected a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Refusal {
-    /// The leader has put another link at this sequence number in this term.
+    /// The leader has already sent a different link for this sequence number in this term.
     OtherHash {
         /// The hash of the link accepted earlier.
         accepted: Hash256,
     },
-    /// The log time is outside the tolerance.
+    /// The link's timestamp is outside the configured tolerance.
     LogTime,
-    /// No honest leader makes it.
+    /// The link is invalid; an honest leader would not create it.
     Malformed,
-    /// It lies beyond the window after the stable checkpoint.
+    /// The link's sequence number is beyond the window that starts at the stable checkpoint.
     OutsideWindow,
 }
 
 /// Why a message is ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Ignored {
-    /// Its sender does not vote.
+    /// The sender is not a voter.
     NotAVoter,
-    /// Its sender does not lead the term.
+    /// The sender is not the leader of the term.
     NotTheLeader,
-    /// No honest replica sends it.
+    /// The message is invalid; an honest replica would not send it.
     Malformed,
-    /// It is about a term that is over.
+    /// The message belongs to a past term.
     OldTerm,
-    /// It is about a term that has not begun here.
+    /// The message belongs to a term that this replica has not entered yet.
     LaterTerm,
-    /// It acknowledges a history that is not the leader's.
+    /// The message acknowledges a history that differs from the leader's.
     OtherHistory,
     /// The replica lacks the history from which the term continues.
     NotRooted,
-    /// It was not asked for, or is known.
+    /// The message is unsolicited or redundant.
     NotNeeded,
 }

@@ -1,8 +1,8 @@
 //! Execution of committed batches.
 //!
-//! Committed batches become entries of the log, in order; they are applied once they are durable, up to the next
-//! checkpoint, and each request is answered under this replica's signature with the chain hash of its link. A client
-//! waits for f+1 matching replies: each was sent after applying on a commit certificate.
+//! Committed batches are appended to the log in order. The entries are applied once they are durable, up to the next
+//! checkpoint. The replica signs each reply, which includes the chain hash of the request's link. A client waits for
+//! f+1 matching replies; an honest replica replies only after applying a committed batch.
 
 use super::event::Event;
 use super::{Effects, Rounds};
@@ -12,13 +12,14 @@ use crate::rules::Rules;
 use crate::types::{LogIndex, Sequence};
 
 impl<R: Rules> Rounds<R> {
-    /// Turns the links up to `through` into entries. They must be committed and in this replica's history.
+    /// Appends the entries of the links up to `through` to the log. The links must be committed and in this replica's
+    /// history.
     pub(super) fn execute_through(&mut self, through: Sequence, out: &mut Effects) {
         while self.committed < through
             && let Some(link) = self.chain.get(self.committed.next()).cloned()
         {
             if self.is_over() {
-                // This link follows the end of the epoch, so it is void.
+                // This link comes after the end of the epoch, so it produces no entries.
                 self.kernel.persist.number();
                 self.committed = link.sequence();
                 continue;

@@ -1,8 +1,8 @@
 //! Durable state.
 //!
-//! A replica stores its term and the proof of it, its acknowledgements, its highest prepare certificate, its commit
-//! point, and the links after its stable checkpoint. It stores each before it sends a message that depends on it. A
-//! write carries only the changes.
+//! A replica persists its term and the votes that started it, its acknowledgements, its highest prepare certificate,
+//! its commit point, and the links after its stable checkpoint. Each is durable before any message that depends on it
+//! is sent. A write carries only the changes.
 
 use std::sync::Arc;
 
@@ -15,36 +15,36 @@ use crate::protocols::hybrid::history::Stop;
 use crate::storage::Hard;
 use crate::types::{Sequence, Term};
 
-/// A replica's durable state apart from its log. A write holds only the changes.
+/// A replica's durable state, excluding the log. A write contains only the changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct HardState {
-    /// Its term. It takes no part in earlier terms.
+    /// The current term. The replica no longer participates in earlier terms.
     pub term: Term,
-    /// Whether its history is the one that the term began with.
+    /// Whether the replica has the history from which the current term continues.
     pub rooted: bool,
-    /// Whether it has stopped for good.
+    /// Whether the replica has permanently stopped in this instance.
     pub stopped: bool,
-    /// Its stop statement, which must not change after a restart.
+    /// The replica's stop statement, which must not change after a restart.
     pub statement: Option<Arc<Stop>>,
-    /// The last history that it has acknowledged.
+    /// The last history that the replica has acknowledged.
     pub accepted: Option<Mark>,
     /// The last sequence number whose entries are in the log.
     pub committed: Sequence,
-    /// The chain hash there.
+    /// The chain hash at `committed`.
     pub committed_hash: Hash256,
-    /// The proof that started the term; `None` in the first term.
+    /// The quorum of votes that started the term; `None` in the first term.
     pub lead: Option<Arc<Lead>>,
-    /// Its highest prepare certificate.
+    /// The highest prepare certificate.
     pub prepared: Option<Arc<Prepared>>,
-    /// The newest commit certificate.
+    /// The latest commit certificate.
     pub commit: Option<Arc<Committed>>,
-    /// The proof of its stable checkpoint; `None` before the first.
+    /// The latest stable checkpoint, with its certificate; `None` before the first.
     pub stable: Option<Arc<Stable>>,
-    /// In a write: truncate the links after this sequence number.
+    /// Only set in a write: truncates the stored links after this sequence number.
     pub cut: Option<Sequence>,
-    /// The links after the stable checkpoint; in a write, new ones.
+    /// The links after the stable checkpoint. A write contains only the new links.
     pub links: Vec<Arc<ChainLink>>,
-    /// Links that were acknowledged and truncated; in a write, new ones.
+    /// Links that were truncated after being acknowledged. A write contains only the newly truncated links.
     pub kept: Vec<Arc<ChainLink>>,
 }
 

@@ -1,4 +1,4 @@
-//! One link of the hash chain, and its signed part.
+//! Links of the hash chain, and the marks that identify them in signed messages.
 //!
 //! A [`ChainLink`] holds a batch, its sequence number and the hash of the preceding history. One hash therefore
 //! identifies a whole history. A [`Mark`] identifies a link in a term; acknowledgements, votes and certificates refer
@@ -23,7 +23,7 @@ pub struct ChainLink {
     hash: Hash256,
 }
 
-/// A link on the wire. The receiver computes its hash.
+/// The serialized form of a link. The receiver recomputes the hash.
 #[derive(Clone, Serialize, Deserialize)]
 struct Parts {
     origin: Term,
@@ -54,37 +54,37 @@ impl ChainLink {
         Self { origin, sequence, previous, batch, hash }
     }
 
-    /// The term in which it was made: the term of its entries.
+    /// Returns the term in which the link was created, which is also the term of its log entries.
     #[must_use]
     pub fn origin(&self) -> Term {
         self.origin
     }
 
-    /// Its sequence number, from 1.
+    /// Returns the link's sequence number. Sequence numbers start at 1.
     #[must_use]
     pub fn sequence(&self) -> Sequence {
         self.sequence
     }
 
-    /// The hash of the history before it.
+    /// Returns the hash of the history before this link.
     #[must_use]
     pub fn previous(&self) -> Hash256 {
         self.previous
     }
 
-    /// Its batch.
+    /// Returns the link's batch of requests.
     #[must_use]
     pub fn batch(&self) -> &Batch {
         &self.batch
     }
 
-    /// The hash of the history up to and including it.
+    /// Returns the hash of the history up to and including this link.
     #[must_use]
     pub fn hash(&self) -> Hash256 {
         self.hash
     }
 
-    /// How many entries it becomes.
+    /// Returns the number of log entries that the link produces: one per request, or one if the batch is empty.
     #[must_use]
     pub fn entries(&self) -> u64 {
         (self.batch.len() as u64).max(1)

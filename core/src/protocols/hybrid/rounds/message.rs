@@ -1,11 +1,12 @@
 //! Messages and certificates.
 //!
-//! Acknowledgements form two certificates. [`Prepared`] shows that a quorum has one history in one term, so no
-//! conflicting history can be prepared in that term. [`Committed`] shows that a quorum has *named* such a certificate
-//! in that same term, so every quorum of votes for a later term reveals it. Wishes, votes and leads change the term.
-//! The other messages are requests and replies, which carry their own proofs or promise nothing.
+//! Acknowledgements form two kinds of certificate. [`Prepared`] shows that a quorum has the same history in one term,
+//! so no conflicting history can be prepared in that term. [`Committed`] shows that a quorum has *confirmed* such a
+//! certificate (`Ack::named`) in that same term, so every quorum of votes for a later term reveals it. `Wish`, `Vote`
+//! and `Lead` messages change the term. The other messages are requests and responses, which are either
+//! self-authenticating or make no promise.
 //!
-//! Read `replicate` for the rounds and `terms` for the change.
+//! See `replicate` for the two rounds and `terms` for term changes.
 
 use std::sync::Arc;
 
@@ -20,14 +21,14 @@ pub use crate::replica::signed::hybrid::vote_statement;
 use crate::replica::{Bundle, Checkpoint, Chunk, FetchChunk, StableCheckpoint};
 use crate::types::{NodeId, Sequence, Term};
 
-/// An acknowledgement: the signer has this history, and names its highest prepare certificate.
+/// A signed acknowledgement: the signer has stored a history, and confirms its highest prepare certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Ack {
-    /// The history.
+    /// The acknowledged history.
     pub mark: Mark,
-    /// The mark of its highest prepare certificate.
+    /// The mark of the signer's highest prepare certificate.
     pub named: Option<Mark>,
-    /// The signer's signature.
+    /// The signature over `mark` and `named`.
     pub signature: Signature,
 }
 
@@ -38,25 +39,25 @@ impl Ack {
     }
 }
 
-/// A prepare certificate: a quorum has one history in one term.
+/// A prepare certificate: proof that a quorum has acknowledged the same history in one term.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Prepared {
     /// The prepared history.
     pub mark: Mark,
-    /// Sorted by voter. Each acknowledges this mark and may name any certificate.
+    /// Acknowledgements of `mark`, sorted by voter. Their `named` fields may differ.
     pub acks: Vec<(NodeId, Ack)>,
 }
 
-/// Proof that a history is committed: a quorum names its prepare certificate, in its term.
+/// A commit certificate: proof that a quorum has confirmed a history's prepare certificate in that certificate's term.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Committed {
     /// The committed history.
     pub mark: Mark,
-    /// Sorted by voter. Each names this mark and may acknowledge another.
+    /// Acknowledgements whose `named` field is `mark`, sorted by voter. They may acknowledge different histories.
     pub acks: Vec<(NodeId, Ack)>,
 }
 
-/// Whether the acknowledgements come from a quorum, sorted and without repeats.
+/// Whether the acknowledgements come from a quorum, sorted by voter and without duplicates.
 fn is_quorum(acks: &[(NodeId, Ack)], quorum: &Byzantine) -> bool {
     acks.len() <= quorum.voters().len()
         && acks.is_sorted_by(|a, b| a.0 < b.0)
@@ -79,8 +80,9 @@ impl Prepared {
 }
 
 impl Committed {
-    /// Whether a quorum names the mark. Does not verify signatures. With `own_term`, only acknowledgements from the
-    /// mark's term count: a node that names it later may have voted without it in between.
+    /// Whether a quorum confirms the prepare certificate for `mark`. Does not verify signatures. If `own_term` is set,
+    /// only acknowledgements from the mark's term count: a node that confirms the certificate in a later term may have
+    /// voted without it in between.
     #[must_use]
     pub fn is_enough(&self, quorum: &Byzantine, own_term: bool) -> bool {
         let names = |ack: &Ack| ack.named == Some(self.mark) && (ack.mark.term == self.mark.term || !own_term);
@@ -93,25 +95,25 @@ impl Committed {
     }
 }
 
-/// Extends the leader's history. Without links it is a heartbeat.
+/// The leader's request to extend a follower's history. Serves as a heartbeat if `links` is empty.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Append {
     /// The leader's own acknowledgement of the history.
     pub ack: Ack,
-    /// The last links of that history, which the leader believes the receiver lacks.
+    /// The suffix of that history that the leader believes the receiver is missing.
     pub links: Vec<Arc<ChainLink>>,
-    /// The leader's highest prepare certificate, if it is new.
+    /// The leader's highest prepare certificate, if not already broadcast. Always included in a heartbeat.
     pub prepared: Option<Arc<Prepared>>,
-    /// The newest commit certificate, if it is new.
+    /// The latest commit certificate, if not already broadcast. Always included in a heartbeat.
     pub committed: Option<Arc<Committed>>,
 }
 
-/// A replica's request for a new term. It is not a vote.
+/// A replica's request for a new term. Unlike a vote, a wish does not end participation in the current term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Wish {
-    /// The replica asks for this term or a later one.
+    /// The lowest term that the replica requests.
     pub term: Term,
-    /// The signature of the replica that asks.
+    /// The signature of the requesting replica.
     pub signature: Signature,
 }
 
@@ -126,11 +128,11 @@ impl Wish {
 /// A vote for a term: the replica leaves all lower terms and reports its highest prepare certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Vote {
-    /// The term.
+    /// The term that the vote is for.
     pub term: Term,
-    /// The voter.
+    /// The replica that cast the vote.
     pub by: NodeId,
-    /// Its highest prepare certificate.
+    /// The voter's highest prepare certificate.
     pub prepared: Option<Arc<Prepared>>,
     /// The signature of `by`.
     pub signature: Signature,
@@ -143,7 +145,7 @@ impl Vote {
         vote_statement(domain, self.term, self.prepared.as_ref().map(|prepared| prepared.mark))
     }
 
-    /// Whether an honest replica could send it, ignoring signatures.
+    /// Whether an honest replica could have sent this vote. Does not verify signatures.
     #[must_use]
     pub fn is_well_formed(&self, quorum: &Byzantine) -> bool {
         let fits = |prepared: &Arc<Prepared>| prepared.mark.term < self.term && prepared.is_enough(quorum);
@@ -162,17 +164,17 @@ impl Vote {
     }
 }
 
-/// The proof that starts a term. The leader continues from the highest certificate among the votes.
+/// The quorum of votes that starts a term. The leader continues from the highest prepare certificate among the votes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Lead {
-    /// The term.
+    /// The term that the votes start.
     pub term: Term,
     /// A quorum of votes, sorted by voter.
     pub votes: Vec<Arc<Vote>>,
 }
 
 impl Lead {
-    /// Whether a quorum has voted for it. Does not verify signatures.
+    /// Whether a quorum has voted for `term`. Does not verify signatures.
     #[must_use]
     pub fn is_enough(&self, quorum: &Byzantine) -> bool {
         self.votes.len() <= quorum.voters().len()
@@ -191,9 +193,9 @@ impl Lead {
 /// A checkpoint with the hash of the history up to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Sealed {
-    /// The state.
+    /// The checkpoint of the state machine.
     pub checkpoint: Checkpoint,
-    /// The chain hash at its sequence number.
+    /// The chain hash at the checkpoint's sequence number.
     pub chain: Hash256,
 }
 
@@ -205,24 +207,25 @@ impl Sealed {
     }
 }
 
-/// A quorum has signed a checkpoint.
+/// A stable checkpoint, signed by a quorum together with its chain hash.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Stable {
     /// The checkpoint and its signatures.
     pub proof: StableCheckpoint,
-    /// The chain hash that they have signed with it.
+    /// The chain hash, which the signatures also cover.
     pub chain: Hash256,
 }
 
 impl Stable {
-    /// The checkpoint from which an epoch's first rounds start. No signature of this epoch proves it.
+    /// Returns the checkpoint from which an epoch's first two-round instance starts. The voters of this epoch have not
+    /// signed it.
     #[must_use]
     pub(in crate::protocols::hybrid) fn of_epoch(root: &Root, domain: &Domain) -> Self {
         let checkpoint = root.stable.checkpoint;
         Self { proof: (*root.stable).clone(), chain: crate::protocols::hybrid::root(checkpoint, domain).chain }
     }
 
-    /// Whether a quorum has signed it, or it is the epoch's root.
+    /// Whether a quorum has signed this checkpoint, or it equals `root`, the epoch's initial checkpoint.
     #[must_use]
     pub fn is_proven_after(&self, root: Option<&Self>, quorum: &Byzantine) -> bool {
         root == Some(self) || self.proof.is_proven(quorum)
@@ -236,25 +239,25 @@ impl Stable {
     }
 }
 
-/// A replica's progress. A peer that is ahead answers with what the replica lacks.
+/// A replica's progress report. A peer that is ahead responds with the missing data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct StatusReport {
-    /// Its term.
+    /// The sender's current term.
     pub term: Term,
-    /// Whether it has the proof that started that term.
+    /// Whether the sender has the votes that started that term, and the history from which the term continues.
     pub active: bool,
-    /// Its stable checkpoint.
+    /// The sequence number of the sender's stable checkpoint.
     pub stable: Sequence,
-    /// Its last committed sequence number.
+    /// The sender's last committed sequence number.
     pub committed: Sequence,
-    /// The end of its history.
+    /// The last sequence number in the sender's history.
     pub last: Sequence,
 }
 
-/// Links that were missed, with the proof that they are committed.
+/// Committed links for a lagging replica, with their commit certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Decided {
-    /// In order.
+    /// Consecutive links, in sequence order.
     pub links: Vec<Arc<ChainLink>>,
     /// The commit certificate of the last link.
     pub committed: Arc<Committed>,
@@ -263,39 +266,40 @@ pub struct Decided {
 /// A message between replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
-    /// Requests of clients for the leader.
+    /// Client requests, forwarded to the leader.
     Requests(Vec<Arc<Bundle>>),
-    /// From the leader.
+    /// New links and certificates, sent by the leader.
     Append(Box<Append>),
-    /// For the leader.
+    /// A follower's acknowledgement, sent to the leader.
     Ack(Box<Ack>),
-    /// Wishes of several replicas, including the sender. A replica joins once it sees f+1. Any peer may forward them.
+    /// Wishes for a new term from several replicas, including the sender. A replica adopts the term once it sees f+1
+    /// wishes. Any peer may forward them.
     Wishes(Vec<(NodeId, Wish)>),
-    /// For the term's leader.
+    /// A vote, sent to the leader of the new term.
     Vote(Arc<Vote>),
-    /// The proof that starts a term. Any peer may forward it.
+    /// The quorum of votes that starts a term. Any peer may forward it.
     Lead(Arc<Lead>),
     /// A signed vote for a checkpoint.
     Checkpoint(Box<(Sealed, Signature)>),
-    /// Reports the sender's progress, so that peers send what it lacks.
+    /// Reports the sender's progress, so that peers can send the missing data.
     #[serde(rename = "Standing")]
     StatusReport(StatusReport),
-    /// Answers a status report with committed links.
+    /// A response to a status report: committed links.
     Decided(Box<Decided>),
-    /// Answers a status report if the links are pruned.
+    /// A response to a status report if the missing links have been pruned: a stable checkpoint.
     Stable(Box<Stable>),
-    /// Asks for the links after `after` that lead to this history.
+    /// Requests the links after `after` that lead to the history with `hash`.
     FetchLinks {
-        /// Its chain hash.
+        /// The chain hash of the last requested link.
         hash: Hash256,
-        /// The sender has the links up to here.
+        /// The sender already has the links up to this sequence number.
         after: Sequence,
     },
-    /// The requested links.
+    /// The response to `FetchLinks`.
     Links(Vec<Arc<ChainLink>>),
-    /// Asks for a part of a snapshot.
+    /// Requests a snapshot chunk.
     FetchChunk(FetchChunk),
-    /// A part of a snapshot.
+    /// The response to `FetchChunk`: a snapshot chunk.
     Chunk(Box<Chunk>),
 }
 

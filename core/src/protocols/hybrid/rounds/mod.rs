@@ -1,22 +1,24 @@
 //! Two-round replication with Byzantine quorums.
 //!
-//! The protocol has Raft's shape, with certificates. A leader replicates one history, followers sign acknowledgements,
-//! and wishes and votes change the term (docs/hybrid.md, 1 and 2). `replicate` explains the two rounds and why one is
-//! not enough. `terms` explains leader changes.
+//! The protocol is structured like Raft, but uses certificates. A leader replicates a *history*: a hash chain of
+//! batches, each of which is a *link*. Followers sign acknowledgements, and wishes and votes change the term
+//! (docs/hybrid.md, sections 1 and 2). `replicate` explains the two rounds and why one is not enough. `terms` explains
+//! leader changes.
 //!
-//! This module does not reuse `raft`. Raft signs nothing, has no hash chain, commits in one round and trusts its
-//! leader. Little would remain without these. It shares batches, the request pool, log time, replies, checkpoints and
-//! state transfer with `pbft` and `hotstuff`.
+//! This module does not reuse `raft`, because Raft signs nothing, has no hash chain, commits in one round and trusts
+//! its leader. Little code could be shared. The module does share batches, the request pool, log time, replies,
+//! checkpoints and state transfer with `pbft` and `hotstuff`.
 //!
 //! Design choices:
 //! * Each position in the history is a batch, so an acknowledgement costs one signature per batch. Only committed
 //!   batches become log entries, so the stored log is never truncated.
-//! * Each certificate covers exactly one mark. Its acknowledgements are of the same link, or name the same prepare
-//!   certificate in its term. A certificate over different marks would need the links between them as proof.
+//! * Each certificate covers exactly one `Mark` (term, sequence number and chain hash). Its acknowledgements are for
+//!   the same link, or confirm the same prepare certificate in that certificate's term. A certificate over different
+//!   marks would need the links between them as proof.
 //! * Leaders rotate by term (`terms`).
-//! * A replica stores each statement before it sends it.
+//! * A replica persists each statement before sending it.
 //!
-//! Left out: reads that bypass the log, leases, relaxed commands. Members change between epochs (`change`).
+//! Not supported: reads that bypass the log, leases, relaxed commands. Membership changes between epochs (`change`).
 
 mod catch_up;
 mod chain;
@@ -71,10 +73,10 @@ use terms::Ballots;
 
 pub(super) type Effects = protocol::Effects<Message, HardState, Note<Event>>;
 
-/// Most links in one answer.
+/// The maximum number of links in one response.
 const PER_ANSWER: usize = 64;
 
-/// One replica of the two rounds.
+/// A replica of the two-round protocol.
 #[derive(Clone, Debug)]
 pub struct Rounds<R: Rules = AllOn> {
     kernel: Kernel<HardState>,
@@ -82,19 +84,19 @@ pub struct Rounds<R: Rules = AllOn> {
     quorum: Byzantine,
 
     term: Term,
-    /// Whether it has the proof that started the term. The first term needs none.
+    /// Whether the replica has the quorum of votes (`Lead`) that started the current term. The first term needs none.
     active: bool,
-    /// Whether it has the history from which the term continues.
+    /// Whether the replica has the history from which the current term continues.
     rooted: bool,
     lead: Option<Arc<Lead>>,
-    /// The highest term that it wishes for.
+    /// The highest term for which this replica has sent a wish.
     wished: Term,
     ballots: Ballots,
     /// The hash of the history from which the term continues, while its links are being fetched.
     fetching: Option<Hash256>,
-    /// Whether it has stopped acknowledging, voting and leading for good.
+    /// Whether the replica has permanently stopped acknowledging, voting and leading.
     stopped: bool,
-    /// Its stop statement, once it has stopped.
+    /// The replica's stop statement, once it has stopped.
     statement: Option<Arc<Stop>>,
     /// Whether another protocol has taken over.
     retired: bool,
@@ -104,7 +106,7 @@ pub struct Rounds<R: Rules = AllOn> {
     root: Option<Arc<Stable>>,
     /// The last sequence number and the next members, if the epoch has ended.
     ended: Option<(Sequence, Membership)>,
-    /// Whether membership changes wait until the threat passes.
+    /// Whether membership changes are deferred because of the threat level.
     holds_changes: bool,
 
     chain: Chain,
@@ -113,10 +115,10 @@ pub struct Rounds<R: Rules = AllOn> {
     tally: Tally,
     /// The leader's own acknowledgements that are not durable yet.
     own_acks: VecDeque<(Ticket, Ack)>,
-    /// The leader's unsent links, and whether an append is due.
+    /// The links that the leader has not broadcast yet. `has_news` is set if an `Append` is due.
     unsent: Vec<Arc<ChainLink>>,
     has_news: bool,
-    /// The marks of the last prepare and commit certificates that it has broadcast.
+    /// The marks of the last prepare and commit certificates that the leader has broadcast.
     told: (Option<Mark>, Option<Mark>),
 
     committed: Sequence,
@@ -126,25 +128,25 @@ pub struct Rounds<R: Rules = AllOn> {
 
     stable: Option<Arc<Stable>>,
     snapshots: Snapshots,
-    /// The newest vote of each peer for a checkpoint that this replica has not reached.
+    /// Each peer's latest vote for a checkpoint that this replica has not reached.
     early_checkpoints: Vec<(NodeId, Sealed, Signature)>,
 
     timers: Timers,
     progress: timers::Progress,
-    /// Rate limits for each peer's status reports and requests for links.
+    /// Per-peer rate limits for responses to status reports (`answered`) and to link requests (`bodies`).
     answered: Pace,
     bodies: Pace,
     has_begun: bool,
 }
 
 impl<R: Rules> Rounds<R> {
-    /// The domain in which its replicas sign.
+    /// Returns the signature domain of this instance.
     #[must_use]
     pub fn domain(config: &Config<R>) -> Domain {
         Domain { family: Family::Hybrid, ..config.settings.domain() }
     }
 
-    /// Handles one input and records its effects: [`Protocol::step`](protocol::Protocol::step).
+    /// Handles one input and records its effects. See [`Protocol::step`](protocol::Protocol::step).
     pub fn step(&mut self, now: Now, input: Input<Message>, out: &mut Effects) {
         if self.kernel.signer.is_none() {
             return;
@@ -164,7 +166,7 @@ impl<R: Rules> Rounds<R> {
             Input::ExpiryAt(at) => self.kernel.expiry = at,
             Input::Forged { from } => out.note(|| Event::Forged { from }.into()),
             Input::Propose(_) | Input::Read(_) => refuse_unsigned(&input, out),
-            // The hybrid handles convictions.
+            // Convictions are handled by `Hybrid`.
             Input::Convicted(_)
             | Input::TakeSnapshot
             | Input::Reconfigure(_)
@@ -174,13 +176,13 @@ impl<R: Rules> Rounds<R> {
         self.follow_up(now, out);
     }
 
-    /// The time of its next timer: [`Protocol::next_deadline`](protocol::Protocol::next_deadline).
+    /// Returns the earliest timer deadline. See [`Protocol::next_deadline`](protocol::Protocol::next_deadline).
     #[must_use]
     pub fn next_deadline(&self) -> Option<Mono> {
         self.kernel.signer.is_some().then(|| self.timers.next())
     }
 
-    /// Lists the signatures to verify in a message: [`Protocol::claims`](protocol::Protocol::claims).
+    /// Lists the signatures to verify in a message. See [`Protocol::claims`](protocol::Protocol::claims).
     pub fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<Claim>) {
         message.claims(&self.kernel.domain, from, claims);
     }
@@ -190,31 +192,31 @@ impl<R: Rules> Rounds<R> {
         bundle.claims(self.kernel.domain.cluster, claims);
     }
 
-    /// Its term.
+    /// Returns the current term.
     #[must_use]
     pub fn term(&self) -> Term {
         self.term
     }
 
-    /// The last sequence number whose entries are in its log.
+    /// Returns the last committed sequence number whose entries are in the log.
     #[must_use]
     pub fn committed(&self) -> Sequence {
         self.committed
     }
 
-    /// Its newest commit certificate in this instance, if any.
+    /// Returns the latest commit certificate of this instance, if any.
     #[must_use]
     pub fn proof(&self) -> Option<&Arc<Committed>> {
         self.commit.as_ref()
     }
 
-    /// Its log in memory.
+    /// Returns the in-memory log.
     #[must_use]
     pub fn log(&self) -> &Log {
         &self.kernel.log
     }
 
-    /// The leader of its term.
+    /// Returns the leader of the current term.
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {
         self.leader_of(self.term)
@@ -224,7 +226,7 @@ impl<R: Rules> Rounds<R> {
         self.active && !self.is_silent() && self.leader() == Some(self.kernel.id)
     }
 
-    /// Whether it has stopped acknowledging, voting and leading.
+    /// Whether the replica has stopped acknowledging, voting and leading.
     fn is_silent(&self) -> bool {
         self.stopped && self.on(Rule::HybridStopEndsAcks)
     }
@@ -250,7 +252,7 @@ impl<R: Rules> Rounds<R> {
         self.quorum.voters().binary_search(&voter).ok()
     }
 
-    /// The write that a promise waits for. `None` if the laboratory has switched this rule off.
+    /// The write that must be durable before a message is sent. `None` if there is none, or if `rule` is disabled.
     fn promise_of(&self, rule: Rule) -> Option<Ticket> {
         if self.on(rule) { self.kernel.persist.promise() } else { None }
     }
@@ -265,7 +267,8 @@ impl<R: Rules> Rounds<R> {
         out.note(|| Event::Ignored { from, reason }.into());
     }
 
-    /// Handles client requests. A follower relays them, because their client has not heard from the leader.
+    /// Handles client requests. A follower forwards them to the leader, because the client has had no response from the
+    /// leader.
     fn on_requests(&mut self, now: Now, bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
         let is_new = |bundle: &&Arc<Bundle>| self.kernel.pool.get(&bundle.hash()).is_none();
         let new: Vec<Arc<Bundle>> = bundles.iter().filter(is_new).cloned().collect();
@@ -301,7 +304,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Ends every step. With an immediate executor, it repeats while completed work allows more.
+    /// Runs at the end of every step. If the executor completes work synchronously, repeats until no work is left.
     fn follow_up(&mut self, now: Now, out: &mut Effects) {
         loop {
             self.snapshots.restore_ready(&mut self.kernel, out);
@@ -331,7 +334,7 @@ impl<R: Rules> Rounds<R> {
         self.kernel.persist.flush(numbers, self.kernel.log.last_index(), out)
     }
 
-    /// The last index that it knows to be applied.
+    /// Returns the last log index known to be applied.
     #[must_use]
     pub fn applied(&self) -> LogIndex {
         self.kernel.applied

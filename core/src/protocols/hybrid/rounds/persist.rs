@@ -1,7 +1,7 @@
-//! The hard state in the writes of the two rounds. [`crate::replica::persist`] has the shared part.
+//! Persistence of the two-round protocol's hard state. See [`crate::replica::persist`] for the protocol-independent
+//! part.
 //!
-//! A message that promises something waits for the newest write of its replica,
-//! as in PBFT.
+//! As in PBFT, a message that makes a promise is sent only after the replica's latest write is durable.
 
 use std::sync::Arc;
 
@@ -13,12 +13,12 @@ use crate::types::Sequence;
 pub(super) type Persist = persist::Persist<HardState>;
 
 impl Persist {
-    /// Forces a write of the fields that every write repeats.
+    /// Schedules a write of the fields that every write includes, such as the term.
     pub(super) fn number(&mut self) {
         self.hard();
     }
 
-    /// Truncates the links after `after`, and stores those that are kept aside.
+    /// Truncates the stored links after `after`, and persists the retained links `kept`.
     pub(super) fn cut(&mut self, after: Sequence, kept: Vec<Arc<ChainLink>>) {
         let hard = self.hard();
         hard.links.retain(|link| link.sequence() <= after);

@@ -1,7 +1,7 @@
 //! Recovery after a restart.
 //!
-//! The store holds every promise of the replica. Wishes are not promises, and a restart drops them. Peers send their
-//! acknowledgements again after the next append.
+//! Every promise that the replica has made is in its stored state. Wishes are not promises, so they are lost on
+//! restart. Peers resend their acknowledgements after the next `Append`.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,8 +21,8 @@ use crate::storage::DiskImage;
 use crate::types::{LogIndex, NodeId, Now, Term};
 
 impl<R: Rules> Rounds<R> {
-    /// Starts `node` from its store, like [`Protocol::recover`](crate::protocol::Protocol::recover) but without
-    /// randomness.
+    /// Recovers `node` from its stored state, like [`Protocol::recover`](crate::protocol::Protocol::recover) but
+    /// without a random seed.
     #[must_use]
     pub fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, now: Now) -> Self {
         let settings = &config.settings;
@@ -81,7 +81,7 @@ impl<R: Rules> Rounds<R> {
         (self.kernel.apply_asked, self.kernel.applied) = (last, last);
     }
 
-    /// Restores the links, the certificates and the checkpoint from the store.
+    /// Restores the links, the certificates and the checkpoint from the disk image.
     fn recall(&mut self, image: &DiskImage<HardState>) {
         let low = self.low();
         if let Some(commit) = self.commit.clone().filter(|commit| self.chain.contains(&commit.mark)) {

@@ -1,16 +1,17 @@
 //! Replication under a correct leader.
 //!
 //! The two rounds are pipelined. The leader appends a link and acknowledges it. Followers send their acknowledgements
-//! to the leader. A quorum of them forms a *prepare certificate*, which the next append carries. A replica that has
-//! stored this certificate names it in its next acknowledgement. A quorum that names it forms the *commit certificate*.
-//! Replicas apply entries only after that.
+//! to the leader. A quorum of them forms a *prepare certificate*, which the next `Append` carries. A replica that has
+//! stored this certificate *confirms* it by including its mark in the next acknowledgement (`Ack::named`). A quorum of
+//! confirmations forms the *commit certificate*. Replicas apply entries only after that.
 //!
-//! One round is not enough. With n = 4, a lying leader sends A to one follower and B to two, so three replicas
-//! acknowledge B. If B committed now, the next term could see two votes for A (one from the liar) and one for B. After
-//! the second round, three replicas *hold* the certificate of B. Any three voters include two of them, and one of those
-//! is honest.
+//! One round is not enough. With n = 4, a Byzantine leader sends A to one follower and B to two, so three replicas
+//! acknowledge B. If B committed now, the next term could see two votes for A (one from the Byzantine leader) and one
+//! for B. After the second round, three replicas *hold* the prepare certificate for B. Any three voters include two of
+//! them, and at least one of those is honest.
 //!
-//! Limitation: the leader sends only what it has stored, so each round waits for its disk, as with PBFT's primary.
+//! Limitation: the leader sends only what it has persisted, so each round waits for the leader's disk, as with PBFT's
+//! primary.
 
 use std::sync::Arc;
 
@@ -23,7 +24,7 @@ use crate::replica::{Batch, Bundle};
 use crate::rules::{Rule, Rules};
 use crate::types::{NodeId, Now, Sequence, Wall};
 
-/// The recent acknowledgements of the leader's term.
+/// The recent acknowledgements that the leader has received in its term.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tally(Vec<(NodeId, Ack)>);
 
@@ -32,7 +33,7 @@ impl Tally {
         self.0.clear();
     }
 
-    /// Adds an acknowledgement. Keeps the last `limit` of each voter.
+    /// Adds an acknowledgement. Keeps only the last `limit` acknowledgements from each voter.
     fn put(&mut self, by: NodeId, ack: Ack, limit: usize) {
         if self.0.iter().any(|(voter, known)| *voter == by && *known == ack) {
             return;
@@ -68,7 +69,7 @@ impl Tally {
 }
 
 impl<R: Rules> Rounds<R> {
-    /// The leader proposes pending requests while the pipeline and the window allow it.
+    /// On the leader, proposes pending requests while the pipeline and the window have capacity.
     pub(super) fn propose_ready(&mut self, now: Now, out: &mut Effects) {
         if !self.leads() || !self.rooted {
             return;
@@ -83,7 +84,7 @@ impl<R: Rules> Rounds<R> {
         self.tell_ready(out);
     }
 
-    /// Whether a pending request is neither proposed nor held back.
+    /// Whether any pending request is neither proposed nor deferred.
     fn has_unproposed(&self) -> bool {
         self.kernel.pool.has_unproposed_but(|bundle| self.holds(bundle))
     }
@@ -99,7 +100,7 @@ impl<R: Rules> Rounds<R> {
         Mark { term: self.term, sequence: self.chain.last(), hash: self.chain.tip() }
     }
 
-    /// The stamp of the last link.
+    /// The timestamp of the last link.
     pub(super) fn tip_time(&self) -> Option<Wall> {
         let of = |link: &Arc<ChainLink>| link.batch().log_time();
         self.chain.get(self.chain.last()).and_then(of).or(self.kernel.log_time)
@@ -154,7 +155,7 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Counts the leader's own acknowledgements once their links are durable, as for any replica. Followers wait for
-    /// the leader's disk anyway, but a cluster of one could otherwise forget a commit.
+    /// the leader's disk anyway, but a single-node cluster could otherwise lose a commit.
     pub(super) fn count_own_acks(&mut self, out: &mut Effects) {
         while let Some((_, ack)) = self.own_acks.pop_front_if(|(ticket, _)| self.kernel.persist.is_complete(*ticket)) {
             if self.leads() && ack.mark.term == self.term && self.chain.contains(&ack.mark) {
@@ -163,7 +164,8 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Repeats the leader's acknowledgement and certificates. A single receiver also gets the links that it lacks.
+    /// Retransmits the leader's acknowledgement and certificates. If `to` is set, sends only to that replica and
+    /// includes its missing links.
     pub(super) fn heartbeat(&mut self, to: Option<(NodeId, Sequence)>, out: &mut Effects) {
         let Some(ack) = self.acknowledge(self.tip()) else { return };
         let links = match to {
@@ -180,7 +182,7 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Signs an acknowledgement of a prefix of the history, unless this replica has acknowledged a conflicting one in
-    /// this term. The step's write makes the acknowledgement and the certificate that it names durable.
+    /// this term. The step's write persists the acknowledgement and the prepare certificate that it confirms.
     fn acknowledge(&mut self, mark: Mark) -> Option<Ack> {
         let signer = self
             .kernel
@@ -238,14 +240,15 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Accepts a link from the term's leader. Returns false if it does not fit this replica's history.
+    /// Accepts a link from the term's leader. Returns false if the link is invalid or does not match this replica's
+    /// history.
     fn take_link(&mut self, now: Now, link: &Arc<ChainLink>, out: &mut Effects) -> bool {
         let (term, sequence) = (self.term, link.sequence());
         let refused = |reason| Event::LinkRefused { term, sequence, reason }.into();
         match self.chain.hash_at(sequence) {
             Some(known) if known == link.hash() => return true,
             Some(accepted) if self.on(Rule::HybridOneHashPerIndex) || sequence <= self.committed => {
-                // The leader has sent two histories in one term. A node with both acknowledgements can prove the lie.
+                // The leader has equivocated in this term. A node with both of its acknowledgements can prove that.
                 if sequence > self.committed {
                     out.note(|| refused(Refusal::OtherHash { accepted }));
                 }
@@ -285,7 +288,8 @@ impl<R: Rules> Rounds<R> {
         batch.is_well_formed() && (batch.bundles().len() <= 1 || is_small)
     }
 
-    /// Whether a stamp is valid after the history. The very first stamp is checked against the clock alone.
+    /// Whether `stamp` is an acceptable timestamp for the next link. The first timestamp in the log is checked only
+    /// against the clock.
     fn believes(&self, clock: Wall, stamp: Wall) -> bool {
         let timeout = self.timers.request_timeout(true);
         self.config.settings.tolerance.believes(clock, timeout, self.tip_time(), stamp)
@@ -384,7 +388,7 @@ impl<R: Rules> Rounds<R> {
         self.execute_through(mark.sequence, out);
     }
 
-    /// Removes the links after this sequence number.
+    /// Removes the links after sequence number `after`.
     pub(super) fn truncate(&mut self, after: u64) {
         let after = Sequence(after);
         if after >= self.chain.last() {

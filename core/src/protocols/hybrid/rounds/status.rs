@@ -1,4 +1,4 @@
-//! A replica's observable status in the two rounds.
+//! A replica's observable status in the two-round protocol.
 //!
 //! The status shows the progress of each sequence number: first round, second round, or executed.
 
@@ -17,47 +17,47 @@ use crate::types::{LogIndex, NodeId, Sequence, Term};
 /// The status shows at most this many of the newest sequence numbers.
 const SHOWN: usize = 16;
 
-/// One link of a replica's history.
+/// The status of one link in a replica's history.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LinkStatus {
-    /// Its sequence number.
+    /// The link's sequence number.
     pub sequence: Sequence,
-    /// The hash of the history up to here, which acknowledgements cover.
+    /// The hash of the history up to and including this link, as signed in acknowledgements.
     #[serde(default)]
     pub hash: Option<Hash256>,
-    /// How many requests it holds.
+    /// The number of requests in the link.
     pub requests: u64,
-    /// The replicas known to have acknowledged the history up to here or further. The leader counts them, and the
-    /// others learn them from a certificate.
+    /// The replicas known to have acknowledged this link or a later one. The leader receives the acknowledgements
+    /// directly; followers learn them from certificates.
     pub acknowledged: Vec<NodeId>,
-    /// The replicas known to have named a prepare certificate that covers it.
+    /// The replicas known to have confirmed a prepare certificate that covers this link.
     pub named: Vec<NodeId>,
-    /// Whether it holds a prepare certificate that covers it.
+    /// Whether this replica holds a prepare certificate that covers the link.
     pub prepared: bool,
-    /// Whether it is committed.
+    /// Whether the link is committed.
     pub committed: bool,
 }
 
-/// A replica of the two rounds.
+/// The status of a replica in the two-round protocol.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Replica {
-    /// Its term within the instance.
+    /// The current term within the instance.
     pub term: Term,
-    /// Whether it has the proof that started the term.
+    /// Whether the replica has the quorum of votes that started the term.
     pub active: bool,
-    /// The later term that it wishes for, if any.
+    /// The later term that the replica has requested, if any.
     pub wishes: Option<Term>,
-    /// Its stable checkpoint.
+    /// The sequence number of the stable checkpoint.
     pub stable: Sequence,
     /// The last committed sequence number.
     pub committed: Sequence,
-    /// Its highest prepare certificate: the first round is over up to there.
+    /// The term and sequence number of the highest prepare certificate. The first round is complete up to there.
     pub prepared: Option<(Term, Sequence)>,
-    /// The end of its history.
+    /// The last sequence number in the replica's history.
     pub last: Sequence,
     /// The number of pending requests.
     pub waiting: u64,
-    /// Whether it has stopped for good.
+    /// Whether the replica has permanently stopped in this instance.
     pub stopped: bool,
     /// The newest links after the stable checkpoint.
     #[serde(default)]
@@ -65,7 +65,7 @@ pub struct Replica {
 }
 
 impl<R: Rules> Rounds<R> {
-    /// Its number among the instances of a cluster.
+    /// Returns the instance number, which is unique within the cluster.
     #[must_use]
     pub fn instance(&self) -> u64 {
         self.kernel.domain.instance
@@ -87,13 +87,13 @@ impl<R: Rules> Rounds<R> {
         self.leader().filter(|_| self.active && !self.is_silent())
     }
 
-    /// Its log is durable up to here.
+    /// Returns the last durable log index.
     #[must_use]
     pub fn durable(&self) -> LogIndex {
         self.kernel.persist.durable()
     }
 
-    /// The timer of the oldest request that waits.
+    /// Returns the timer for the oldest pending request.
     #[must_use]
     pub fn timer(&self) -> Option<Timer> {
         self.timers.request

@@ -1,7 +1,8 @@
 //! Stop statements.
 //!
-//! A stopped replica never acknowledges, votes or leads in this instance again, even after a restart. Its statement
-//! therefore covers every commit that it took part in. It still serves links and states, and applies committed entries.
+//! A stopped replica never acknowledges, votes or leads in this instance again, even after a restart. Its stop
+//! statement therefore covers every commit that it took part in. It still serves links and snapshots, and applies
+//! committed entries.
 
 use std::sync::Arc;
 
@@ -13,7 +14,8 @@ use crate::rules::Rules;
 use crate::types::Now;
 
 impl<R: Rules> Rounds<R> {
-    /// Stops the replica. [`Rounds::statement`] returns its stop statement once this step's write is durable.
+    /// Stops the replica and signs its stop statement ([`Rounds::statement`]). The statement must not be sent until
+    /// this step's write is durable.
     pub fn stop(&mut self, now: Now, out: &mut Effects) {
         if self.stopped || self.kernel.signer.is_none() {
             return;
@@ -27,14 +29,14 @@ impl<R: Rules> Rounds<R> {
         self.follow_up(now, out);
     }
 
-    /// Whether it has stopped.
+    /// Whether the replica has stopped in this instance.
     #[must_use]
     pub fn has_stopped(&self) -> bool {
         self.stopped
     }
 
-    /// The signed stop statement, once the replica has stopped and that write is durable. It never changes, because two
-    /// different statements would convict the replica.
+    /// Returns the signed stop statement, once the replica has stopped. The statement never changes, because two
+    /// different statements would be evidence of equivocation.
     #[must_use]
     pub fn statement(&self) -> Option<Arc<Stop>> {
         self.statement.clone()

@@ -1,10 +1,10 @@
 //! Term changes.
 //!
-//! A replica whose oldest request times out *wishes* for the next term, and keeps acknowledging. A replica adopts a
-//! term when it sees f+1 wishes for that term or higher. It forwards them, stops acknowledging in older terms, and
-//! votes once, with its highest prepare certificate. The new leader's first message carries a quorum of votes, and its
-//! history continues from their highest certificate. A quorum has named every committed batch, so an honest voter shows
-//! its certificate or a higher one that extends it.
+//! A replica whose oldest request times out broadcasts a *wish* for the next term, and keeps acknowledging. A replica
+//! adopts a term when it sees f+1 wishes for that term or higher. It forwards the wishes, stops acknowledging in older
+//! terms, and votes once, with its highest prepare certificate. The new leader's first message carries a quorum of
+//! votes, and its history continues from their highest certificate. A quorum has confirmed the prepare certificate of
+//! every committed batch, so at least one honest voter reports that certificate or a higher one that extends it.
 //!
 //! **Leaders rotate** by term, as in PBFT. Votes therefore never split, and one of any f+1 terms has an honest leader.
 //! The rotation skips convicted replicas. Disagreement about a conviction can waste a term. It cannot break safety,
@@ -20,7 +20,7 @@ use crate::crypto::{Hash256, Signature};
 use crate::rules::{Rule, Rules};
 use crate::types::{NodeId, Now, Sequence, Term};
 
-/// Each voter's highest wish and newest vote, indexed like the voters.
+/// Each voter's highest wish and latest vote, by voter index.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Ballots {
     wishes: Vec<Option<Wish>>,
@@ -81,7 +81,7 @@ impl<R: Rules> Rounds<R> {
         lead.start().map(|prepared| prepared.mark).filter(|_| self.on(Rule::HybridGoesOnFromHighest))
     }
 
-    /// Wishes for the next term. The term changes only once f+1 replicas wish for it.
+    /// Broadcasts a wish for the next term. The term changes only once f+1 replicas have sent such a wish.
     pub(super) fn wish(&mut self, now: Now, reason: WishReason, out: &mut Effects) {
         let term = self.term.next();
         if self.is_silent() || term > Term::MAX {
@@ -128,7 +128,7 @@ impl<R: Rules> Rounds<R> {
         self.adopt_wished(now, out);
     }
 
-    /// Adopts a higher term that f+1 replicas wish for. At least one of them is honest.
+    /// Adopts a higher term if f+1 replicas have sent wishes for it, because at least one of them is honest.
     fn adopt_wished(&mut self, now: Now, out: &mut Effects) {
         let needed = if self.on(Rule::HybridWishesOfSeveral) { self.quorum.one_honest() } else { 1 };
         let Some(term) = self.ballots.wished_by(needed).filter(|term| *term > self.term) else { return };
@@ -152,7 +152,7 @@ impl<R: Rules> Rounds<R> {
         out.note(|| Event::TermAdopted { from, to: term }.into());
     }
 
-    /// Casts this replica's one vote of the term. The term is durable before the vote is sent; otherwise the replica
+    /// Casts this replica's only vote in the term. The term is durable before the vote is sent; otherwise the replica
     /// could restart in an older term and acknowledge a history that its vote omits.
     pub(super) fn cast_vote(&mut self, now: Now, out: &mut Effects) {
         let (Some(signer), Some(leader)) = (self.kernel.signer.clone(), self.leader()) else { return };
@@ -181,7 +181,7 @@ impl<R: Rules> Rounds<R> {
         self.count_vote(now, Arc::clone(vote), out);
     }
 
-    /// Counts a vote. With a quorum for a term that this replica leads, it starts that term.
+    /// Counts a vote. Starts the vote's term if this replica is its leader and has a quorum of votes.
     fn count_vote(&mut self, now: Now, vote: Arc<Vote>, out: &mut Effects) {
         let (term, from, voters) = (vote.term, vote.by, self.quorum.voters().len());
         let Some(place) = self.place_of(from) else { return };
@@ -229,8 +229,8 @@ impl<R: Rules> Rounds<R> {
         self.root(now, out);
     }
 
-    /// Aligns the history with the one from which the term continues. Truncates only what lies beyond the highest
-    /// certificate.
+    /// Aligns the local history with the history from which the term continues, fetching missing links if necessary.
+    /// Truncates only links that the highest prepare certificate does not cover.
     pub(super) fn root(&mut self, now: Now, out: &mut Effects) {
         if !self.active || self.rooted || self.is_silent() {
             return;
@@ -277,7 +277,8 @@ impl<R: Rules> Rounds<R> {
                 && accepted.term == self.term
                 && accepted.sequence >= first.sequence()
             {
-                // It has acknowledged another history in this term: it acknowledges nothing more in it.
+                // The replica has acknowledged a conflicting history in this term, so it must acknowledge nothing more
+                // in the term.
                 (accepted.sequence, accepted.hash) = (Sequence::MAX, Hash256::ZERO);
             }
             self.truncate(first.sequence().0 - 1);
@@ -289,7 +290,8 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Asks for the links of the history from which this term continues. A node that has acknowledged it has them.
+    /// Requests the links of the history from which this term continues. Any replica that acknowledged that history has
+    /// them.
     pub(super) fn fetch_links(&self, out: &mut Effects) {
         if let Some(hash) = self.fetching {
             self.broadcast(&Message::FetchLinks { hash, after: self.committed }, None, out);
@@ -301,7 +303,7 @@ impl<R: Rules> Rounds<R> {
         let linked = links
             .windows(2)
             .all(|pair| pair[1].previous() == pair[0].hash() && pair[1].sequence() == pair[0].sequence().next());
-        // Skip the links that this replica has committed since it asked.
+        // Skip the links that this replica has committed since it sent the request.
         let rest: Vec<Arc<ChainLink>> = links.iter().filter(|link| link.sequence() > self.committed).cloned().collect();
         let follows = rest.first().is_some_and(|first| first.sequence() == self.committed.next());
         if !self.fetching.is_some_and(leads_there) || !linked || !follows || !self.continues(&rest) {

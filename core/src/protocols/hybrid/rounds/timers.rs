@@ -1,9 +1,9 @@
 //! Timers.
 //!
-//! The timer runs for the oldest pending request, and only the execution of *that* request resets it. Heartbeats do
-//! not, and neither does progress for other clients. The timeout doubles with each consecutive term that fails to
-//! execute the request, up to a cap. A leader whose disk hangs is replaced like a crashed one, because all its messages
-//! wait for its disk. A second timer polls the peers for missing data.
+//! The request timer runs for the oldest pending request, and only the execution of *that* request resets it.
+//! Heartbeats do not, and neither does progress for other clients. The timeout doubles with each consecutive term that
+//! fails to execute the request, up to a cap. A leader with a stalled disk is replaced like a crashed one, because all
+//! its messages wait for the disk. A second timer polls the peers for missing data.
 
 use std::sync::Arc;
 
@@ -56,14 +56,14 @@ impl<R: Rules> Rounds<R> {
             (self.timers.request, self.timers.awaited) = (None, None);
         }
         if self.is_over() || (oldest.is_none() && !self.kernel.pool.is_empty()) {
-            // The pending requests wait for the next epoch, or until the threat passes.
+            // The pending requests are deferred until the next epoch, or until the threat level drops.
             self.timers.attempts = 0;
         }
         if self.is_over() {
             return;
         }
         if self.wished > self.term || self.is_silent() || (self.active && oldest.is_none()) {
-            // It has already wished, has stopped, or waits for nothing.
+            // No timer is needed: the replica has already sent a wish, has stopped, or has no pending request.
             self.timers.request = None;
             return;
         }
@@ -73,13 +73,13 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// The bundle that the timer runs for.
+    /// The bundle for which the request timer is running.
     fn awaited(&self) -> Option<&Arc<Bundle>> {
         self.kernel.pool.get(&self.timers.awaited?)
     }
 
-    /// How many consecutive terms have failed to execute the oldest pending request. Zero for a membership change,
-    /// because a leader may hold that back under threat.
+    /// Returns the number of consecutive terms that have failed to execute the oldest pending request. Zero if that
+    /// request is a membership change, which a leader may legitimately defer under threat.
     #[must_use]
     pub fn fruitless_terms(&self) -> u32 {
         let attempts = self.timers.attempts;
@@ -87,7 +87,8 @@ impl<R: Rules> Rounds<R> {
         if is_of_change { 0 } else { attempts }
     }
 
-    /// The leader proposes a tick if something expires, or if its clock is a whole jump ahead of log time.
+    /// On an idle leader, proposes a tick if an expiry is due, or if the clock is at least `tolerance.jump` ahead of
+    /// log time.
     pub(super) fn tick_if_due(&mut self, now: Now, out: &mut Effects) {
         let has_none = self.kernel.pool.waiting().all(|bundle| self.holds(bundle));
         let calm = self.chain.last() == self.committed && has_none && self.may_propose();

@@ -1,4 +1,5 @@
-//! Up to f replicas lie at random under their own keys. The others agree, and are live once the network is calm.
+//! Tests with up to f Byzantine replicas that send random false messages, signed with their own keys. The honest
+//! replicas agree, and make progress once network faults end.
 
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ fn acknowledged(domain: &Domain, by: NodeId, mark: Mark, named: Option<Mark>) ->
     Ack { mark, named, signature: sign(by, &mark.acknowledge(domain, named)) }
 }
 
-/// The same requests with another log time.
+/// A copy of `link` with the same requests but a different timestamp.
 fn other(link: &Arc<ChainLink>) -> Arc<ChainLink> {
     let time = link.batch().log_time().map(|time| Wall(time.0 + 1));
     let batch = Batch::new(time, link.batch().bundles().to_vec());
@@ -32,7 +33,7 @@ fn lies_in_mark(rng: &mut Rng, mark: Mark) -> Mark {
     }
 }
 
-/// Replaces a message of the instance that has this domain with lies.
+/// Replaces `message` with falsified messages, signed by `by` in `domain`.
 pub(in crate::protocols::hybrid) fn lie(rng: &mut Rng, domain: &Domain, by: NodeId, message: Message) -> Vec<Message> {
     match message {
         Message::Append(mut append) => {

@@ -1,4 +1,4 @@
-//! Tests of the hybrid's two rounds, without the switch to PBFT.
+//! Tests of the two-round protocol alone, without the switch to PBFT.
 
 mod liars;
 mod runs;

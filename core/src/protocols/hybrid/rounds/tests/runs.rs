@@ -1,4 +1,4 @@
-//! Replicas agree under faults of network, disks and processes, and are live once the faults end.
+//! Replicas agree despite network, disk and process faults, and make progress once the faults end.
 
 use super::{Cluster, Rounds};
 use crate::replica::testing::claims;
@@ -15,7 +15,7 @@ fn what_is_asked_is_done_by_all_in_two_rounds() {
     assert!(cluster.nodes.values().all(|node| node.protocol().term().0 == 0));
 }
 
-/// docs/hybrid.md, 2: the replicas leave a silent leader, and its successor continues.
+/// docs/hybrid.md, section 2: the replicas replace a silent leader, and its successor continues.
 #[test]
 fn a_silent_leader_is_left() {
     let mut cluster = Cluster::new(4, 1);
@@ -29,7 +29,7 @@ fn a_silent_leader_is_left() {
     cluster.settle(1_500);
 }
 
-/// The runs must reach every kind of event that needs no liar.
+/// The runs must produce each of these event kinds, none of which needs a Byzantine node.
 #[test]
 fn four_replicas_agree_and_are_live_after_calm() {
     let kinds = [

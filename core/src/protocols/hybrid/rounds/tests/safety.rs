@@ -1,4 +1,5 @@
-//! Each rule of the two rounds: a script that is harmless with it, and breaks safety or liveness without it.
+//! One scenario for each rule of the two-round protocol. Each passes with the rule enabled, and violates safety or
+//! liveness with it disabled.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,7 +34,7 @@ fn append(by: u32, mark: Mark, links: &[&Arc<ChainLink>]) -> Append {
     Append { ack: ack(by, mark, None), links, prepared: None, committed: None }
 }
 
-/// A liar's link, which holds only a log time.
+/// A link for a Byzantine leader to propose, with a timestamp but no requests.
 fn link(cluster: &Cluster, origin: u64, after: Option<&Arc<ChainLink>>, time: u64) -> Arc<ChainLink> {
     let batch = Batch::new(Some(Wall(cluster.now + time)), Vec::new());
     let (sequence, previous) = after.map_or((1, Hash256::ZERO), |after| (after.sequence().0 + 1, after.hash()));
@@ -45,13 +46,14 @@ fn mark(term: u64, link: &ChainLink) -> Mark {
 }
 
 impl Cluster {
-    /// The test takes the place of this replica: it reads the messages to it, and posts its own.
+    /// Lets the test impersonate the replica `liar`: the test reads its incoming messages and sends messages in its
+    /// name.
     fn play(&mut self, liar: u32) {
         self.crash(liar);
         self.liars.insert(n(liar));
     }
 
-    /// The messages to the replica that the test plays.
+    /// The messages sent to the impersonated replica.
     fn heard(&self) -> impl Iterator<Item = (NodeId, &Message)> {
         self.sent.iter().filter(|(_, to, _)| self.liars.contains(to)).map(|(from, _, message)| (*from, message))
     }
@@ -63,7 +65,7 @@ impl Cluster {
         })
     }
 
-    /// The liar's own acknowledgement, and the first matching one of each other replica.
+    /// The Byzantine node's own acknowledgement, plus the first matching one from each other replica.
     fn acks(&self, liar: u32, own: Ack, matches: impl Fn(&Ack) -> bool) -> Vec<(NodeId, Ack)> {
         let mut acks = BTreeMap::from([(n(liar), own)]);
         for (from, message) in self.heard() {
@@ -76,18 +78,18 @@ impl Cluster {
         acks.into_iter().collect()
     }
 
-    /// The liar's certificate of the first round.
+    /// The prepare certificate that the Byzantine leader can form for `mark`.
     fn prepared(&self, liar: u32, mark: Mark) -> Arc<Prepared> {
         Arc::new(Prepared { mark, acks: self.acks(liar, ack(liar, mark, None), |ack| ack.mark == mark) })
     }
 
-    /// The liar's certificate of the second round. Its own acknowledgement is at `top`.
+    /// The commit certificate that the Byzantine leader can form for `mark`. Its own acknowledgement is for `top`.
     fn committed(&self, liar: u32, top: Mark, mark: Mark) -> Arc<Committed> {
         let acks = self.acks(liar, ack(liar, top, Some(mark)), |ack| ack.named == Some(mark));
         Arc::new(Committed { mark, acks })
     }
 
-    /// Posts a message to these replicas, and waits for their answers.
+    /// Sends a message from `liar` to the replicas in `to`, and waits for their responses.
     fn say(&mut self, liar: u32, to: &[u32], message: Message) {
         to.iter().for_each(|to| self.post(n(liar), n(*to), message.clone()));
         self.run(10);
@@ -108,8 +110,8 @@ fn halves_that_do_not_hear_each_other_are_no_quorums() {
     });
 }
 
-/// docs/hybrid.md: one round of 2f+1 acknowledgements is not enough. A lying leader shows the certificate to one
-/// replica, and the votes of the other three do not contain it.
+/// docs/hybrid.md: one round of 2f+1 acknowledgements is not enough. A Byzantine leader sends the prepare certificate
+/// to only one replica, so the votes of the other three do not contain it.
 #[test]
 fn one_round_of_acknowledgements_loses_what_it_has_committed() {
     breaks_without(Rule::HybridTwoRounds, |cluster: &mut Cluster| {
@@ -132,7 +134,7 @@ fn one_round_of_acknowledgements_loses_what_it_has_committed() {
     });
 }
 
-/// A lying leader gives one follower two histories in turn.
+/// A Byzantine leader sends one follower two conflicting histories, one after the other.
 #[test]
 fn a_follower_takes_one_history_of_a_leader_in_a_term() {
     breaks_without(Rule::HybridOneHashPerIndex, |cluster: &mut Cluster| {
@@ -150,8 +152,9 @@ fn a_follower_takes_one_history_of_a_leader_in_a_term() {
     });
 }
 
-/// Raft paper, Figure 8, with certificates. A liar hides a certificate of term 0 from the votes for term 1, and shows
-/// it afterwards, so that the followers name it. The same followers then prepare and name another history.
+/// Raft paper, Figure 8, with certificates. A Byzantine node omits a prepare certificate from term 0 in its vote for
+/// term 1, and reveals it afterwards, so that the followers confirm it. The same followers then prepare and confirm a
+/// conflicting history.
 #[test]
 fn a_certificate_of_an_older_term_is_not_committed_by_being_named() {
     breaks_without(Rule::HybridCommitOwnTerm, |cluster: &mut Cluster| {
@@ -189,7 +192,7 @@ fn a_certificate_of_an_older_term_is_not_committed_by_being_named() {
     });
 }
 
-/// The leader withholds its commit certificates, and sends no append at all to `hides_from`.
+/// The leader withholds its commit certificates, and sends no `Append` at all to the replicas in `hides_from`.
 fn tells_no_commits(hides_from: &'static [u32]) -> Tamper<Message> {
     Box::new(move |from, to, message| match message {
         Message::Append(mut append) if from == n(1) => {
@@ -201,7 +204,8 @@ fn tells_no_commits(hides_from: &'static [u32]) -> Tamper<Message> {
     })
 }
 
-/// Only the leader has executed a committed link, and is then cut off. Its successor finds the link in the votes.
+/// Only the leader has executed a committed link, and it is then partitioned away. Its successor learns of the link
+/// from the votes.
 fn the_leader_alone_knows(cluster: &mut Cluster) {
     cluster.tamper = Some(tells_no_commits(&[]));
     cluster.ask(1, &[1]);
@@ -238,7 +242,7 @@ fn what_is_acknowledged_is_durable() {
     });
 }
 
-/// A cluster of one commits only the links that its disk holds.
+/// A single-node cluster commits a link only once the link is durable.
 #[test]
 fn what_a_leader_says_to_itself_is_durable() {
     let committed_before_the_disk = |mut cluster: Cluster| {
@@ -281,7 +285,8 @@ fn a_vote_is_durable_before_it_leaves() {
     });
 }
 
-/// A hidden certificate appears after all its signers have truncated the link. They must still have its body.
+/// A withheld prepare certificate appears after all its signers have truncated the link. They must still have the
+/// link's contents.
 #[test]
 fn what_was_acknowledged_and_truncated_is_kept_for_a_later_certificate() {
     stops_without(Rule::HybridKeepTruncated, |cluster: &mut Cluster| {
@@ -305,7 +310,7 @@ fn what_was_acknowledged_and_truncated_is_kept_for_a_later_certificate() {
     });
 }
 
-/// One liar wishes for ever higher terms.
+/// A single Byzantine node sends wishes for ever higher terms.
 #[test]
 fn one_liars_wishes_move_nobody() {
     stops_without(Rule::HybridWishesOfSeveral, |cluster: &mut Cluster| {
@@ -319,7 +324,7 @@ fn one_liars_wishes_move_nobody() {
     });
 }
 
-/// Trap 31: the replicas leave a leader that serves one client and ignores another.
+/// The replicas replace a leader that serves one client but starves another (trap 31).
 #[test]
 fn only_the_execution_of_the_oldest_request_moves_the_timer() {
     stops_without(Rule::HybridTimerOfOneRequest, |cluster: &mut Cluster| {
@@ -340,7 +345,7 @@ fn only_the_execution_of_the_oldest_request_moves_the_timer() {
     });
 }
 
-/// Traps 31 and 35: a replica keeps a bounded part of any flood.
+/// A flood of acknowledgements, wishes and votes uses only bounded memory (traps 31 and 35).
 #[test]
 fn a_flood_of_words_takes_no_memory() {
     let mut cluster = Cluster::new(4, 1);

@@ -1,4 +1,4 @@
-//! Any quorum of stop statements holds all committed entries.
+//! The history computed from any quorum of stop statements contains all committed entries.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -51,14 +51,15 @@ fn subsets(stops: &[Arc<Stop>], needed: usize) -> Vec<Vec<Arc<Stop>>> {
     all.filter(|set| set.count_ones() as usize == needed).map(|set| of(set).collect()).collect()
 }
 
-/// A liar's statement: well formed, but it shows nothing.
+/// A Byzantine node's stop statement: well formed, but without any certificate or checkpoint.
 fn poor(of: NodeId, mut stop: Stop) -> Arc<Stop> {
     (stop.prepared, stop.stable) = (None, None);
     stop.signature = sign(of, &stop.statement(&domain()));
     Arc::new(stop)
 }
 
-/// A random run with one liar, in which each replica stops at another time. Returns the number of committed links.
+/// A random run with one Byzantine node, in which each replica stops at a different time. Returns the number of
+/// committed links.
 fn stopped_run(nodes: u32, seed: u64) -> u64 {
     let liar = n(1 + (seed % u64::from(nodes)) as u32);
     let mut cluster = Cluster::new(nodes, seed).with_liars(vec![liar]);
@@ -73,7 +74,7 @@ fn stopped_run(nodes: u32, seed: u64) -> u64 {
         stops.extend(stop(&mut cluster, node));
         cluster.pause(60);
     }
-    // The messages in flight arrive, and change nothing.
+    // Deliver the messages in flight; they must not affect the result.
     cluster.run(1_000);
     cluster.assert_agreement();
     let lied = |stop: Arc<Stop>| if stop.replica == liar { poor(liar, (*stop).clone()) } else { stop };
@@ -93,7 +94,7 @@ fn stopped_run(nodes: u32, seed: u64) -> u64 {
     executed.iter().map(|(sequence, _)| sequence.0).max().unwrap_or(0)
 }
 
-/// docs/hybrid.md, 4; trap 38.
+/// Any quorum of stop statements covers every committed entry (docs/hybrid.md, section 4; trap 38).
 #[test]
 fn any_quorum_of_stop_statements_holds_every_committed_entry_whatever_f_of_them_say() {
     for (nodes, seeds, least) in [(4, 0..300, 1_000), (7, 0..40, 100)] {
@@ -102,7 +103,7 @@ fn any_quorum_of_stop_statements_holds_every_committed_entry_whatever_f_of_them_
     }
 }
 
-/// Without the rule a replica states its history, and then helps to commit more.
+/// With the rule disabled, a replica signs its stop statement and then helps to commit further entries.
 #[test]
 fn a_replica_that_has_stopped_acknowledges_nothing_more() {
     let run = |mut cluster: Cluster| {
@@ -116,7 +117,8 @@ fn a_replica_that_has_stopped_acknowledges_nothing_more() {
     assert!(!run(Cluster::without(4, 1, Rule::HybridStopEndsAcks)));
 }
 
-/// docs/hybrid.md, 4: a stop ends all acknowledgements of its instance, even after a restart.
+/// docs/hybrid.md, section 4: a stopped replica sends no further acknowledgements in that instance, even after a
+/// restart.
 #[test]
 fn nor_does_it_after_a_restart() {
     let mut cluster = Cluster::new(4, 1);
