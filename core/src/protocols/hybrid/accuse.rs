@@ -1,16 +1,16 @@
-//! Detection and accusation of Byzantine replicas.
+//! Detection and reporting of Byzantine replicas.
 //!
-//! A replica checks every verified statement for conflicts, in all phases and within the domain of its instance.
-//! Evidence from this era raises the threat level to *critical* and stops the two rounds. PBFT then decides the
-//! conviction. The level stays critical until it does.
+//! In all phases, a replica checks every verified statement for conflicts with other statements from the same instance.
+//! Evidence from the current era raises the threat level to *critical* and stops the two-round protocol. PBFT then
+//! commits the conviction. The level stays critical until it does.
 //!
-//! **Evidence of an older era** comes from a lagging replica, or from a liar that reveals its own lie to raise the
-//! threat level again. It does not stop the two rounds. They order it themselves, because their commits have
-//! certificates too.
+//! **Evidence from an older era** comes from a lagging replica, or from a Byzantine node that reveals its own
+//! misbehaviour to raise the threat level again. Such evidence does not stop the two-round protocol, which commits the
+//! conviction itself, because its commits have certificates too.
 //!
-//! **A convicted replica** never leads the two rounds from the next era on. The state machine holds the list of
-//! convictions, so a state transfer includes it. A convicted replica keeps its vote, but its invalid messages no longer
-//! raise the threat level.
+//! **A convicted replica** never leads the two-round protocol from the next era on. The list of convictions is part of
+//! the state machine, so a state transfer includes it. A convicted replica keeps its vote, but its invalid messages no
+//! longer raise the threat level.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ use crate::replica::evidence::{Accuser, Attestation, Conviction, Evidence, Signe
 use crate::rules::Rules;
 use crate::types::{NodeId, Now};
 
-/// Places of the domains in the accuser.
+/// Indexes into the accuser's list of signature domains.
 const ROUNDS: usize = 0;
 const OPENING: usize = 1;
 const BFT: usize = 2;
@@ -47,7 +47,7 @@ impl<R: Rules> Hybrid<R> {
         domains(&self.config, self.era)
     }
 
-    /// Checks the attestations in a verified message of this era.
+    /// Checks the attestations in a verified message from the current era for conflicts.
     pub(super) fn listen(&mut self, from: NodeId, message: &Message) {
         let (accuser, quorum) = (&mut self.accuser, &self.quorum);
         match message {
@@ -79,7 +79,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Broadcasts the evidence that is due, and requests a conviction if the current phase can decide one.
+    /// Broadcasts the evidence that is due, and requests a conviction if the current phase can commit one.
     pub(super) fn accuse(&mut self, now: Now, out: &mut Effects) {
         let said = self.accuser.due(now.mono, self.signer.as_deref(), out);
         if said.is_empty() {
@@ -98,17 +98,17 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Whether the replica holds undecided evidence from this era.
+    /// Whether the replica holds evidence from the current era whose conviction is not yet committed.
     pub(super) fn has_cause(&self) -> bool {
         self.accuser.open().any(|conviction| conviction.instance >= config::instance(self.era, 0))
     }
 
-    /// Whether evidence of any era is not decided.
+    /// Whether the replica holds evidence from any era whose conviction is not yet committed.
     pub(super) fn has_open_case(&self) -> bool {
         self.accuser.open().next().is_some()
     }
 
-    /// Handles the state machine's list of convictions. An offence in an older era is no new threat.
+    /// Handles the state machine's list of convictions. An offence in an older era does not raise the threat level.
     pub(super) fn on_convicted(&mut self, now: Now, convictions: &[Conviction], out: &mut Effects) {
         for Conviction { culprit, instance, .. } in self.accuser.decided(convictions, out) {
             let era = config::era_of(instance);
@@ -122,8 +122,8 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Records a conviction. The level becomes *critical*, and the node never leads after the next return. A conviction
-    /// known from an older era is no new threat.
+    /// Records a conviction. The threat level becomes *critical*, and `node` cannot lead the two-round protocol in
+    /// later eras. Has no effect if `node` was already convicted in an older era.
     pub fn convict(&mut self, now: Now, node: NodeId, out: &mut Effects) {
         let known = self.convicted.iter().find(|(_, known)| *known == node).map(|(era, _)| *era);
         if self.place_of(node).is_none() || known.is_some_and(|era| era < self.era) {

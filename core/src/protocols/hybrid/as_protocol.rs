@@ -1,6 +1,6 @@
-//! The hybrid's implementation of `Protocol`.
+//! The `Protocol` implementation for `Hybrid`.
 //!
-//! Each method delegates to `Hybrid`. The hybrid uses no randomness.
+//! Each method delegates to an inherent method of `Hybrid`. The hybrid protocol uses no randomness.
 
 use super::{Config, Effects, HardState, Hybrid, Message, PartEvent, Replica};
 use crate::crypto::Claim;

@@ -1,13 +1,13 @@
-//! The hybrid's settings.
+//! Configuration of the hybrid protocol.
 //!
-//! PBFT's settings apply to both protocols: batches, windows, times and limits mean the same. Each phase signs in its
-//! own domain. Three consecutive instances form an *era*: the two rounds, the opening and PBFT. Instance numbers
-//! continue in the next era.
+//! PBFT's settings apply to both inner protocols: batch sizes, windows, timeouts and limits have the same meaning in
+//! each. Each phase has its own signature domain. Three consecutive instances form an *era*: the two-round protocol,
+//! the opening and PBFT. Instance numbers continue across eras.
 //!
-//! **Eras and epochs.** A domain's configuration is the epoch, and its instance follows from the era. Era numbers
-//! continue across epochs and never repeat. An epoch starts with the era after the one in which the previous epoch
-//! ended; the term of its initial state names that era. The upper half of a term holds the instance, so terms rise
-//! across both.
+//! **Eras and epochs.** A domain's configuration number is the epoch, and its instance number is derived from the era.
+//! Era numbers continue across epochs and never repeat. An epoch starts with the era after the one in which the
+//! previous epoch ended; the term of its initial state identifies that era. The upper 32 bits of a term hold the
+//! instance number, so terms keep increasing across eras and epochs.
 
 use std::sync::Arc;
 
@@ -18,34 +18,35 @@ use crate::replica::Signers;
 use crate::replica::pool::Limits;
 use crate::rules::{AllOn, Rules};
 
-/// The size limit of an opening. It fits a quorum of stop statements with their certificates, even with 100 voters.
+/// The maximum request size in the opening instance. Large enough for a quorum of stop statements with their
+/// certificates, even with 100 voters.
 const MAX_OPENING_BYTES: u32 = 1 << 26;
 
-/// Two rounds, opening, PBFT.
+/// The two-round protocol, the opening and PBFT.
 const INSTANCES_PER_ERA: u64 = 3;
 
-/// An upper bound that no cluster reaches. Replicas reject later eras, and the terms of this one still fit.
+/// The highest valid era, which no cluster reaches in practice. Replicas reject later eras, so terms cannot overflow.
 pub(super) const MAX_ERA: u64 = 1 << 19;
 
-/// Settings of a cluster, the same at all its replicas.
+/// Settings of the hybrid protocol. Must be the same on all replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// For both phases. `instance` is set by the hybrid.
+    /// Settings shared by the two-round protocol and PBFT. The `instance` field is overwritten for each phase.
     pub bft: pbft::Settings,
-    /// The settings for threat levels.
+    /// Settings of the threat monitor.
     pub threat: threat::Settings,
 }
 
-/// Settings, rules and keys.
+/// A hybrid replica's configuration: settings, rules and signing keys.
 #[derive(Clone, Debug)]
 pub struct Config<R = AllOn> {
-    /// Plain data.
+    /// The protocol settings.
     pub settings: Settings,
-    /// The rules that are on.
+    /// The enabled protocol rules.
     pub rules: R,
-    /// The signing keys that this process has.
+    /// The signing keys available to this process.
     pub signers: Arc<dyn Signers>,
-    /// Set if the instance is one epoch of a cluster whose voters change.
+    /// Set if the replica runs one epoch of a cluster that supports membership changes.
     pub epoch: Option<pbft::Epoch>,
 }
 
@@ -53,19 +54,19 @@ impl<R: Rules> Config<R> {
     /// Validates the settings and builds the configuration.
     ///
     /// # Errors
-    /// Settings that cannot work.
+    /// Returns an error if the PBFT settings are invalid.
     pub fn new(settings: Settings, rules: R, signers: Arc<dyn Signers>) -> Result<Self, pbft::ConfigError> {
         settings.bft.validate()?;
         Ok(Self { settings, rules, signers, epoch: None })
     }
 
-    /// The configuration of an inner protocol, which leaves evidence to the hybrid.
+    /// The configuration of an inner protocol. Evidence handling is disabled, because `Hybrid` does it for all phases.
     fn with(&self, settings: pbft::Settings) -> pbft::Config<R> {
         let settings = pbft::Settings { evidence: false, ..settings };
         pbft::Config { settings, rules: self.rules.clone(), signers: Arc::clone(&self.signers), epoch: None }
     }
 
-    /// The configuration of an era's two rounds.
+    /// Returns the configuration of the two-round protocol in `era`.
     #[must_use]
     pub fn rounds(&self, era: u64) -> pbft::Config<R> {
         let config = self.with(pbft::Settings { instance: instance(era, 0), ..self.settings.bft.clone() });
@@ -73,14 +74,14 @@ impl<R: Rules> Config<R> {
         pbft::Config { epoch: self.epoch.as_ref().map(of_era), ..config }
     }
 
-    /// The epoch's first era: the one after the era in which the previous epoch ended.
+    /// Returns the epoch's first era: the one after the era in which the previous epoch ended.
     #[must_use]
     pub fn first_era(&self) -> u64 {
         let root = self.epoch.as_ref().and_then(|epoch| epoch.root.as_ref());
         root.map_or(0, |root| era_of(root.stable.checkpoint.term.instance()) + 1)
     }
 
-    /// The configuration of the opening, the instance that decides PBFT's start history.
+    /// Returns the configuration of the opening, the instance that decides PBFT's start history.
     #[must_use]
     pub fn opening(&self, era: u64) -> pbft::Config<R> {
         let limits = Limits { request_bytes: MAX_OPENING_BYTES, bytes: u32::MAX, ..self.settings.bft.limits };
@@ -95,25 +96,26 @@ impl<R: Rules> Config<R> {
         })
     }
 
-    /// The configuration of an era's PBFT.
+    /// Returns the configuration of PBFT in `era`.
     #[must_use]
     pub fn bft(&self, era: u64) -> pbft::Config<R> {
         self.with(pbft::Settings { instance: instance(era, 2), ..self.settings.bft.clone() })
     }
 
-    /// The signature domain of one of an era's instances.
+    /// Returns the signature domain of an instance. `phase` is 0 for the two-round protocol, 1 for the opening and 2
+    /// for PBFT.
     #[must_use]
     pub fn domain(&self, era: u64, phase: u64, family: Family) -> Domain {
         Domain { instance: instance(era, phase), family, ..self.settings.bft.domain() }
     }
 }
 
-/// The era of an instance.
+/// The era to which `instance` belongs.
 pub(super) fn era_of(instance: u64) -> u64 {
     instance / INSTANCES_PER_ERA
 }
 
-/// The number of an era's instance.
+/// The instance number for `phase` (0 to 2) of `era`.
 pub(super) fn instance(era: u64, phase: u64) -> u64 {
     era.min(MAX_ERA + 1) * INSTANCES_PER_ERA + phase
 }

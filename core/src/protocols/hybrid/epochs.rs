@@ -1,11 +1,12 @@
-//! The hybrid's interface to [`Epochs`](crate::replica::epoch::Epochs).
+//! The hybrid protocol's interface to [`Epochs`](crate::replica::epoch::Epochs).
 //!
-//! Voters change only in the two rounds. An epoch ends at the first executed change (`rounds/change`). This also holds
-//! while a replica concludes a stopped history, and then PBFT does not start. Convictions and evidence from these
-//! rounds carry over to the next epoch. Counts of invalid messages do not.
+//! Membership changes take effect only in the two-round protocol. An epoch ends at the first executed change
+//! (`rounds/change`). This also applies while a stopped replica executes the start history; in that case PBFT does not
+//! start. Convictions and evidence carry over to the next epoch. Counts of invalid messages do not.
 //!
-//! **Changes wait under threat.** A leader at *medium* or above proposes none. During PBFT, replicas hold changes back
-//! until the two rounds resume. A change that a liar orders in PBFT has no effect.
+//! **Membership changes are deferred under threat.** A leader at threat level *medium* or above proposes none. During
+//! PBFT, replicas defer changes until the two-round protocol resumes. A change that a Byzantine node gets ordered in
+//! PBFT has no effect.
 
 use std::sync::Arc;
 
@@ -24,7 +25,7 @@ use crate::snapshot::Snapshot;
 use crate::storage::DiskImage;
 use crate::types::{LogIndex, NodeId, Now, Sequence, Ticket};
 
-/// The most membership changes that are held back. One takes effect, and the others name the epoch that it ends.
+/// The maximum number of deferred membership changes. Only one takes effect; the others then refer to an ended epoch.
 const KEPT: usize = 8;
 
 impl<R: Rules> Instance for Hybrid<R> {
@@ -134,23 +135,24 @@ impl<R: Rules> Instance for Hybrid<R> {
 }
 
 impl<R: Rules> Hybrid<R> {
-    /// The newest snapshot, durable or being written.
+    /// The latest snapshot, whether durable or still being written.
     fn newest_snapshot(&self) -> Option<&Arc<Snapshot>> {
         self.bft.as_ref().and_then(|bft| bft.snapshot()).or_else(|| self.rounds.newest_snapshot())
     }
 
-    /// Whether a message is a chunk from a signer of the epoch's initial state, who may no longer vote.
+    /// Whether the message is a snapshot chunk from a signer of the epoch's initial state, which may no longer be a
+    /// voter.
     pub(super) fn is_part_of_root(&self, from: NodeId, message: &Message) -> bool {
         let message = if let Message::Later { message, .. } = message { message } else { message };
         matches!(message, Message::Rounds(rounds::Message::Chunk(_))) && self.rounds.is_source(from)
     }
 
-    /// Tells the rounds whether changes of voters have to wait.
+    /// Tells the two-round protocol whether to defer membership changes, based on the threat level.
     pub(super) fn hold_changes(&mut self, now: Now) {
         self.rounds.hold_changes(self.monitor.level(now.mono) >= Level::Medium);
     }
 
-    /// Keeps changes of voters aside while PBFT orders requests. Returns the others.
+    /// Defers the membership changes in `bundles` while PBFT is running. Returns the remaining bundles.
     pub(super) fn without_changes(&mut self, bundles: Vec<Arc<Bundle>>) -> Vec<Arc<Bundle>> {
         let (changes, others): (Vec<_>, Vec<_>) = bundles.into_iter().partition(|bundle| change::asks(bundle));
         for change in changes {
@@ -161,7 +163,8 @@ impl<R: Rules> Hybrid<R> {
         others
     }
 
-    /// The step of a non-voter. It sends nothing, but tracks completed work, because it may become a voter later.
+    /// Handles an input on a non-voter. The node sends nothing, but tracks completed work, because it may become a
+    /// voter later.
     pub(super) fn step_silently(&mut self, input: Input<Message>, out: &mut Effects) {
         match input {
             Input::Written(ticket) => drop(self.tickets.complete(ticket)),

@@ -1,16 +1,17 @@
 //! Starting an era, and catching up across eras.
 //!
-//! An era consists of three instances: the two rounds, the opening and PBFT. Its number counts the returns to the two
-//! rounds. Each later era starts from a checkpoint that a quorum signed when PBFT ended (`leave`). A replica that has
-//! this state continues at once. A lagging replica accepts that checkpoint or any later one of the era. It abandons its
-//! old instance and fetches the state. It acknowledges no history before it has that state.
+//! An era consists of three instances: the two-round protocol, the opening and PBFT. The era number increases with each
+//! return to the two-round protocol. Every era after the first starts from a checkpoint that a quorum signed when PBFT
+//! ended (`leave`). A replica that has this state continues immediately. A lagging replica accepts that checkpoint or
+//! any later one from the era, abandons its old instance and fetches the state. It sends no acknowledgements until it
+//! has the state.
 //!
-//! **A replica discards older eras** with the write that starts the new one. This is safe, because a quorum has left
-//! the old era and executes nothing after its end. A replica answers a message of an older era with the proof of the
-//! current one. The upper half of an entry's term holds the instance, so terms keep rising.
+//! **A replica discards older eras** in the same write that starts the new one. This is safe, because a quorum has left
+//! the old era and executes nothing after its end. A replica responds to a message from an older era with the proof of
+//! the current one. The upper 32 bits of an entry's term hold the instance number, so terms keep increasing.
 //!
-//! The threat monitor restarts with each era, so signs from before the return cannot stop the new rounds. Convictions
-//! remain.
+//! The threat monitor is reset in each era, so suspicious messages from before the return cannot trigger another
+//! switch. Convictions are kept.
 
 use std::sync::Arc;
 
@@ -27,7 +28,7 @@ use crate::snapshot::Snapshot;
 use crate::storage::{DiskImage, Write};
 use crate::types::{LogIndex, NodeId, Now, Sequence, Span};
 
-/// Proof that an era has begun: a checkpoint of its rounds.
+/// Proof that an era has started: a stable checkpoint of its two-round instance.
 #[derive(Clone, Debug)]
 pub(super) struct Ahead {
     pub(super) era: u64,
@@ -43,10 +44,11 @@ impl Ahead {
 }
 
 impl<R: Rules> Hybrid<R> {
-    /// Handles a message of an era that this replica has not reached.
+    /// Handles a message from an era that this replica has not reached.
     pub(super) fn on_later(&mut self, now: Now, from: NodeId, era: u64, message: Message, out: &mut Effects) {
         match message {
-            // Only an epoch's first era starts from a state that its voters have not signed, and no era precedes it.
+            // A quorum proof is required. Only an epoch's first era starts from a state that its voters have not
+            // signed, and it cannot be a later era.
             Message::Rounds(rounds::Message::Stable(stable)) if stable.proof.is_proven(&self.quorum) => {
                 self.look_ahead(now, Ahead { era, from, stable: Arc::new(*stable) });
             }
@@ -83,7 +85,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Enters a proven era whose state this replica has not reached by itself.
+    /// Skips ahead to a later era for which this replica has a proof but not the state.
     pub(super) fn go_ahead(&mut self, now: Now, out: &mut Effects) {
         let Some(Ahead { era, from, stable }) = self.next.take().filter(|next| next.era > self.era) else { return };
         self.enter(now, era, Some(&stable), None, out);
@@ -91,8 +93,8 @@ impl<R: Rules> Hybrid<R> {
         self.step_rounds(now, Input::Receive { from, message }, out);
     }
 
-    /// Starts an era after this checkpoint of its rounds, with or without the state. Without a checkpoint the replica
-    /// takes no part in the rounds.
+    /// Enters `era` at the two-round checkpoint `stable`. `state` is the checkpoint's snapshot, if available. If
+    /// `stable` is `None`, the replica does not take part in the era's two-round protocol.
     pub(super) fn enter(
         &mut self,
         now: Now,
@@ -156,8 +158,8 @@ impl<R: Rules> Hybrid<R> {
         self.accuser.listen_in(&self.domains());
     }
 
-    /// Ends the previous era with one write: the checkpoint, and the snapshot that replaces the log. The log's `end` is
-    /// after the snapshot only if the laboratory has switched off the rule that voids batches after the end.
+    /// Starts the new era atomically: one write stores the checkpoint and the snapshot that replaces the log. The last
+    /// log index `end` is beyond the snapshot only if `Rule::HybridLeaveEndsInstance` is disabled.
     fn write_era(&mut self, hard: rounds::HardState, state: Option<Arc<Snapshot>>, end: LogIndex, out: &mut Effects) {
         let ticket = self.issue(out);
         let hard = Some(super::HardState { rounds: Some(Box::new(hard)), ..self.numbers() });
@@ -167,12 +169,13 @@ impl<R: Rules> Hybrid<R> {
         out.write(|| Write { ticket, hard, truncate, append, snapshot: state, compact });
     }
 
-    /// The nodes that never lead: those convicted before this era, so that the order of leaders is fixed within it.
+    /// The nodes excluded from leading: those convicted before the current era, so that the leader rotation is fixed
+    /// within an era.
     pub(super) fn excluded(&self) -> Vec<NodeId> {
         self.convicted.iter().filter(|(era, _)| *era < self.era).map(|(_, node)| *node).collect()
     }
 
-    /// Sends the proof of this era to a peer in an older one.
+    /// Sends the proof of the current era to a peer that is in an older one.
     pub(super) fn show_era(&mut self, now: Now, to: NodeId, out: &mut Effects) {
         let pause = Span(self.config.settings.bft.retransmit.0 / 2);
         let (place, voters) = (self.place_of(to), self.quorum.voters().len());
@@ -189,7 +192,7 @@ impl<R: Rules> Hybrid<R> {
     }
 }
 
-/// Keeps only the requests of clients. A replica's requests belong to the instance in which it made them.
+/// Keeps only client requests. A request made by a replica is valid only in the instance in which it was made.
 pub(super) fn of_clients(waiting: Vec<Arc<Bundle>>) -> Vec<Arc<Bundle>> {
     waiting.into_iter().filter(|bundle| !leave::is_of_a_node(bundle)).collect()
 }

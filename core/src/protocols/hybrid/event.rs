@@ -1,7 +1,7 @@
-//! The events of a hybrid replica.
+//! Events emitted by a hybrid replica.
 //!
-//! These events describe phase changes. The protocol of each phase reports its own events. After each step the replica
-//! compares its state with the last report. No decision depends on events.
+//! These events describe phase changes; each inner protocol emits its own events. The replica derives them after each
+//! step by comparing its state with the state at the last report. Events never affect protocol decisions.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,79 +13,80 @@ use crate::replica::Note;
 use crate::rules::Rules;
 use crate::types::{LogIndex, NodeId, Now, Sequence, Term};
 
-/// Something that a replica did or noticed.
+/// An event related to switching between the two-round protocol and PBFT.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Event {
-    /// Its threat level changed.
+    /// The replica's threat level changed.
     ThreatChanged {
-        /// The level before.
+        /// The previous level.
         from: Level,
-        /// The level now.
+        /// The new level.
         to: Level,
-        /// The peer whose signs account for the level, if one does.
+        /// The peer whose suspicious messages account for the new level, if any.
         worst: Option<NodeId>,
     },
-    /// It raised an alarm.
+    /// This replica raised an alarm.
     Alarmed {
-        /// The alarms so far, including its own.
+        /// The number of alarms so far, including this one.
         count: u32,
-        /// How many end the two rounds.
+        /// The number of alarms needed to stop the two-round protocol (f+1).
         needed: u32,
     },
     /// Another replica raised an alarm.
     AlarmHeard {
-        /// The sender.
+        /// The replica that raised the alarm.
         from: NodeId,
-        /// The alarms so far.
+        /// The number of alarms so far.
         count: u32,
-        /// How many end the two rounds.
+        /// The number of alarms needed to stop the two-round protocol (f+1).
         needed: u32,
     },
-    /// It has permanently stopped acknowledging in this instance of the two rounds.
+    /// The replica has permanently stopped acknowledging in this instance of the two-round protocol.
     Stopped {
-        /// The reason.
+        /// Why the replica stopped.
         reason: StopReason,
     },
     /// A stop statement arrived.
     StopHeard {
-        /// Its signer.
+        /// The replica that signed the statement.
         from: NodeId,
-        /// The highest certificate that it shows.
+        /// The term and sequence number of the signer's highest prepare certificate.
         shows: Option<(Term, Sequence)>,
-        /// The statements so far.
+        /// The number of stop statements so far.
         count: u32,
-        /// How many decide PBFT's start history.
+        /// The number of stop statements needed to determine PBFT's start history (a quorum).
         needed: u32,
     },
-    /// The opening has decided PBFT's start history.
+    /// The opening instance has decided PBFT's start history.
     Opened {
-        /// The signers of the stop statements that count.
+        /// The signers of the chosen stop statements.
         by: Vec<NodeId>,
-        /// The highest certificate among them, if any. The start history ends there.
+        /// The term and sequence number of the highest prepare certificate in those statements, if any. The start
+        /// history ends there.
         goes_on: Option<(Term, Sequence)>,
     },
-    /// PBFT has begun.
+    /// The replica has switched to PBFT.
     Switched {
-        /// It starts after this index.
+        /// The last log index before PBFT's first entry.
         last: LogIndex,
-        /// Whether part of the start history is pruned everywhere, so that the replica waits for a later state.
+        /// Whether the replica must wait for a later snapshot, because all peers have pruned part of the start history.
         held: bool,
     },
-    /// PBFT has ended, and the two rounds continue from its state.
+    /// PBFT has ended, and the two-round protocol resumes from its final state.
     Returned {
-        /// How often the cluster has returned.
+        /// The number of the new era.
         era: u64,
-        /// The replica's last log index at the return.
+        /// The replica's last log index when the two-round protocol resumed.
         last: LogIndex,
     },
-    /// A requested membership change is held back.
+    /// A requested membership change was deferred.
     ChangeWaits {
-        /// The condition that it waits for.
+        /// The condition that the change waits for.
         until: Until,
     },
-    /// The change waits no longer: the two rounds may order it.
+    /// The membership change is no longer deferred, and the two-round protocol may order it.
     ChangeFree,
-    /// The start history holds a membership change. The epoch ends there, and PBFT does not start.
+    /// The start history contains a membership change. The epoch ends there, and PBFT does not start.
     EndedByConclusion {
         /// The sequence number of the change.
         sequence: Sequence,
@@ -97,28 +98,28 @@ pub enum Event {
 pub enum Until {
     /// The change waits until the leader's threat level is below *medium*, or the leader changes.
     Calm,
-    /// The change waits until PBFT ends and the two rounds resume.
+    /// The change waits until PBFT ends and the two-round protocol resumes.
     Rounds,
 }
 
-/// Why a replica stops the two rounds.
+/// Why a replica stopped the two-round protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum StopReason {
     /// f+1 replicas raised an alarm, so at least one honest replica did.
     Alarms(Vec<NodeId>),
     /// f+1 replicas have stopped, so at least one honest replica has.
     OthersStopped(Vec<NodeId>),
-    /// The opening has already decided.
+    /// The opening instance has already decided the start history.
     Decided,
 }
 
-/// The state at the last report.
+/// The replica's state when events were last emitted.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LastReport {
     era: u64,
     phase: Phase,
     pub(super) level: Level,
-    /// Signs by peer, for display only.
+    /// The number of suspicious messages per peer, for display only.
     pub(super) signs: Vec<(NodeId, u64)>,
     alarms: Vec<NodeId>,
     stops: Vec<NodeId>,
@@ -127,7 +128,7 @@ pub(super) struct LastReport {
 }
 
 impl<R: Rules> Hybrid<R> {
-    /// Takes the current state as already reported. A replica calls this when it starts.
+    /// Marks the current state as already reported. Called on startup.
     pub(super) fn note_from_here(&mut self) {
         let (phase, alarms, stops) = (self.phase(), self.alarmed(), self.heard_stops());
         let has_ended = self.rounds.ended().is_some();
@@ -145,7 +146,7 @@ impl<R: Rules> Hybrid<R> {
         self.stops.iter().flatten().map(|stop| stop.replica).collect()
     }
 
-    /// Reports the changes since the last step.
+    /// Emits events for the changes since the last step.
     pub(super) fn note_changes(&mut self, now: Now, out: &mut Effects) {
         self.note_threat(now, out);
         if self.era > self.told.era {
@@ -189,13 +190,13 @@ impl<R: Rules> Hybrid<R> {
         self.note_change(phase, out);
     }
 
-    /// Reports the status of a membership change.
+    /// Emits events for membership changes that were deferred, released or executed in the start history.
     fn note_change(&mut self, phase: Phase, out: &mut Effects) {
         let waits = match phase {
             Phase::Rounds if self.rounds.keeps_change() => Some(Until::Calm),
             Phase::Bft if !self.changes.is_empty() => Some(Until::Rounds),
             Phase::Rounds | Phase::Bft => None,
-            // A waiting change carries over, or is in the start history.
+            // A deferred change either carries over to PBFT or is in the start history.
             Phase::Stopped | Phase::Opened => self.told.waits,
         };
         if waits != self.told.waits {
@@ -245,16 +246,16 @@ impl<R: Rules> Hybrid<R> {
     }
 }
 
-/// An event of the hybrid, or of a protocol that runs inside it.
+/// An event of the hybrid protocol or of one of its inner protocols.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PartEvent {
     /// An event about the switch between phases.
     Switch(Event),
-    /// An event of the two rounds.
+    /// An event of the two-round protocol.
     Rounds(rounds::Event),
-    /// An event of the PBFT instance that decides how to switch.
+    /// An event of the opening, the PBFT instance that decides the start history.
     Opening(pbft::Event),
-    /// An event of PBFT.
+    /// An event of the main PBFT instance.
     Bft(pbft::Event),
 }
 

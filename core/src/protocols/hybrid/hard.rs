@@ -1,7 +1,7 @@
 //! Durable state.
 //!
-//! A replica stores its current phase and the hard state of each inner protocol. A write of a later era discards the
-//! earlier one. Its final state is in the write's snapshot, or the replica fetches it.
+//! A replica persists its current phase and the hard state of each inner protocol. A write from a later era discards
+//! the state of the earlier era. That era's final state is either in the write's snapshot or fetched from a peer.
 
 use std::sync::Arc;
 
@@ -13,26 +13,26 @@ use crate::replica::epoch;
 use crate::storage::Hard;
 use crate::types::{NodeId, Sequence};
 
-/// A replica's durable state apart from its log. A write holds only the changes.
+/// A replica's durable state, excluding the log. A write contains only the changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct HardState {
-    /// How often it has returned to the two rounds.
+    /// The era number, which increases with each return to the two-round protocol.
     pub era: u64,
-    /// The hard state of the two rounds.
+    /// The hard state of the two-round protocol.
     pub rounds: Option<Box<rounds::HardState>>,
     /// The hard state of the opening, the instance that decides PBFT's start history.
     pub opening: Option<Box<pbft::HardState>>,
-    /// That decision, with its proof.
+    /// The opening's decision, with its commit certificate.
     pub opened: Option<Arc<pbft::Committed>>,
-    /// Whether PBFT has begun here.
+    /// Whether this replica has started PBFT in this era.
     pub begun: bool,
     /// Whether PBFT started without its full start history and waits for a state transfer.
     pub held: bool,
     /// The hard state of PBFT.
     pub bft: Option<Box<pbft::HardState>>,
-    /// The sequence number at which PBFT ended. The write that executes it also stores this.
+    /// The sequence number at which PBFT ended. Persisted in the same write as that batch's entries.
     pub ended: Option<Sequence>,
-    /// Each convicted node with its era.
+    /// The convicted nodes, each with the era of its conviction.
     pub convicted: Vec<(u64, NodeId)>,
     /// The current epoch. All other fields belong to it, except the era number, which continues across epochs.
     pub epoch: epoch::HardState,

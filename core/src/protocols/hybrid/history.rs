@@ -1,13 +1,13 @@
-//! The start history of the next protocol.
+//! Computation of the start history: the log prefix from which the next protocol continues.
 //!
 //! A replica that stops an instance reports its stable checkpoint and its highest prepare certificate ([`Stop`]). Every
 //! replica computes the same history from a quorum of these statements. The pure function [`begin`] picks the highest
-//! certificate, by term and then by sequence number. A quorum named each committed batch before its members stopped.
-//! Any other quorum therefore has an honest replica that shows this certificate, or a higher one that extends it. The
-//! uncertified tail is dropped, and clients retry.
+//! certificate, by term and then by sequence number. For each committed batch, a quorum stored the prepare certificate
+//! before stopping. Any other quorum therefore contains an honest replica that reports this certificate, or a higher
+//! one that extends it. The uncertified tail is dropped, and clients retry.
 //!
-//! Different quorums may yield different histories, but each contains every committed batch. The new protocol first
-//! decides which quorum counts.
+//! Different quorums may yield different histories, but each contains every committed batch. The next protocol
+//! therefore first agrees on which quorum to use.
 
 use std::sync::Arc;
 
@@ -19,34 +19,34 @@ use crate::quorum::Byzantine;
 pub use crate::replica::signed::hybrid::stop_statement;
 use crate::types::{NodeId, Sequence};
 
-/// A stop statement: the replica acknowledges nothing more in this instance, and reports its certificates.
+/// A stop statement: the signer reports its certificates and promises to acknowledge nothing more in this instance.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Stop {
-    /// The signer.
+    /// The replica that signed the statement.
     pub replica: NodeId,
-    /// Its stable checkpoint, if it has one in this instance.
+    /// The signer's stable checkpoint, if it has one in this instance.
     pub stable: Option<Arc<Stable>>,
-    /// Its highest prepare certificate.
+    /// The signer's highest prepare certificate.
     pub prepared: Option<Arc<Prepared>>,
     /// The signature of `replica`.
     pub signature: Signature,
 }
 
 impl Stop {
-    /// The statement that the replica signs, in the domain of the instance that it stops.
+    /// Returns the data to sign. `domain` is the signature domain of the stopped instance.
     #[must_use]
     pub fn statement(&self, domain: &Domain) -> Statement {
         let prepared = self.prepared.as_ref().map(|prepared| prepared.mark);
         stop_statement(domain, self.replica, self.stable_mark(), prepared)
     }
 
-    /// The sequence number and chain hash of its stable checkpoint.
+    /// Returns the sequence number and chain hash of the signer's stable checkpoint.
     #[must_use]
     pub fn stable_mark(&self) -> (Sequence, Hash256) {
         self.stable.as_ref().map_or(Default::default(), |stable| (stable.proof.checkpoint.sequence, stable.chain))
     }
 
-    /// Lists the signatures to verify, whether the statement comes alone or in a set.
+    /// Lists the signatures to verify, including those in the embedded certificates.
     pub fn claims(&self, domain: &Domain, claims: &mut Vec<Claim>) {
         let (by, statement) = (Identity::Node(self.replica), self.statement(domain));
         claims.push(Claim { by, statement, signature: self.signature });
@@ -58,8 +58,8 @@ impl Stop {
         }
     }
 
-    /// Whether an honest replica could send it, ignoring signatures. `root` is the epoch's initial state, in its first
-    /// era.
+    /// Whether an honest replica could have sent this statement. Does not verify signatures. `root` is the epoch's
+    /// initial state during the epoch's first era, and `None` otherwise.
     #[must_use]
     pub fn is_well_formed(&self, quorum: &Byzantine, root: Option<&Stable>) -> bool {
         quorum.is_voter(self.replica)
@@ -68,12 +68,13 @@ impl Stop {
     }
 }
 
-/// The start history that follows from a set of stop statements.
+/// The start history computed from a set of stop statements.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Beginning {
     /// The highest stable checkpoint. A node that lacks the links before it fetches this state.
     pub stable: Option<Arc<Stable>>,
-    /// The highest certificate. The next protocol continues from its history. `None` if nothing was prepared.
+    /// The highest prepare certificate, or `None` if nothing was prepared. The next protocol continues from the history
+    /// that it certifies.
     pub prepared: Option<Arc<Prepared>>,
 }
 
@@ -85,7 +86,8 @@ impl Beginning {
     }
 }
 
-/// Whether the statements come from a quorum, one per replica and in order. Does not verify signatures.
+/// Whether the statements are well formed, sorted by replica, and come from a quorum of distinct replicas. Does not
+/// verify signatures.
 #[must_use]
 pub fn is_enough(stops: &[Arc<Stop>], quorum: &Byzantine, root: Option<&Stable>) -> bool {
     stops.len() <= quorum.voters().len()

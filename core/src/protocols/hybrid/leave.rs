@@ -1,20 +1,21 @@
-//! The return from PBFT to the two rounds.
+//! The return from PBFT to the two-round protocol.
 //!
-//! **The request.** A replica signs a statement once its threat level has stayed below *high* for the dwell time. A
-//! replica with a quorum of statements submits them as a request under its own key. f+1 would be too few: f liars and
-//! one undisturbed replica could force the others back while they are under attack. f liars alone cannot end PBFT. They
-//! can prolong it only by attacking, and a convicted one no longer counts. A statement may be outdated when it is used.
-//! Then the next rounds are short, and the dwell time doubles.
+//! **Request.** A replica signs a `Calm` statement once its threat level has stayed below *high* for the dwell time. A
+//! replica that has a quorum of these statements submits them as a request, signed with its own key. f+1 would be too
+//! few: f Byzantine nodes and one replica that sees no attack could force the others to return while they are under
+//! attack. f Byzantine nodes alone cannot end PBFT. They can prolong it only by attacking, and messages from a
+//! convicted node no longer raise the threat level. A statement may be stale by the time it is used. In that case the
+//! cluster soon switches again, and the dwell time doubles.
 //!
-//! **The position.** PBFT ends at k, the sequence number of the first such request. All honest replicas agree on k and
-//! execute nothing after it. Pending requests move to the two rounds.
+//! **End position.** PBFT ends at k, the sequence number of the first such request. All honest replicas agree on k and
+//! execute nothing after it. Pending requests move to the two-round protocol.
 //!
-//! **The state.** Each replica snapshots its state at k, regardless of the checkpoint interval. It signs the state as a
-//! checkpoint of the *next two rounds*, with a chain hash derived from that checkpoint. It never signs it as a PBFT
-//! checkpoint, because a replica that installed one would not know that it is the last. A quorum of these signatures
-//! proves that PBFT has ended, and is also the first stable checkpoint of the rounds. A node that has it needs nothing
-//! from earlier instances (`era`). The write that executes k also records the end of PBFT, before the replica acts on
-//! it.
+//! **Final state.** Each replica snapshots its state at k, regardless of the checkpoint interval. It signs the state as
+//! a checkpoint of the *next two-round instance*, with a chain hash derived from that checkpoint. It never signs the
+//! state as a PBFT checkpoint, because a replica that installed one would not know that PBFT has ended. A quorum of
+//! these signatures proves that PBFT has ended, and is also the first stable checkpoint of the new instance. A node
+//! that has it needs nothing from earlier instances (`era`). The write that executes k also records the end of PBFT,
+//! before the replica acts on it.
 
 use std::sync::Arc;
 
@@ -33,7 +34,7 @@ use crate::replica::{Bundle, Certificate, Checkpoint, StableCheckpoint, request}
 use crate::rules::{Rule, Rules};
 use crate::types::{Mono, NodeId, Now, RequestNumber};
 
-/// Decodes the calm statements in a bundle, without validating them.
+/// Decodes the `Calm` statements in a bundle, without validating them.
 pub(super) fn decode(bundle: &Bundle) -> Option<Vec<(NodeId, Signature)>> {
     let [proposal] = bundle.proposals() else { return None };
     let asks = is_of_a_node(bundle) && !decided::is_marked(&proposal.payload);
@@ -45,8 +46,8 @@ pub(super) fn is_of_a_node(bundle: &Bundle) -> bool {
     request::is_node(bundle.client())
 }
 
-/// Whether the value ends PBFT: it holds calm statements of a quorum. Replicas verify the signatures before they accept
-/// the value.
+/// Whether the value ends PBFT, i.e. contains `Calm` statements from a quorum. Replicas verify the signatures before
+/// they accept the value.
 fn ends(value: &Value, quorum: &Byzantine) -> bool {
     let is_enough = |words: Vec<(NodeId, Signature)>| {
         words.is_sorted_by(|a, b| a.0 < b.0) && quorum.is_quorum(words.iter().map(|(voter, _)| *voter))
@@ -54,13 +55,13 @@ fn ends(value: &Value, quorum: &Byzantine) -> bool {
     value.batch().bundles().iter().filter_map(|bundle| decode(bundle)).any(is_enough)
 }
 
-/// The laboratory's broken variant, in which one voter's statement is enough.
+/// A deliberately broken variant of `ends` for simulations: one voter's statement is enough.
 fn ends_on_one_word(value: &Value, quorum: &Byzantine) -> bool {
     let is_enough = |words: Vec<(NodeId, Signature)>| words.iter().any(|(voter, _)| quorum.is_voter(*voter));
     value.batch().bundles().iter().filter_map(|bundle| decode(bundle)).any(is_enough)
 }
 
-/// Lists the signatures of calm statements for verification.
+/// Lists the signatures of `Calm` statements for verification.
 pub(super) fn claims(words: &[(NodeId, Signature)], domain: &Domain, claims: &mut Vec<Claim>) {
     let statement = calm(domain);
     let of = |(by, signature): &(NodeId, Signature)| Claim {
@@ -71,7 +72,7 @@ pub(super) fn claims(words: &[(NodeId, Signature)], domain: &Domain, claims: &mu
     claims.extend(words.iter().map(of));
 }
 
-/// The first checkpoint of an era's rounds, with the initial chain hash.
+/// Returns the first checkpoint of an era's two-round instance, with the initial chain hash.
 #[must_use]
 pub fn root(checkpoint: Checkpoint, domain: &Domain) -> Sealed {
     Sealed { checkpoint, chain: Hash256::of(checkpoint.statement(domain).bytes()) }
@@ -82,7 +83,7 @@ impl<R: Rules> Hybrid<R> {
         if self.on(Rule::HybridLeaveOnWordsOfQuorum) { ends } else { ends_on_one_word }
     }
 
-    /// Advances the return from PBFT to the two rounds.
+    /// Advances the return from PBFT to the two-round protocol.
     pub(super) fn look_for_return(&mut self, now: Now, out: &mut Effects) {
         self.watch_calm(now, out);
         self.say_root(out);
@@ -90,7 +91,7 @@ impl<R: Rules> Hybrid<R> {
         self.take_next(now, out);
     }
 
-    /// When this replica's dwell time ends. `None` if it is not waiting for that.
+    /// When this replica's dwell time ends, or `None` if it is not waiting to sign a `Calm` statement.
     pub(super) fn calm_at(&self) -> Option<Mono> {
         let has_ended = self.bft.as_ref()?.ended().is_some();
         let has_said = self.calm.get(self.place_of(self.id)?).is_some_and(Option::is_some);
@@ -116,7 +117,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Broadcasts the calm statements that this replica holds.
+    /// Broadcasts all `Calm` statements that this replica has collected.
     pub(super) fn say_calm(&self, out: &mut Effects) {
         let known = self.quorum.voters().iter().zip(&self.calm);
         let list: Vec<(NodeId, Signature)> = known.filter_map(|(voter, said)| Some((*voter, (*said)?))).collect();
@@ -133,7 +134,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Submits a quorum of calm statements as a request to end PBFT.
+    /// Submits a quorum of `Calm` statements as a request to end PBFT.
     pub(super) fn ask_to_leave(&mut self, now: Now, out: &mut Effects) {
         let Some(signer) = self.signer.clone() else { return };
         if self.bft.as_ref().is_none_or(|bft| bft.ended().is_some()) {
@@ -152,7 +153,7 @@ impl<R: Rules> Hybrid<R> {
         self.step_bft(now, Input::Requests(vec![Arc::new(bundle)]), out);
     }
 
-    /// Signs and broadcasts the final state once PBFT has ended here.
+    /// Signs and broadcasts the final state once PBFT has ended on this replica.
     fn say_root(&mut self, out: &mut Effects) {
         let (Some(signer), Some(place)) = (self.signer.clone(), self.place_of(self.id)) else { return };
         let Some((checkpoint, _)) = self.bft.as_ref().and_then(|bft| bft.final_state()) else { return };
@@ -170,7 +171,8 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Records a replica's signed final state. Only its first counts, so it cannot displace another replica's.
+    /// Records a replica's signature on the final state. Only the first from each replica counts, and it cannot
+    /// displace another replica's.
     pub(super) fn on_root(&mut self, now: Now, from: NodeId, said: (Sealed, Signature)) {
         let is_sound = said.0 == root(said.0.checkpoint, &self.config.domain(self.era + 1, 0, Family::Hybrid));
         match self.place_of(from) {
@@ -197,7 +199,7 @@ impl<R: Rules> Hybrid<R> {
         self.look_ahead(now, Ahead { era: self.era + 1, from, stable });
     }
 
-    /// Enters the next era at once if it is proven and this replica has its state.
+    /// Enters the next era immediately if this replica has both its proof and its initial state.
     fn take_next(&mut self, now: Now, out: &mut Effects) {
         let Some((checkpoint, snapshot)) = self.bft.as_ref().and_then(|bft| bft.final_state()) else { return };
         let of_own = |next: &&Ahead| next.era == self.era + 1 && next.stable.proof.checkpoint == checkpoint;
@@ -206,7 +208,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Whether PBFT has ended here and the next era waits for others.
+    /// Whether PBFT has ended on this replica, which is now waiting for a quorum to sign the final state.
     pub(super) fn is_leaving(&self) -> bool {
         self.phase() == Phase::Bft && self.bft.as_ref().is_some_and(|bft| bft.ended().is_some())
     }

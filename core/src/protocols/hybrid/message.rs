@@ -1,7 +1,8 @@
-//! The hybrid's messages.
+//! Messages of the hybrid protocol.
 //!
-//! The messages of each phase, and those that change the phase. Each statement is signed in the domain of its instance.
-//! Messages name their era, except in the first era, which most clusters never leave.
+//! `Message` wraps the messages of each inner protocol and adds those that change the phase. Each statement is signed
+//! in the domain of its instance. Messages are tagged with their era, except in the first era, which most clusters
+//! never leave.
 
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ use crate::replica::epoch::{self, in_epochs};
 use crate::replica::evidence::Evidence;
 use crate::types::NodeId;
 
-/// The kind of an alarm, among the statements of the two rounds.
+/// The statement type tag of an alarm, in the two-round protocol's signature domain.
 const ALARM: u8 = 5;
 
 /// The statement that a replica signs at threat level *high* or above.
@@ -25,7 +26,7 @@ pub fn alarm(domain: &Domain) -> Statement {
     Statement::new(domain, ALARM)
 }
 
-/// The kind of a calm statement, among the hybrid's statements in PBFT's instance.
+/// The statement type tag of a `Calm` statement, in the hybrid signature domain of the PBFT instance.
 const CALM: u8 = 6;
 
 /// The statement that a replica signs once its threat level has stayed below *high* for the dwell time.
@@ -38,59 +39,61 @@ pub(super) fn calm(domain: &Domain) -> Statement {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Phase {
-    /// Two rounds.
+    /// The replica runs the two-round protocol.
     #[default]
     Rounds,
-    /// The replica has stopped and waits for the opening to decide the start history.
+    /// The replica has stopped and is waiting for the opening instance to decide the start history.
     Stopped,
-    /// The start history is decided. The replica fetches the links that it lacks.
+    /// The start history is decided, and the replica is fetching any missing part of it.
     Opened,
-    /// PBFT.
+    /// The replica runs PBFT.
     Bft,
 }
 
 /// A message between replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
-    /// A message of the two rounds.
+    /// A message of the two-round protocol.
     Rounds(rounds::Message),
     /// A message of the opening, the instance that decides PBFT's start history.
     Opening(pbft::Message),
-    /// A message of PBFT.
+    /// A message of the main PBFT instance.
     Bft(pbft::Message),
-    /// Alarms of replicas at threat level *high* or above. f+1 alarms end the two rounds. Any peer may forward them.
+    /// Signed alarms from replicas at threat level *high* or above. f+1 alarms stop the two-round protocol. Any peer
+    /// may forward them.
     Alarms(Vec<(NodeId, Signature)>),
-    /// A replica has stopped.
+    /// A replica's stop statement.
     Stop(Arc<Stop>),
-    /// The opening's decision, with its proof.
+    /// The opening instance's decision, with its commit certificate.
     Opened(Box<pbft::Committed>),
     /// The sender's phase. A peer in a later phase helps it catch up.
     #[serde(rename = "Where")]
     InPhase(Phase),
-    /// Statements of replicas that have been calm for the dwell time. A quorum ends PBFT. Any peer may forward them.
+    /// Signed statements from replicas whose threat level has stayed below *high* for the dwell time. A quorum of them
+    /// ends PBFT. Any peer may forward them.
     Calm(Vec<(NodeId, Signature)>),
-    /// The sender's final PBFT state, signed as a checkpoint of the next two rounds. They start from the state that a
-    /// quorum signs.
+    /// The sender's final PBFT state, signed as a checkpoint of the next two-round instance. That instance starts from
+    /// the state that a quorum signs.
     Root(Box<(Sealed, Signature)>),
-    /// Evidence that a node has lied.
+    /// Evidence that a node is Byzantine.
     Evidence(Arc<Evidence>),
-    /// A message of an era after the first.
+    /// Wraps a message from any era but the first.
     Later {
-        /// The era.
+        /// The era number.
         era: u64,
-        /// The wrapped message. Wrappers of this kind do not nest.
+        /// The wrapped message, which cannot itself be a `Later`.
         #[serde(deserialize_with = "flat")]
         message: Box<Message>,
     },
-    /// A message of an epoch after the first, in one of its eras. [`epoch`] handles this variant and the next.
+    /// Wraps a message from any epoch but the first. [`epoch`] handles this variant and `Epoch`.
     InEpoch {
-        /// The epoch.
+        /// The epoch number.
         epoch: u64,
-        /// The wrapped message. Wrappers of this kind do not nest.
+        /// The wrapped message, which cannot itself be an `InEpoch`.
         #[serde(with = "in_era")]
         message: Box<Message>,
     },
-    /// A message about epochs.
+    /// An epoch-change message.
     Epoch(Box<epoch::Message>),
 }
 
@@ -117,7 +120,7 @@ fn flat<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<Message>, D::E
     Flat::deserialize(deserializer).map(Box::new)
 }
 
-/// Encodes a message of a later epoch as its era and a message of that era.
+/// Serializes the payload of `Message::InEpoch` as an `(era, message)` pair.
 mod in_era {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

@@ -1,19 +1,21 @@
-//! The hybrid: leader-based replication that switches to PBFT under attack.
+//! The hybrid protocol: leader-based replication that switches to PBFT under attack.
 //!
-//! Normally a leader runs two pipelined rounds ([`rounds`]), and every commit has a certificate. When f+1 replicas
-//! report a high [`threat`] level, all replicas stop, agree on a start [`history`] and switch to [`pbft`].
+//! In normal operation, a leader runs the pipelined *two-round protocol* ([`rounds`]), and every commit has a
+//! certificate. When f+1 replicas report a high [`threat`] level, all replicas stop, agree on a start [`history`] and
+//! switch to [`pbft`]. They reach this agreement in the *opening*, a PBFT instance with a single slot.
 //!
-//! The fallback is PBFT and not HotStuff for three reasons. PBFT does not need three good views in a row to commit. A
-//! PBFT instance with one slot can decide the start history. And PBFT shares its settings with the two rounds. `relay`
-//! presents both protocols as one replica.
+//! The fallback is PBFT rather than HotStuff for three reasons. PBFT does not need three consecutive successful views
+//! to commit. A PBFT instance with one slot can decide the start history. PBFT also shares its settings with the
+//! two-round protocol. `relay` presents both protocols to the executor as one replica.
 //!
-//! When a quorum has seen no threat for the dwell time, PBFT decides to end (`leave`). The two rounds resume from its
-//! final state (`era`).
+//! When a quorum has seen no high threat level for the *dwell time*, PBFT ends (`leave`). The two-round protocol
+//! resumes from PBFT's final state, which starts a new *era* (`era`).
 //!
-//! *Guarantee*: with at most f voters faulty in any way, every entry with commit evidence keeps its index and hash in
-//! every later instance. An entry without such evidence may be lost. Beyond f nothing is promised.
+//! *Guarantee*: with at most f Byzantine voters, every entry with proof of commit keeps its index and hash in every
+//! later instance. An entry without such proof may be lost. There is no guarantee with more than f faulty voters.
 //!
-//! A request ordered in the two rounds changes the voters (`epochs`). `accuse` detects and convicts Byzantine replicas.
+//! Membership changes are requests ordered by the two-round protocol (`epochs`). `accuse` detects and convicts
+//! Byzantine replicas.
 
 mod accuse;
 mod as_protocol;
@@ -67,7 +69,7 @@ use threat::Monitor;
 
 type Effects = protocol::Effects<Message, HardState, Note<PartEvent>>;
 
-/// One replica of the hybrid.
+/// A replica of the hybrid protocol.
 #[derive(Clone, Debug)]
 pub struct Hybrid<R: Rules = AllOn> {
     id: NodeId,
@@ -77,36 +79,36 @@ pub struct Hybrid<R: Rules = AllOn> {
     quorum: Byzantine,
     signer: Option<Arc<dyn Signer>>,
     rounds_domain: Domain,
-    /// How often it has returned to the two rounds.
+    /// The era number, which increases with each return to the two-round protocol.
     era: u64,
 
-    /// The two rounds. Once stopped, they serve their history to peers that lack it.
+    /// The two-round protocol. Once stopped, it still serves its history to lagging peers.
     rounds: Rounds<R>,
     opening: Option<Pbft<R>>,
     opened: Option<Arc<pbft::Committed>>,
     bft: Option<Pbft<R>>,
-    /// Whether PBFT waits for a snapshot before it executes anything.
+    /// Whether PBFT is waiting for a snapshot and cannot execute yet.
     held: bool,
-    /// A PBFT checkpoint to start from if the start history is pruned, and its sender.
+    /// A PBFT checkpoint to start from if the start history has been pruned, and the peer that sent it.
     rescue: Option<(NodeId, Box<pbft::Stable>)>,
 
     monitor: Monitor,
-    /// Alarms, indexed like the voters.
+    /// The alarm signature of each voter, by voter index.
     alarms: Vec<Option<Signature>>,
     stops: Vec<Option<Arc<Stop>>>,
     has_asked: bool,
 
-    /// Calm statements, indexed like the voters, and the start of this replica's own calm.
+    /// The `Calm` signature of each voter, by voter index. `calm_since` is the start of this replica's dwell time.
     calm: Vec<Option<Signature>>,
     calm_since: Mono,
     has_asked_to_leave: bool,
-    /// Signatures of PBFT's final state, indexed like the voters.
+    /// Each voter's signature on PBFT's final state, by voter index.
     roots: Vec<Option<(Sealed, Signature)>>,
-    /// Proof of a later era.
+    /// Proof that a later era has started.
     next: Option<Ahead>,
-    /// Each convicted node with its era.
+    /// The convicted nodes, each with the era of its conviction.
     convicted: Vec<(u64, NodeId)>,
-    /// Changes of voters that wait for the rounds while PBFT orders requests.
+    /// Membership changes that are deferred until PBFT ends and the two-round protocol resumes.
     changes: Vec<Arc<Bundle>>,
     accuser: Accuser,
 
@@ -119,7 +121,7 @@ pub struct Hybrid<R: Rules = AllOn> {
 }
 
 impl<R: Rules> Hybrid<R> {
-    /// Starts `node` from what its store holds: [`Protocol::recover`](protocol::Protocol::recover).
+    /// Recovers `node` from its stored state. See [`Protocol::recover`](protocol::Protocol::recover).
     #[must_use]
     pub fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, now: Now) -> Self {
         let settings = &config.settings.bft;
@@ -130,7 +132,8 @@ impl<R: Rules> Hybrid<R> {
             image.hard.clone();
         let rounds = rounds.map(|hard| *hard).unwrap_or_default();
         let sealed = rounds.stable.as_ref().map(|stable| stable.proof.checkpoint.index);
-        // After PBFT has begun, the stored snapshot may still be that of the rounds. They serve it to peers.
+        // After PBFT has started, the stored snapshot may still belong to the two-round protocol, which serves it to
+        // peers.
         let is_of_rounds = |snapshot: &Arc<Snapshot>| !begun || Some(snapshot.meta.index) == sealed;
         let with = |hard: rounds::HardState| DiskImage {
             hard,
@@ -202,13 +205,13 @@ impl<R: Rules> Hybrid<R> {
         replica
     }
 
-    /// An empty store of this replica.
+    /// An empty disk image with this replica's format and incarnation.
     fn empty_image<H: Default>(&self) -> DiskImage<H> {
         let (format, incarnation) = (self.format.clone(), self.incarnation);
         DiskImage { format, incarnation, hard: H::default(), log: Vec::new(), base: Base::NONE, snapshot: None }
     }
 
-    /// Handles one input and records its effects: [`Protocol::step`](protocol::Protocol::step).
+    /// Handles one input and records its effects. See [`Protocol::step`](protocol::Protocol::step).
     pub fn step(&mut self, now: Now, input: Input<Message>, out: &mut Effects) {
         if self.signer.is_none() {
             return self.step_silently(input, out);
@@ -262,9 +265,9 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Passes an input to the protocol that owns the state machine and the clients.
+    /// Passes an input to the inner protocol that currently drives the state machine and serves clients.
     fn step_current(&mut self, now: Now, input: Input<Message>, out: &mut Effects) {
-        // Messages do not come this way: `receive` routes them.
+        // Peer messages never reach this point; `receive` routes them.
         if self.bft.is_some() {
             if let Some(input) = input.with_message(|_| None) {
                 self.step_bft(now, input, out);
@@ -286,7 +289,7 @@ impl<R: Rules> Hybrid<R> {
         self.relay(Part::Rounds, inner, self.bft.is_none(), (Message::Rounds, PartEvent::Rounds), store, out);
     }
 
-    /// The time of its next timer: [`Protocol::next_deadline`](protocol::Protocol::next_deadline).
+    /// Returns the earliest timer deadline. See [`Protocol::next_deadline`](protocol::Protocol::next_deadline).
     #[must_use]
     pub fn next_deadline(&self) -> Option<Mono> {
         self.signer.as_ref()?;
@@ -297,20 +300,21 @@ impl<R: Rules> Hybrid<R> {
         Some(rounds.into_iter().chain(others).chain(calm).chain(accuser).fold(self.ask_at, Mono::min))
     }
 
-    /// Counts a sign of a lie. Ignores convicted nodes and non-voters, which could otherwise keep PBFT running forever.
+    /// Counts a suspicious message from `from`. Ignores convicted nodes and non-voters, which could otherwise keep the
+    /// cluster in PBFT forever.
     fn suspect(&mut self, from: NodeId, now: Now) {
         if self.place_of(from).is_some() && !self.convicted.iter().any(|(_, node)| *node == from) {
             self.monitor.suspect(from, now.mono);
         }
     }
 
-    /// Its threat level.
+    /// Returns the replica's current threat level.
     #[must_use]
     pub fn threat(&self, now: Now) -> threat::Level {
         self.monitor.level(now.mono)
     }
 
-    /// Its current phase.
+    /// Returns the replica's current phase.
     #[must_use]
     pub fn phase(&self) -> Phase {
         match (&self.bft, &self.opened) {
@@ -321,7 +325,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Its current instance. Each era has three: the two rounds, the opening and PBFT.
+    /// Returns the current instance number. Each era has three instances: the two-round protocol, the opening and PBFT.
     #[must_use]
     pub fn instance(&self) -> u64 {
         let phase = match self.phase() {
@@ -332,7 +336,7 @@ impl<R: Rules> Hybrid<R> {
         config::instance(self.era, phase)
     }
 
-    /// Its log in memory.
+    /// Returns the in-memory log.
     #[must_use]
     pub fn log(&self) -> &Log {
         self.bft.as_ref().map_or_else(|| self.rounds.log(), Pbft::log)
@@ -352,12 +356,12 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Sends a message of the current era.
+    /// Sends a message, tagged with the current era.
     fn tell(&self, to: NodeId, message: Message, after: Option<Ticket>, out: &mut Effects) {
         out.send(to, self.in_era(message), after);
     }
 
-    /// Wraps a message with the current era.
+    /// Tags a message with the current era.
     fn in_era(&self, message: Message) -> Message {
         match self.era {
             0 => message,

@@ -28,7 +28,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Handles a message of the current era.
+    /// Handles a message from the current era.
     fn receive_now(&mut self, now: Now, from: NodeId, message: Message, out: &mut Effects) {
         self.listen(from, &message);
         match message {
@@ -46,8 +46,8 @@ impl<R: Rules> Hybrid<R> {
             Message::Opening(message) if self.is_admissible(&message) => {
                 self.step_opening(now, Input::Receive { from, message }, out);
             }
-            // A message that no honest replica would send is a sign of a lie. Using a second sequence number is not:
-            // the primary may propose the next request before it learns that the first one ended the instance.
+            // An invalid message is suspicious, but the use of a second sequence number is not: the primary may propose
+            // the next request before it learns that the first one ended the instance.
             Message::Opening(message) if self.is_of_statements(&message) => {}
             Message::Opening(_) | Message::Later { .. } => self.suspect(from, now),
             // `Epochs` handles these.

@@ -1,7 +1,7 @@
 //! Translation between the inner protocols and the executor.
 //!
-//! Each inner protocol has its own tickets, messages and hard state. This module maps its tickets to the hybrid's and
-//! back. Only the protocol of the current phase applies entries and answers clients.
+//! Each inner protocol has its own write tickets, messages and hard state. This module maps them to those of `Hybrid`
+//! and back. Only the protocol of the current phase applies entries and responds to clients.
 
 use std::collections::VecDeque;
 
@@ -28,8 +28,8 @@ pub(super) struct Tickets {
     incarnation: Incarnation,
     issued: u64,
     completed: u64,
-    /// Pending writes of the parts: the hybrid's ticket number, the part, and the part's ticket number. The hybrid's
-    /// own writes are not listed.
+    /// Pending writes of the inner protocols, as (outer ticket number, protocol, inner ticket number). Writes issued by
+    /// `Hybrid` itself are not listed.
     outstanding: VecDeque<(u64, Part, u64)>,
 }
 
@@ -47,7 +47,7 @@ impl Tickets {
         self.ticket(self.issued)
     }
 
-    /// Forgets the pending writes of parts that have ended.
+    /// Discards the pending writes of inner protocols that have ended.
     pub(super) fn forget(&mut self) {
         self.outstanding.clear();
     }
@@ -57,13 +57,13 @@ impl Tickets {
         (self.issued > self.completed).then(|| self.ticket(self.issued))
     }
 
-    /// The hybrid's ticket for a part's write; `None` if the write is durable.
+    /// The outer ticket for an inner protocol's write, or `None` if the write is already durable.
     fn of(&self, part: Part, ticket: Ticket) -> Option<Ticket> {
         let same = |(_, whose, sequence): &&(u64, Part, u64)| *whose == part && *sequence == ticket.sequence;
         self.outstanding.iter().find(same).map(|(outer, ..)| self.ticket(*outer))
     }
 
-    /// The disk confirms all writes up to `ticket`. Returns each one's part and inner ticket, in order.
+    /// Marks all writes up to `ticket` as durable. Returns the inner protocol and inner ticket of each, in order.
     pub(super) fn complete(&mut self, ticket: Ticket) -> Vec<(Part, Ticket)> {
         let mut done = Vec::new();
         if ticket.incarnation != self.incarnation {
@@ -80,11 +80,12 @@ impl Tickets {
     }
 }
 
-/// Turn the messages and events of a part into the hybrid's.
+/// Functions that wrap an inner protocol's messages and events in `Message` and `PartEvent`.
 type Wrappers<M, E> = (fn(M) -> Message, fn(E) -> PartEvent);
 
 impl<R: Rules> Hybrid<R> {
-    /// Passes on a part's effects. `applies`: whether the part owns the state machine and the clients.
+    /// Forwards an inner protocol's effects to the executor. `applies` is true if that protocol currently drives the
+    /// state machine and serves clients.
     pub(super) fn relay<M, H, E>(
         &mut self,
         part: Part,
@@ -143,7 +144,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Issues a ticket for a write of the hybrid itself.
+    /// Issues a ticket for a write that belongs to no inner protocol.
     pub(super) fn issue(&mut self, out: &Effects) -> Ticket {
         let ticket = self.tickets.issue();
         if out.is_immediate() {
@@ -152,7 +153,7 @@ impl<R: Rules> Hybrid<R> {
         ticket
     }
 
-    /// Writes the hybrid's era, phase and convictions.
+    /// Persists the era, the phase and the convictions.
     pub(super) fn write_numbers(&mut self, out: &mut Effects) {
         let ticket = self.issue(out);
         let hard = HardState { opened: self.opened.clone(), ..self.numbers() };
@@ -160,7 +161,7 @@ impl<R: Rules> Hybrid<R> {
         out.write(|| Write { ticket, hard: Some(hard), truncate: None, append, snapshot: None, compact: None });
     }
 
-    /// The fields that every write repeats.
+    /// The hard-state fields included in every write.
     pub(super) fn numbers(&self) -> HardState {
         let ended = self.bft.as_ref().and_then(|bft| bft.ended());
         let (era, convicted) = (self.era, self.convicted.clone());

@@ -3,7 +3,7 @@
 //! The status is read-only. It shows the phase, the threat level, the progress towards the next phase, and the status
 //! of the phase's protocol.
 //!
-//! Terms rise across phases, ordered by instance first: the two rounds, the opening, then PBFT.
+//! Terms are ordered by instance first, so they increase across phases: the two-round protocol, the opening, then PBFT.
 
 use serde::{Deserialize, Serialize};
 
@@ -16,23 +16,23 @@ use crate::replica::evidence::Conviction;
 use crate::rules::Rules;
 use crate::types::{NodeId, Term};
 
-/// A replica.
+/// The hybrid-specific part of a replica's status.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Replica {
-    /// Its phase.
+    /// The current phase.
     pub phase: Phase,
-    /// Its threat level.
+    /// The current threat level.
     pub threat: Level,
-    /// The current count of signs of lies for each peer.
+    /// The current count of suspicious messages for each peer.
     #[serde(default)]
     pub signs: Vec<(NodeId, u64)>,
-    /// The replicas whose alarms it has received.
+    /// The replicas known to have raised an alarm.
     pub alarms: Vec<NodeId>,
-    /// The replicas whose stop statements it has received.
+    /// The replicas whose stop statements have been received.
     pub stops: Vec<NodeId>,
-    /// The two rounds, until PBFT begins.
+    /// The status of the two-round protocol; `None` once PBFT has started.
     pub rounds: Option<rounds::Replica>,
-    /// PBFT, once it has begun.
+    /// The status of PBFT; `None` until PBFT has started.
     pub bft: Option<pbft::Replica>,
     /// The convictions that the replica has applied.
     #[serde(default)]
@@ -40,7 +40,7 @@ pub struct Replica {
 }
 
 impl<R: Rules> Hybrid<R> {
-    /// Its view or term, as a term that rises across instances.
+    /// Returns the current view or term, as a term that increases monotonically across instances.
     #[must_use]
     pub fn term(&self) -> Term {
         match (&self.bft, &self.opening) {
@@ -51,7 +51,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// The replica's role. There is no leader between the two rounds and PBFT.
+    /// Returns the replica's role. There is no leader while the cluster switches to PBFT.
     #[must_use]
     pub fn role(&self) -> Role {
         match &self.bft {

@@ -1,12 +1,12 @@
 //! The switch to PBFT.
 //!
 //! A replica at threat level *high* raises an alarm. A replica stops when it sees f+1 alarms or f+1 stop statements. It
-//! then proposes a quorum of stop statements to the *opening*, a PBFT instance that decides only which quorum counts.
-//! Every replica computes the start history from that quorum ([`history::begin`](super::history::begin)), fetches
+//! then proposes a quorum of stop statements to the *opening*, a PBFT instance that only decides which quorum to use.
+//! Every replica computes the start history from that quorum ([`history::begin`](super::history::begin)), fetches any
 //! missing links, executes them, and starts PBFT. Pending requests move to PBFT.
 //!
-//! Any peer can help a late replica, because alarms, statements, decisions and states carry their own proofs. Read
-//! `leave` for the way back.
+//! Any peer can help a lagging replica, because alarms, stop statements, decisions and snapshots are
+//! self-authenticating. See `leave` for the return to the two-round protocol.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ use crate::rules::{Rule, Rules};
 use crate::storage::DiskImage;
 use crate::types::{NodeId, Now, RequestNumber, Sequence, Span, Ticket};
 
-/// The stop statements in a value of the opening, if they form a valid quorum.
+/// The stop statements in a value proposed to the opening instance, if they form a valid quorum.
 pub(super) fn statements(value: &pbft::Value, quorum: &Byzantine, root: Option<&Stable>) -> Option<Vec<Arc<Stop>>> {
     let [bundle] = value.batch().bundles() else { return None };
     let stops = decode(bundle)?;
@@ -43,7 +43,7 @@ pub(super) fn decode(bundle: &Bundle) -> Option<Vec<Arc<Stop>>> {
 }
 
 impl<R: Rules> Hybrid<R> {
-    /// Moves through the phases as far as possible.
+    /// Performs all phase transitions that are currently possible.
     pub(super) fn advance(&mut self, now: Now, out: &mut Effects) {
         self.watch(now, out);
         let phase = self.phase();
@@ -105,7 +105,8 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Whether it has f+1 alarms, f+1 stop statements, the opening's decision, or evidence of a lie in these rounds.
+    /// Whether the replica has f+1 alarms, f+1 stop statements, the opening's decision, or evidence of Byzantine
+    /// behaviour in this era.
     fn should_stop(&self) -> bool {
         let needed = if self.on(Rule::HybridAlarmsOfSeveral) { self.quorum.one_honest() } else { 1 };
         let count = |set: usize| u32::try_from(set).unwrap_or(u32::MAX) >= needed;
@@ -115,7 +116,7 @@ impl<R: Rules> Hybrid<R> {
             || self.has_cause()
     }
 
-    /// Stops permanently. The stop statement is durable before it is sent.
+    /// Permanently stops this two-round instance. The stop statement is durable before it is sent.
     fn stop(&mut self, now: Now, out: &mut Effects) {
         self.say_alarms(out);
         let mut inner = out.alike();
@@ -124,7 +125,7 @@ impl<R: Rules> Hybrid<R> {
         self.begin_opening(now, out);
     }
 
-    /// Broadcasts this replica's stop statement and starts the opening, which decides the statements that count.
+    /// Broadcasts this replica's stop statement and starts the opening instance, which decides which statements to use.
     pub(super) fn begin_opening(&mut self, now: Now, out: &mut Effects) {
         let Some(own) = self.rounds.statement() else { return };
         self.on_stop(&own);
@@ -181,7 +182,7 @@ impl<R: Rules> Hybrid<R> {
         self.open(Arc::new(decided), out);
     }
 
-    /// The stop statements in a value of the opening.
+    /// The stop statements in a value proposed to the opening instance, if they form a valid quorum.
     pub(super) fn statements_in(&self, value: &pbft::Value) -> Option<Vec<Arc<Stop>>> {
         statements(value, &self.quorum, self.rounds.epoch_root())
     }
@@ -198,13 +199,14 @@ impl<R: Rules> Hybrid<R> {
         self.rounds.conclude(now, end, &mut inner);
         self.relay_rounds(inner, out);
         if !self.rounds.is_idle() || self.rounds.ended().is_some() {
-            // If the epoch has ended, the next one starts with the two rounds.
+            // If the epoch has ended, skip PBFT: the next epoch starts with the two-round protocol.
             return;
         }
         if self.rounds.has_concluded(end) {
             self.begin_bft(now, out);
         } else if let Some((from, stable)) = self.rescue.take() {
-            // The missing links are pruned everywhere. Start from a later state, and execute nothing until it arrives.
+            // All peers have pruned the missing links. Start from a later snapshot, and execute nothing until it
+            // arrives.
             self.held = true;
             self.begin_bft(now, out);
             self.step_bft(now, Input::Receive { from, message: pbft::Message::Stable(stable) }, out);
@@ -234,7 +236,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Broadcasts this replica's phase, and repeats the statements that its peers may lack.
+    /// Broadcasts this replica's phase, and retransmits the statements that its peers may have missed.
     pub(super) fn ask_around(&mut self, now: Now, out: &mut Effects) {
         self.go_ahead(now, out);
         let (phase, settings) = (self.phase(), &self.config.settings.bft);
@@ -256,12 +258,13 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// The write that the stop statement waits for. The statement must cover all its commits, even after a restart.
+    /// The write that must be durable before the stop statement is sent. The statement must cover all commits that the
+    /// replica took part in, even after a restart.
     fn promise_of_stop(&self) -> Option<Ticket> {
         if self.on(Rule::HybridPersistBeforeStop) { self.tickets.promise() } else { None }
     }
 
-    /// Helps a peer that is in an earlier phase.
+    /// Helps a peer in an earlier phase to catch up.
     pub(super) fn on_in_phase(&mut self, now: Now, from: NodeId, phase: Phase, out: &mut Effects) {
         let (own, voters) = (self.phase(), self.quorum.voters().len());
         let pause = Span(self.config.settings.bft.retransmit.0 / 2);
@@ -284,14 +287,14 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Whether the opening may see a message. It prepares only a quorum of stop statements, and only at sequence number
-    /// 1.
+    /// Whether a message may be delivered to the opening instance, which prepares only a quorum of stop statements and
+    /// only at sequence number 1.
     pub(super) fn is_admissible(&self, message: &pbft::Message) -> bool {
         let place = message.value().map_or(Sequence(1), |(sequence, _)| sequence);
         !self.on(Rule::HybridOpeningHoldsStatements) || (place == Sequence(1) && self.is_of_statements(message))
     }
 
-    /// Whether a message of the opening orders only quorums of stop statements, at any sequence number.
+    /// Whether every value in this opening message is a quorum of stop statements. Ignores the sequence number.
     pub(super) fn is_of_statements(&self, message: &pbft::Message) -> bool {
         let (quorum, root) = (&self.quorum, self.rounds.epoch_root());
         if let pbft::Message::Requests(relayed) = message {
@@ -300,7 +303,7 @@ impl<R: Rules> Hybrid<R> {
                 .iter()
                 .all(|bundle| decode(bundle).is_some_and(|stops| is_enough(&stops, quorum, root)));
         }
-        // The voters of an instance never change, so no honest replica sends it a message about epochs.
+        // Membership is fixed within an instance, so no honest replica sends epoch messages to the opening.
         !matches!(message, pbft::Message::Later { .. } | pbft::Message::Epoch(_))
             && message.value().is_none_or(|(_, value)| statements(value, quorum, root).is_some())
     }

@@ -1,14 +1,17 @@
 //! Threat levels.
 //!
-//! A replica counts invalid messages for each authenticated peer, so no peer can raise another's count. Counts decay
-//! over the window, so occasional corruption does not add up. The worst peer determines the level. A conviction makes
-//! it *critical*. Consecutive terms without progress make it *high*.
+//! A replica counts suspicious messages (`signs`), i.e. forged or malformed ones, for each authenticated peer, so no
+//! peer can raise another's count. Counts decay over the window, so occasional corruption does not accumulate. The
+//! highest count determines the level. A conviction makes the level *critical*. Consecutive terms without progress make
+//! it *high*.
 //!
-//! A replica is *calm* once its level has stayed below *high* for the dwell time, and the return needs calm replicas.
-//! The time counts from the moment the level decays, not from when the replica checks it. The dwell time doubles with
-//! each switch, so a liar that attacks after each return causes ever fewer switches. A cap keeps the return possible.
+//! The return to the two-round protocol requires replicas whose level has stayed below *high* for the *dwell time*.
+//! This time is measured from the moment the level decays, not from when the replica checks it. The dwell time doubles
+//! with each switch, so a Byzantine node that attacks after each return causes switches less and less often. A cap
+//! ensures that a return remains possible.
 //!
-//! These signs are never evidence. The monitor uses only integers and the replica's monotonic clock.
+//! The counts are never used as evidence for a conviction. The monitor uses only integer arithmetic and the replica's
+//! monotonic clock.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,32 +21,33 @@ use crate::types::{Mono, NodeId, Span};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Level {
-    /// No signs.
+    /// No suspicious messages.
     #[default]
     None,
-    /// One or two signs.
+    /// One or two suspicious messages from one peer.
     Low,
-    /// Three to five signs. Membership changes wait.
+    /// Three to five suspicious messages from one peer. Membership changes are deferred.
     Medium,
-    /// Six or more signs, or consecutive terms without progress: switch to PBFT.
+    /// Six or more suspicious messages from one peer, or consecutive terms without progress. The replica raises an
+    /// alarm to switch to PBFT.
     High,
-    /// Evidence proves that a node has lied.
+    /// Evidence proves that a node is Byzantine.
     Critical,
 }
 
-/// The number of one peer's signs at which each level starts.
+/// The number of suspicious messages from one peer at which each level starts.
 const LOW_FROM: u64 = 1;
 const MEDIUM_FROM: u64 = 3;
 const HIGH_FROM: u64 = 6;
 
-/// The cap on a peer's count, so that a flood is forgotten within the window.
+/// The cap on a peer's count, so that even a flood of messages decays within one window.
 const MOST: u64 = 10;
 
 /// This many consecutive terms that fail to execute a pending request make the level *high*.
 const FRUITLESS_TERMS: u32 = 2;
 
 impl Level {
-    /// The level for this many signs from one peer.
+    /// Returns the level for `signs` suspicious messages from one peer.
     #[must_use]
     pub fn of(signs: u64) -> Self {
         match signs {
@@ -55,15 +59,17 @@ impl Level {
     }
 }
 
-/// The timing of the threat monitor.
+/// Timing parameters of the threat monitor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct Settings {
-    /// A peer's count drops by one after each tenth of this span. Convictions and fruitless terms count for all of it.
+    /// The decay window. A peer's count drops by one after each tenth of the window. A conviction, or consecutive terms
+    /// without progress, raise the level for the whole window.
     pub window: Span,
-    /// How long the level has to be below *high* before the first return; twice as long after each further switch.
+    /// How long the level must stay below *high* before the first return to the two-round protocol. Doubles with each
+    /// further switch.
     pub dwell: Span,
-    /// The cap on the dwell time.
+    /// The maximum dwell time.
     pub longest_dwell: Span,
 }
 
@@ -74,7 +80,8 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// The dwell time after this many returns. `grows`: the rule `hybrid.dwell-doubles`.
+    /// Returns the dwell time after `returns` returns to the two-round protocol. `grows` is the value of the rule
+    /// `hybrid.dwell-doubles`.
     #[must_use]
     pub fn dwell_after(&self, returns: u64, grows: bool) -> Span {
         let doublings = if grows { returns.min(32) } else { 0 };
@@ -86,7 +93,7 @@ impl Settings {
     }
 }
 
-/// One peer's count of signs at a point in time.
+/// One peer's count of suspicious messages at a point in time.
 #[derive(Clone, Copy, Debug)]
 struct Count {
     peer: NodeId,
@@ -96,7 +103,7 @@ struct Count {
 }
 
 impl Count {
-    /// The count as it is now.
+    /// The count after applying the decay up to `now`.
     fn at(self, now: Mono, settings: &Settings) -> Self {
         let leaked = (now - self.since).0 / settings.leak();
         if leaked >= self.signs {
@@ -106,18 +113,18 @@ impl Count {
     }
 }
 
-/// Signs of lies at one replica, since it started.
+/// Tracks suspicious messages, convictions and stalled terms to compute one replica's threat level.
 #[derive(Clone, Debug)]
 pub struct Monitor {
     settings: Settings,
     counts: Vec<Count>,
-    /// The last conviction, and the last time that terms in a row were fruitless.
+    /// The time of the last conviction. `fruitless` is the last time that consecutive terms made no progress.
     convicted: Option<Mono>,
     fruitless: Option<Mono>,
 }
 
 impl Monitor {
-    /// A monitor without signs.
+    /// Creates a monitor at threat level `None`.
     #[must_use]
     pub fn new(settings: Settings) -> Self {
         Self { settings, counts: Vec::new(), convicted: None, fruitless: None }
@@ -135,7 +142,7 @@ impl Monitor {
         }
     }
 
-    /// Evidence has convicted a node.
+    /// Records a conviction, which makes the level *critical* for one window.
     pub fn convict(&mut self, now: Mono) {
         self.convicted = Some(now);
     }
@@ -147,20 +154,21 @@ impl Monitor {
         }
     }
 
-    /// The current count of each peer that has any signs.
+    /// Returns each peer's current count of suspicious messages, omitting counts of zero.
     pub fn signs(&self, now: Mono) -> impl Iterator<Item = (NodeId, u64)> {
         let counts = self.counts.iter().map(move |count| (count.peer, count.at(now, &self.settings).signs));
         counts.filter(|(_, signs)| *signs > 0)
     }
 
-    /// The level of one peer's signs.
+    /// Returns the level based only on the suspicious messages from `peer`.
     #[must_use]
     pub fn level_of(&self, peer: NodeId, now: Mono) -> Level {
         let count = self.counts.iter().find(|count| count.peer == peer);
         count.map_or(Level::None, |count| Level::of(count.at(now, &self.settings).signs))
     }
 
-    /// When the level falls below *high* if no more signs arrive. `None` if the monitor remembers no level that high.
+    /// Returns when the level falls below *high* if nothing else is recorded, or `None` if the monitor has no record of
+    /// a level that high.
     #[must_use]
     pub fn calm_from(&self) -> Option<Mono> {
         let (window, leak) = (self.settings.window, self.settings.leak());
@@ -169,7 +177,7 @@ impl Monitor {
         lasts.chain(high.map(|count| count.since + Span((count.signs + 1 - HIGH_FROM) * leak))).max()
     }
 
-    /// The replica's own level.
+    /// Returns the replica's overall threat level.
     #[must_use]
     pub fn level(&self, now: Mono) -> Level {
         let lasts = |since: Option<Mono>| since.is_some_and(|since| now - since < self.settings.window);
@@ -229,7 +237,7 @@ mod tests {
         assert_eq!(monitor.signs(Mono(1_000)).next(), None, "what is forgotten is not shown");
     }
 
-    /// docs/hybrid.md, 2: two such terms in a row are threat high.
+    /// docs/hybrid.md, section 2: two consecutive terms without progress make the threat level *high*.
     #[test]
     fn two_terms_in_a_row_without_a_result_are_high() {
         let mut monitor = Monitor::new(WINDOW);
@@ -250,7 +258,7 @@ mod tests {
         assert_eq!(monitor.calm_from(), Some(Mono(1_070)));
     }
 
-    /// docs/hybrid.md, 5: a dwell time that doubles with each switch.
+    /// docs/hybrid.md, section 5: the dwell time doubles with each switch.
     #[test]
     fn the_dwell_time_doubles_with_each_switch_up_to_a_cap() {
         let of = |grows| [0, 1, 2, 60].map(|returns| WINDOW.dwell_after(returns, grows).0);

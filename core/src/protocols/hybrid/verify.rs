@@ -1,8 +1,8 @@
 //! The signatures that the executor must verify.
 //!
-//! Each message is verified in the domain of the instance that it names, even if that is in another era. A replica's
-//! request also lists the signed statements in its payload. Replicas inspect a batch only after its signatures are
-//! verified, so all that accept it interpret it alike.
+//! Each message is verified in the domain of the instance that it belongs to, even if that instance is in another era.
+//! For a request made by a replica, the signed statements in the payload are verified too. Replicas inspect a batch
+//! only after verifying its signatures, so all replicas that accept the batch interpret it the same way.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::rules::Rules;
 use crate::types::NodeId;
 
 impl<R: Rules> Hybrid<R> {
-    /// Lists the signatures to verify in a message: [`Protocol::claims`](crate::protocol::Protocol::claims).
+    /// Lists the signatures to verify in a message. See [`Protocol::claims`](crate::protocol::Protocol::claims).
     pub fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<Claim>) {
         match message {
             Message::Later { era, message } => self.claims_in(*era, from, message, claims),
@@ -48,7 +48,7 @@ impl<R: Rules> Hybrid<R> {
             }
             Message::Evidence(evidence) if self.accuser.is_moot(evidence) => {}
             Message::Evidence(evidence) => claims.extend(evidence.claims(rounds.cluster)),
-            // A nested wrapper never reaches a protocol. It counts as a sign of a lie.
+            // A nested wrapper never reaches an inner protocol; it is counted as a suspicious message.
             Message::InPhase(_) | Message::Later { .. } | Message::InEpoch { .. } | Message::Epoch(_) => {}
         }
     }
@@ -62,7 +62,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    /// Lists the signatures of the calm statements in a request to end PBFT.
+    /// Lists the signatures of the `Calm` statements in a request to end PBFT.
     fn words(&self, era: u64, bundle: &Bundle, claims: &mut Vec<Claim>) {
         if let Some(words) = leave::decode(bundle) {
             leave::claims(&words, &self.config.domain(era, 2, Family::Hybrid), claims);

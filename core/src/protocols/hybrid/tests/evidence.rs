@@ -1,4 +1,4 @@
-//! The cluster finds a liar, convicts it, and never lets it lead again. It convicts no honest replica.
+//! The cluster detects a Byzantine node, convicts it, and never lets it lead again. No honest replica is convicted.
 
 use std::sync::Arc;
 
@@ -21,7 +21,8 @@ fn domain(instance: u64) -> Domain {
     Domain { instance, family: Family::Hybrid, ..settings(4).domain() }
 }
 
-/// Evidence of two histories at one place in an instance's first term, signed by `signer`.
+/// Evidence that `culprit` acknowledged two histories at the same sequence number in an instance's first term. The
+/// statements are signed by `signer`.
 fn two_histories(culprit: NodeId, signer: NodeId, instance: u64) -> Arc<Evidence> {
     let domain = domain(instance);
     let said = |byte: u8| {
@@ -35,7 +36,7 @@ fn two_histories(culprit: NodeId, signer: NodeId, instance: u64) -> Arc<Evidence
     Arc::new(Evidence::of(culprit, &domain, said(1), Some(said(2))).expect("a contradiction"))
 }
 
-/// The attestations in the rounds of the first era and in stop statements.
+/// Collects the attestations in the first era's two-round messages and stop statements.
 fn gather(cluster: &Cluster) -> Gathered {
     let (domain, mut gathered) = (domain(0), Gathered::default());
     let mut take = |by, signed| gathered.take(&domain, by, signed);
@@ -78,8 +79,8 @@ fn in_calm(seed: u64) -> Cluster {
     cluster
 }
 
-/// docs/hybrid.md, 4 and 5: one piece of evidence ends the rounds at every replica that gets it. PBFT decides the
-/// conviction, and the next rounds have another leader.
+/// docs/hybrid.md, sections 4 and 5: one piece of evidence stops the two-round protocol on every replica that receives
+/// it. PBFT commits the conviction, and the next era has a different leader.
 #[test]
 fn one_piece_of_evidence_switches_convicts_and_returns_without_the_liar_leading() {
     let mut cluster = in_calm(3);
@@ -101,7 +102,7 @@ fn one_piece_of_evidence_switches_convicts_and_returns_without_the_liar_leading(
     cluster.run(3_000);
     assert!(all_in(&cluster, 3), "nobody switches for what is decided");
     cluster.assert_agreement();
-    // A restarted replica reads the conviction from its store.
+    // A restarted replica recovers the conviction from storage.
     cluster.restart(4);
     assert!(cluster.run_until(20_000, |cluster| {
         let told = cluster.replica(4).replica().convictions;
@@ -110,7 +111,7 @@ fn one_piece_of_evidence_switches_convicts_and_returns_without_the_liar_leading(
     assert_eq!(convicted(&cluster, 4), [n(1)]);
 }
 
-/// Evidence of an older era does not end the rounds. They decide the conviction themselves.
+/// Evidence from an older era does not stop the two-round protocol, which commits the conviction itself.
 #[test]
 fn evidence_of_an_older_era_is_decided_in_the_rounds() {
     let mut cluster = in_calm(4);
@@ -124,7 +125,7 @@ fn evidence_of_an_older_era_is_decided_in_the_rounds() {
     cluster.assert_agreement();
 }
 
-/// A liar signs the statements that it blames on another replica. The signatures fail, and nothing changes.
+/// A Byzantine node forges statements to frame another replica. Signature verification fails, and nothing changes.
 #[test]
 fn nobody_is_framed() {
     let mut cluster = in_calm(5);

@@ -1,4 +1,5 @@
-//! Replicas lie before, during and after a switch. The others agree, lose nothing, and stay live.
+//! Tests with Byzantine replicas before, during and after a switch. The honest replicas agree, lose no committed entry,
+//! and stay live.
 
 use std::sync::Arc;
 
@@ -19,7 +20,7 @@ fn pbft_domain(instance: u64) -> Domain {
     Domain { instance, ..settings(4).domain() }
 }
 
-/// A pre-prepare of the opening instance for a batch that opens nothing.
+/// A PRE-PREPARE for the opening instance whose batch contains no stop statements.
 pub(super) fn something_else(said: &PrePrepare) -> pbft::Message {
     let time = said.value.batch().log_time();
     let value = Arc::new(Value::new(said.value.origin(), Batch::new(time, Vec::new())));
@@ -78,7 +79,7 @@ fn lie(rng: &mut Rng, by: NodeId, era: u64, message: Message) -> Vec<Message> {
     }
 }
 
-/// A false statement on the state at which PBFT of this era has ended.
+/// A signed but false final state for the PBFT instance of `era`.
 pub(super) fn root_of_nothing(by: NodeId, era: u64, checkpoint: Checkpoint) -> Message {
     let next = Domain { instance: 3 * (era + 1), family: Family::Hybrid, ..settings(4).domain() };
     let sealed = leave::root(Checkpoint { snapshot: Hash256([7; 32]), ..checkpoint }, &next);
@@ -91,7 +92,7 @@ impl Liar for Hybrid<Switches> {
     }
 }
 
-/// Trap 38.
+/// A switch loses no committed entry, whatever one Byzantine replica of four sends (trap 38).
 #[test]
 fn whatever_one_of_four_says_a_switch_loses_nothing() {
     for seed in costly_seeds(0..150) {

@@ -1,4 +1,4 @@
-//! Tests of the whole hybrid: it loses no proven entry when it switches to PBFT and back.
+//! Tests of the complete hybrid protocol: no committed entry is lost in a switch to PBFT or back.
 
 mod evidence;
 mod liars;

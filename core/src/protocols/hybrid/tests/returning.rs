@@ -1,4 +1,4 @@
-//! The return from PBFT to the two rounds.
+//! Tests of the return from PBFT to the two-round protocol.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ pub(super) fn calm(nodes: u32, seed: u64) -> Cluster {
     forgetful(nodes, seed, Switches::all_on())
 }
 
-/// A replica gets six forged messages from one peer.
+/// Makes `node` raise an alarm by delivering six forged messages from one peer.
 pub(super) fn alarm(cluster: &mut Cluster, node: u32) {
     let last = n(cluster.nodes.len() as u32);
     let from = if n(node) == last { n(1) } else { last };
@@ -35,7 +35,7 @@ pub(super) fn all_in(cluster: &Cluster, instance: u64) -> bool {
     instances(cluster).into_iter().all(|own| own == instance)
 }
 
-/// Switches from the rounds of this era to PBFT.
+/// Switches the cluster from the two-round protocol to PBFT in `era`.
 pub(super) fn switch(cluster: &mut Cluster, era: u64) {
     [2, 3].iter().for_each(|node| alarm(cluster, *node));
     cluster.wait_for(2_000, |cluster| all_in(cluster, 3 * era + 2));
@@ -45,7 +45,8 @@ fn back(cluster: &mut Cluster, era: u64) {
     cluster.wait_for(6_000, |cluster| all_in(cluster, 3 * era));
 }
 
-/// Asserts that all requests are answered, all states are equal, no believed entry is lost, and terms rise.
+/// Asserts that every request has a response, all states are equal, no entry confirmed to a client is lost, and terms
+/// never decrease.
 fn assert_whole(cluster: &mut Cluster) {
     let before = cluster.believed();
     cluster.wait_for(10_000, Cluster::all_done);
@@ -54,7 +55,7 @@ fn assert_whole(cluster: &mut Cluster) {
     cluster.assert_terms_rise();
 }
 
-/// docs/hybrid.md, 5.
+/// docs/hybrid.md, section 5: after the dwell time, the two-round protocol resumes from PBFT's final state.
 #[test]
 fn after_the_dwell_time_the_rounds_go_on_where_pbft_has_ended() {
     let mut cluster = calm(4, 1);
@@ -74,7 +75,8 @@ fn after_the_dwell_time_the_rounds_go_on_where_pbft_has_ended() {
     assert_eq!(term.0 >> 32, 3, "the entries' terms name the instance");
 }
 
-/// Batches that PBFT orders after its end are void, and the rounds order their requests again. Clients notice nothing.
+/// Batches that PBFT orders after its end are discarded, and the two-round protocol orders their requests again. This
+/// is transparent to clients.
 #[test]
 fn requests_are_answered_all_along_through_returns() {
     let eras = sweep::seeds(0..3);
@@ -118,7 +120,7 @@ fn nobody_returns_while_the_threat_is_high_and_one_that_is_down_holds_nobody_bac
     assert_whole(&mut cluster);
 }
 
-/// Trap 38 with returns: a replica that missed two switches gets the current proven state.
+/// A replica that missed two switches fetches the current stable snapshot (trap 38).
 #[test]
 fn whoever_slept_through_two_switches_gets_the_present_state() {
     let cases = [(0, 6, false), (0, 8, false), (0, 8, true), (1, 9, true), (2, 9, false)];
@@ -148,7 +150,7 @@ fn whoever_slept_through_two_switches_gets_the_present_state() {
             cluster.run(15);
         }
         if awake_in % 3 == 2 {
-            // After a restart the others must serve the state from their stores.
+            // After a restart, the other replicas must serve the snapshot from storage.
             [1, 2, 3].iter().for_each(|node| cluster.restart(*node));
             cluster.run(300);
         }
@@ -158,7 +160,7 @@ fn whoever_slept_through_two_switches_gets_the_present_state() {
     }
 }
 
-/// One replica crashes at each moment of a return.
+/// Crashes one replica, at a different step of the return from PBFT in each run.
 #[test]
 fn whenever_one_crashes_the_return_goes_on_and_nothing_is_lost() {
     for happenings in sample((0..1_200).step_by(8)) {
@@ -181,7 +183,7 @@ fn whenever_one_crashes_the_return_goes_on_and_nothing_is_lost() {
     }
 }
 
-/// All replicas crash at once during a return.
+/// All replicas crash at once during the return from PBFT.
 #[test]
 fn whenever_all_crash_the_return_goes_on_from_the_stores() {
     for happenings in sample((0..1_200).step_by(24)) {
@@ -203,7 +205,7 @@ fn whenever_all_crash_the_return_goes_on_from_the_stores() {
     }
 }
 
-/// A conviction is a threat only once. After the return the same evidence changes nothing.
+/// A conviction raises the threat level only once. After the return from PBFT, the same evidence has no effect.
 #[test]
 fn old_evidence_does_not_end_the_rounds_again() {
     let mut cluster = calm(4, 1);
@@ -221,7 +223,7 @@ fn old_evidence_does_not_end_the_rounds_again() {
     assert_whole(&mut cluster);
 }
 
-/// A replica keeps nothing of past eras.
+/// A replica keeps no state from past eras.
 #[test]
 fn memory_and_store_do_not_grow_with_the_number_of_eras() {
     let mut cluster = calm(4, 1);

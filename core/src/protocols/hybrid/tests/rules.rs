@@ -1,4 +1,4 @@
-//! Each rule of the return, on and off.
+//! Tests of each rule for the return from PBFT, with the rule enabled and disabled.
 
 use super::liars::root_of_nothing;
 use super::returning::{alarm, all_in, forgetful, instances, switch};
@@ -27,7 +27,7 @@ fn in_pbft(rules: Switches, seed: u64) -> Cluster {
     cluster
 }
 
-/// Three replicas are alarmed again and again, and one reports calm.
+/// Three replicas stay under attack while one sends a `Calm` statement. PBFT must not end.
 #[test]
 fn one_replica_that_says_that_it_is_calm_ends_nothing() {
     let returns = |rules| {
@@ -42,8 +42,8 @@ fn one_replica_that_says_that_it_is_calm_ends_nothing() {
     assert!(returns(without(Rule::HybridLeaveOnWordsOfQuorum)));
 }
 
-/// Requests are in flight when PBFT ends. With the rule they are void and ordered again. Without it some replicas
-/// execute them at places that the rounds fill differently.
+/// Requests are in flight when PBFT ends. With the rule enabled, they are discarded and ordered again. With it
+/// disabled, some replicas execute them at indexes to which the two-round protocol assigns other entries.
 #[test]
 fn what_is_ordered_after_the_end_is_void() {
     let agrees = |rules: &Switches, seed: u64| {
@@ -60,7 +60,7 @@ fn what_is_ordered_after_the_end_is_void() {
     assert!(!(0..4).all(|seed| agrees(&without(Rule::HybridLeaveEndsInstance), seed)));
 }
 
-/// A checkpoint at the last batch would not show that PBFT has ended there.
+/// PBFT must not checkpoint its final batch, because the checkpoint would not show that PBFT has ended there.
 #[test]
 fn pbft_proves_no_checkpoint_where_it_ends() {
     let ends_at_a_checkpoint = |rules: Switches, seed: u64| {
@@ -89,7 +89,7 @@ fn pbft_proves_no_checkpoint_where_it_ends() {
     assert!((0..8).any(|seed| ends_at_a_checkpoint(off, seed).1));
 }
 
-/// One liar announces the end of PBFT.
+/// A single Byzantine node announces a false final state for PBFT.
 #[test]
 fn one_replica_alone_begins_no_era() {
     let believes = |rules| {
@@ -123,7 +123,7 @@ fn the_second_return_takes_twice_as_long() {
     assert_eq!((growth(with()), growth(without(Rule::HybridDwellDoubles))), (2, 1));
 }
 
-/// The first replica has the first turn of every era, unless it is convicted.
+/// The first replica leads the first term of every era, unless it is convicted.
 #[test]
 fn a_convicted_replica_does_not_lead() {
     let leader = |rules| {
@@ -142,7 +142,7 @@ fn a_convicted_replica_does_not_lead() {
     assert_eq!(leader(without(Rule::HybridConvictedNeverLeads)), [1; 4]);
 }
 
-/// A nested message, or one of an impossible era, counts as a sign of a threat and has no other effect.
+/// A nested era wrapper or an out-of-range era counts as a suspicious message and has no other effect.
 #[test]
 fn eras_that_cannot_be_are_signs() {
     let mut cluster = forgetful(4, 1, with());

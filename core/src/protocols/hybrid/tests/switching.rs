@@ -1,4 +1,4 @@
-//! The switch from the two rounds to PBFT.
+//! Tests of the switch from the two-round protocol to PBFT.
 
 use super::{Cluster, Message};
 use crate::protocol::Input;
@@ -20,13 +20,13 @@ fn all_done_in_bft(cluster: &Cluster) -> bool {
     all_in_bft(cluster) && cluster.all_done()
 }
 
-/// A replica finds evidence against the last replica.
+/// Makes `node` convict the replica with the highest ID.
 pub(super) fn convict(cluster: &mut Cluster, node: u32) {
     let last = n(cluster.nodes.len() as u32);
     convict_one(cluster, node, last);
 }
 
-/// A replica finds evidence against `liar`.
+/// Makes `node` convict the replica `liar`.
 pub(super) fn convict_one(cluster: &mut Cluster, node: u32, liar: NodeId) {
     cluster.act(n(node), |replica, now, out| replica.convict(now, liar, out));
 }
@@ -43,7 +43,7 @@ fn in_calm_it_stays_with_two_rounds() {
     assert_eq!(phases(&cluster), vec![Phase::Rounds; 4]);
 }
 
-/// docs/hybrid.md, 4: a switch needs f+1 alarms, so that one of them is honest.
+/// docs/hybrid.md, section 4: a switch needs f+1 alarms, so that at least one comes from an honest replica.
 #[test]
 fn f_plus_one_alarms_switch_and_one_does_not() {
     let mut cluster = Cluster::new(4, 1);
@@ -67,7 +67,7 @@ fn f_plus_one_alarms_switch_and_one_does_not() {
     assert_eq!(cluster.believed().len(), 20);
 }
 
-/// Six forged messages from one authenticated peer alarm a replica.
+/// Six forged messages from one authenticated peer make a replica raise an alarm.
 #[test]
 fn six_forged_signatures_are_enough_to_feel_threatened() {
     let mut cluster = Cluster::new(4, 1);
@@ -77,7 +77,7 @@ fn six_forged_signatures_are_enough_to_feel_threatened() {
     cluster.wait_for(1_000, all_in_bft);
 }
 
-/// docs/hybrid.md, 2: two terms in a row without progress cause a switch.
+/// docs/hybrid.md, section 2: two consecutive terms without progress cause a switch.
 #[test]
 fn two_silent_leaders_in_a_row_switch() {
     let mut cluster = Cluster::new(7, 1);
@@ -124,7 +124,7 @@ fn whoever_slept_through_the_switch_gets_a_later_state() {
     cluster.settle(2_000);
 }
 
-/// One replica crashes at each moment of a switch.
+/// Crashes one replica, at a different step of the switch in each run.
 #[test]
 fn whenever_one_crashes_the_switch_goes_on_and_nothing_is_lost() {
     for happenings in sample((0..700).step_by(5)) {
@@ -164,7 +164,7 @@ pub(super) fn run_with_switch(cluster: &mut Cluster) {
         cluster.pause(200);
     }
     cluster.network = CALM;
-    // A restart forgets alarms, so each replica finds the evidence again.
+    // Alarms are lost on restart, so repeat the conviction on each replica.
     (1..=nodes).for_each(|node| convict(cluster, node));
     cluster.calm_down();
     cluster.wait_for(10_000, all_done_in_bft);
@@ -186,7 +186,7 @@ fn seven_replicas_switch_in_any_weather_and_lose_nothing() {
     }
 }
 
-/// Without the rule one liar could end the two rounds.
+/// With the rule disabled, a single Byzantine node could stop the two-round protocol.
 #[test]
 fn one_alarm_would_be_enough_without_the_rule() {
     let mut cluster = Cluster::without(4, 1, Rule::HybridAlarmsOfSeveral);
@@ -194,7 +194,7 @@ fn one_alarm_would_be_enough_without_the_rule() {
     cluster.wait_for(2_000, all_in_bft);
 }
 
-/// docs/hybrid.md, 4: a stop statement is durable before it is sent.
+/// docs/hybrid.md, section 4: a stop statement is durable before it is sent.
 #[test]
 fn a_stop_statement_leaves_once_it_is_durable() {
     let says_too_early = |mut cluster: Cluster| {
@@ -207,7 +207,8 @@ fn a_stop_statement_leaves_once_it_is_durable() {
     assert!(says_too_early(Cluster::without(4, 1, Rule::HybridPersistBeforeStop)));
 }
 
-/// The opening instance prepares only a quorum's stop statements.
+/// Runs a switch in which a Byzantine primary proposes a value other than a quorum of stop statements to the opening
+/// instance.
 fn a_primary_wants_something_else(mut cluster: Cluster) -> Cluster {
     cluster.liars.insert(n(1));
     cluster.tamper = Some(Box::new(|from, _, message| match message {

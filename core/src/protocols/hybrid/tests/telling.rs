@@ -1,4 +1,4 @@
-//! A switch as observers see it: terms, statuses and events. Honest replicas give no sign of a threat.
+//! Tests of the observable effects of a switch: terms, statuses and events. Honest replicas never appear suspicious.
 
 use super::Cluster;
 use super::switching::{all_in_bft, convict};
@@ -8,7 +8,7 @@ use crate::replica::testing::cluster::{CALM, ROUGH, n};
 use crate::sweep;
 use crate::types::{Mono, NodeId, Term};
 
-/// The events of the switch at a node, in order.
+/// The switch events that `node` has emitted, in order.
 fn told(cluster: &Cluster, node: u32) -> Vec<Event> {
     let of_switch = |event| if let PartEvent::Switch(event) = event { Some(event) } else { None };
     cluster.own_events(node).filter_map(of_switch).collect()
@@ -29,7 +29,8 @@ fn switched(seed: u64) -> Cluster {
     cluster
 }
 
-/// Terms compare by instance first. A replica that is further has the higher term, in its status and in its log.
+/// Terms are ordered by instance first. A replica in a later phase has a higher term, both in its status and in its
+/// log.
 #[test]
 fn terms_of_nodes_and_entries_rise_over_the_phases() {
     let cluster = switched(1);
@@ -96,7 +97,7 @@ fn a_return_is_told_and_statuses_and_terms_go_on_above_what_was() {
     assert_eq!(switches, 2, "each era tells its own switch");
 }
 
-/// An honest replica gives no sign of a threat, in any order of the messages of a switch.
+/// No message from an honest replica counts as suspicious, however the messages of a switch are reordered.
 #[test]
 fn a_switch_among_honest_replicas_leaves_no_signs() {
     for seed in sweep::seeds(0..100) {
@@ -119,8 +120,8 @@ fn a_switch_among_honest_replicas_leaves_no_signs() {
     }
 }
 
-/// A status shows the certificates of each link that the replica holds. A quorum has acknowledged each prepared link,
-/// and named each committed one.
+/// The status shows the certificates for each link that the replica holds. A quorum has acknowledged each prepared
+/// link, and confirmed the prepare certificate of each committed link.
 #[test]
 fn a_status_shows_who_acknowledged_and_who_named_what_is_prepared_and_committed() {
     let mut cluster = Cluster::new(4, 3);

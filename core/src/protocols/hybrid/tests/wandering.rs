@@ -1,4 +1,4 @@
-//! Random runs with switches and returns, under faults and with up to f liars.
+//! Randomized tests that switch to PBFT and back, with faults and up to f Byzantine replicas.
 
 use super::Cluster;
 use super::returning::{alarm, all_in, calm, instances};
@@ -7,12 +7,12 @@ use crate::replica::testing::cluster::{CALM, ROUGH};
 use crate::replica::testing::costly_seeds;
 use crate::sweep;
 
-/// Whether all honest replicas are in the rounds of one era.
+/// Whether all honest replicas run the two-round protocol in the same era.
 fn is_back(cluster: &Cluster) -> bool {
     all_in(cluster, instances(cluster)[0]) && cluster.honest().all(|node| node.protocol().phase() == Phase::Rounds)
 }
 
-/// A random run with alarms and calm periods. Returns the number of switches and returns.
+/// A random run with alarms and fault-free periods. Returns the total number of switches to PBFT and back.
 fn wander(mut cluster: Cluster) -> u64 {
     let mut before = Vec::new();
     for number in 1..=24 {
@@ -35,7 +35,7 @@ fn wander(mut cluster: Cluster) -> u64 {
     before.extend(cluster.believed());
     cluster.heal();
     cluster.answer_all();
-    // Liars cause switches and returns for ever, so a replica may be fetching a state at any moment.
+    // Byzantine replicas keep causing switches, so a replica may be fetching a snapshot at any moment.
     cluster.wait_for(20_000, Cluster::has_one_state);
     let done = cluster.run_until(30_000, |cluster| is_back(cluster) && cluster.all_done());
     assert!(done || !cluster.liars.is_empty(), "seed {}: {:?}", cluster.seed, instances(&cluster));
@@ -47,8 +47,8 @@ fn wander(mut cluster: Cluster) -> u64 {
     farthest / 3 * 2 + u64::from(!farthest.is_multiple_of(3))
 }
 
-/// The runs must have more than `least` switches and returns on average. For a long search, build with another number
-/// of seeds in `WANDER`.
+/// Asserts that the runs average more than `least` switches to PBFT and back. For a longer search, set the environment
+/// variable `WANDER` to the number of seeds at build time.
 fn wander_often(seeds: u64, least: u64, start: impl Fn(u64) -> Cluster) {
     let seeds = option_env!("WANDER").and_then(|text| text.parse().ok()).unwrap_or(seeds);
     let changes: u64 = costly_seeds(0..seeds).map(start).map(wander).sum();
@@ -65,7 +65,7 @@ fn seven_replicas_go_there_and_back_in_any_weather_and_lose_nothing() {
     wander_often(40, 3, |seed| calm(7, seed));
 }
 
-/// Trap 38.
+/// Repeated switches lose no committed entry, whatever one Byzantine replica of four sends (trap 38).
 #[test]
 fn whatever_one_of_four_says_there_and_back_nothing_is_lost() {
     wander_often(200, 2, |seed| calm(4, seed).with_f_liars());
