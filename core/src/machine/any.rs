@@ -1,8 +1,8 @@
 //! A state machine chosen at run time.
 //!
-//! A laboratory chooses the machine by a scenario; a native node knows its own
-//! type and has no need of this. Commands of different machines differ in
-//! their first byte, so that bytes in a log tell by themselves what they are.
+//! The laboratory selects the state machine from the scenario. A native node knows its state machine statically and
+//! does not use this module. Commands of different state machines differ in their first byte, so a payload can be
+//! decoded without knowing the machine.
 
 use core::fmt;
 
@@ -15,7 +15,7 @@ use crate::conviction::Conviction;
 use crate::entry::Tags;
 use crate::types::{Digest, LogIndex, Wall};
 
-/// A machine by name.
+/// The kind of state machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum MachineKind {
     /// The key-value store.
@@ -28,10 +28,10 @@ pub enum MachineKind {
 }
 
 impl MachineKind {
-    /// All of them.
+    /// All kinds.
     pub const ALL: [Self; 3] = [Self::Kv, Self::Workflow, Self::Cluster];
 
-    /// As it is written.
+    /// The kind's name, as written in scenario files.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -42,7 +42,7 @@ impl MachineKind {
     }
 }
 
-/// One of the machines.
+/// A state machine of any kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AnyMachine {
     /// The key-value store.
@@ -53,16 +53,16 @@ pub enum AnyMachine {
     Cluster(cluster::Cluster),
 }
 
-/// A command of one of the machines.
+/// A command for any kind of state machine.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum AnyCommand {
-    /// Of the key-value store.
+    /// A key-value operation.
     Kv(Operation),
-    /// Of the workflow.
+    /// A workflow command.
     Workflow(workflow::Command),
-    /// Of the cluster.
+    /// A cluster command.
     Cluster(cluster::Command),
-    /// A question to either of them.
+    /// A query for the workflow or cluster state machine.
     Look(Look),
 }
 
@@ -73,7 +73,7 @@ impl From<Operation> for AnyCommand {
 }
 
 impl AnyCommand {
-    /// The command as bytes for a log entry.
+    /// Encodes the command for a log entry.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         match self {
@@ -84,7 +84,7 @@ impl AnyCommand {
         }
     }
 
-    /// Reads a command of any machine back.
+    /// Decodes a command of any state machine. Returns `None` if it is malformed.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         match *bytes.first()? {
@@ -95,10 +95,10 @@ impl AnyCommand {
         }
     }
 
-    /// Reads a command's text. The key-value store's plain operations have none.
+    /// Parses a command's text form. The key-value store's plain operations have no text form.
     ///
     /// # Errors
-    /// One line that says how commands of this machine are written.
+    /// Returns a one-line description of this state machine's command syntax.
     pub fn read(kind: MachineKind, text: &str) -> Result<Self, String> {
         if let (true, Some(("get", name))) = (kind != MachineKind::Kv, text.trim().split_once(char::is_whitespace)) {
             return Look::new(kind, name.trim()).map(Self::Look).map_err(|error| error.to_string());
@@ -116,7 +116,7 @@ impl AnyCommand {
         }
     }
 
-    /// Whose command it is.
+    /// The kind of state machine that the command is for.
     #[must_use]
     pub fn kind(&self) -> MachineKind {
         match self {
@@ -127,10 +127,10 @@ impl AnyCommand {
         }
     }
 
-    /// What a read of this machine asks for, to look up a name or key.
+    /// Creates the query that looks up a name or key in this kind of state machine.
     ///
     /// # Errors
-    /// One line that says which names the machine has.
+    /// Returns a one-line description of the valid names.
     pub fn look(kind: MachineKind, name: &str) -> Result<Self, String> {
         match kind {
             MachineKind::Kv => Ok(Self::Kv(Operation::Get { key: name.into() })),
@@ -140,7 +140,7 @@ impl AnyCommand {
         }
     }
 
-    /// The name or key that it asks for, where it changes nothing: such a command may be read beside the log.
+    /// Returns the queried name or key if the command is read-only. Such a command may bypass the log.
     #[must_use]
     pub fn asks_for(&self) -> Option<&str> {
         match self {
@@ -154,7 +154,7 @@ impl AnyCommand {
         }
     }
 
-    /// Short text for a log cell.
+    /// A short label for displaying the command in a log view.
     #[must_use]
     pub fn label(&self) -> String {
         match self {
@@ -188,7 +188,7 @@ impl AnyMachine {
         }
     }
 
-    /// All that is in it, name by name, as [`StateMachine::look`] tells each.
+    /// Lists all names with their values, as returned by [`StateMachine::look`].
     #[must_use]
     pub fn rows(&self) -> Vec<(String, String)> {
         let names: Vec<String> = match self {
@@ -206,7 +206,7 @@ impl Default for AnyMachine {
     }
 }
 
-/// The same call on whichever machine it is.
+/// Dispatches a call to the wrapped state machine.
 macro_rules! each {
     ($self:ident, $machine:ident => $call:expr) => {
         match $self {

@@ -1,10 +1,8 @@
 //! A state machine for nodes, agents and resources.
 //!
-//! Nodes join and leave, agents are spawned on nodes, agents hold resources for
-//! a while or for good, settings have versions, and misbehaviour is recorded.
-//! Each command names the epoch of the controller that sent it: a higher one
-//! takes over, and an owner that still acts under a lower one is fenced off. A
-//! controller that was asleep cannot undo what its successor did.
+//! The machine tracks nodes, the agents that run on them, resource allocations with an optional TTL, versioned settings
+//! and evidence of misbehaviour. Each command carries the epoch of the controller that sent it. A higher epoch takes
+//! over and fences off all lower ones, so a stale controller cannot undo the work of its successor.
 //!
 //! Commands are idempotent. A repeated join or spawn succeeds without effect, and a repeated allocation renews it. The
 //! state has no ranges, because placement needs all of it. This module decides neither placement nor the protocol's
@@ -29,7 +27,7 @@ mod command;
 
 pub use command::{Command, MARK, NotACommand, Verb};
 
-/// The kinds of things that have names; a name follows its kind after a `/`.
+/// The kinds of named objects. A full name has the form `kind/name`.
 pub const KINDS: [&str; 5] = ["node", "agent", "resource", "setting", "evidence"];
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -52,19 +50,19 @@ struct Resource {
 struct State {
     epoch: u64,
     nodes: Table<Node>,
-    /// Agents and their nodes.
+    /// Maps each agent to its node.
     agents: Table<String>,
     resources: Table<Resource>,
-    /// Settings and their versions.
+    /// Maps each setting to its value and version.
     settings: Table<(String, u64)>,
-    /// Evidence, the node that it is against, and what that cost.
+    /// Maps each piece of evidence to the accused node and the slashed amount.
     evidence: Table<(String, u64)>,
 }
 
-/// What a node loses that is convicted of a lie.
+/// The amount by which a convicted node is slashed.
 pub const SLASHED: u64 = 100;
 
-/// What the cluster is made of.
+/// The cluster state machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cluster {
     state: State,
@@ -85,7 +83,7 @@ impl Cluster {
         names
     }
 
-    /// Frees what an agent holds, or one resource; nothing happens where it is free.
+    /// Frees a resource and returns its capacity to the node. Returns whether the resource was allocated.
     fn free(&mut self, name: &str) -> bool {
         let Some(resource) = self.state.resources.remove(name) else { return false };
         self.expiry.cancel(resource.expires);
@@ -269,7 +267,7 @@ impl StateMachine for Cluster {
         look.map_or(Answer::Malformed, |look| Answer::Value(self.look(look.name()))).encode()
     }
 
-    /// `epoch`, `node/n1`, `agent/a1`, `resource/r1`, `setting/size` and `evidence/e1` answer what is known of them.
+    /// Looks up a name such as `epoch`, `node/n1`, `agent/a1`, `resource/r1`, `setting/size` or `evidence/e1`.
     fn look(&self, name: &str) -> Option<String> {
         let state = &self.state;
         match name.split_once('/') {
@@ -382,7 +380,7 @@ mod tests {
         assert_eq!(ask(&machine, "node/n2"), DONE);
         let kinds = KINDS.map(|kind| machine.names().iter().any(|name| name.starts_with(kind)));
         assert_eq!(kinds, [true, true, true, true, false]);
-        // Through the log it meets what expires before it, and no epoch fences it off.
+        // A query through the log first expires due allocations, and is not fenced by the epoch.
         let look = Look::new(MachineKind::Cluster, "resource/r1").expect("a name").encode();
         assert_eq!(machine.apply(LogIndex(9), Wall(1_000), &look), DONE.encode());
         let changes = "kill agent a1".parse::<Command>().expect("a command").encode();

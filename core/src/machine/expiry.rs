@@ -1,7 +1,6 @@
-//! What expires next?
+//! A queue of pending expirations, ordered by log time.
 //!
-//! Names with their log times, soonest first. It can be computed from the
-//! state, so it is in no digest and in no snapshot.
+//! The queue is derived from the state, so it is not part of digests or snapshots.
 
 use std::collections::{BinaryHeap, VecDeque};
 
@@ -9,22 +8,24 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{LogIndex, Wall};
 
-/// When something expires. The entry that said so tells two with one log time apart.
+/// An expiry time. The entry's index breaks ties between equal log times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(super) struct Due {
-    /// At this log time.
+    /// The log time of the expiry.
     pub(super) at: Wall,
-    /// By the entry of this index.
+    /// The index of the entry that set the TTL.
     pub(super) by: LogIndex,
 }
 
-/// Names that expire, soonest first. What is planned last mostly expires last, so a sorted queue does with little
-/// code what a tree would do; where times to live are mixed, planning moves half of the queue at the most.
+/// Names ordered by expiry time, earliest first.
+///
+/// New items usually expire last, so a sorted deque performs like a tree with less code. With mixed TTLs, an insertion
+/// moves at most half of the queue.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Expiry(VecDeque<(Due, String)>);
 
 impl Expiry {
-    /// Of these names, in any order.
+    /// Builds the queue from names in any order.
     pub(super) fn of<'a>(names: impl Iterator<Item = (&'a String, Option<Due>)>) -> Self {
         let mut heap = BinaryHeap::new();
         names.for_each(|(name, due)| heap.extend(due.map(|due| (due, name.clone()))));
@@ -35,14 +36,14 @@ impl Expiry {
         self.0.partition_point(|(other, _)| *other < due)
     }
 
-    /// This name expires then.
+    /// Schedules `name` to expire at `due`, if given.
     pub(super) fn plan(&mut self, due: Option<Due>, name: &str) {
         if let Some(due) = due {
             self.0.insert(self.place(due), (due, name.into()));
         }
     }
 
-    /// It does not, after all.
+    /// Cancels the expiry scheduled for `due`, if any.
     pub(super) fn cancel(&mut self, due: Option<Due>) {
         if let Some(due) = due
             && let place = self.place(due)
@@ -52,12 +53,12 @@ impl Expiry {
         }
     }
 
-    /// When the next one expires.
+    /// The log time of the next expiry.
     pub(super) fn next(&self) -> Option<Wall> {
         self.0.front().map(|(due, _)| due.at)
     }
 
-    /// Takes out one that has expired by then.
+    /// Removes and returns the next name that has expired by `log_time`.
     pub(super) fn take(&mut self, log_time: Wall) -> Option<String> {
         let due = self.next().is_some_and(|at| at <= log_time);
         if due { self.0.pop_front().map(|(_, name)| name) } else { None }

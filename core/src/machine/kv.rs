@@ -1,9 +1,8 @@
 //! A key-value state machine.
 //!
-//! A key-value store: set, get, delete. A get goes through the log like a set,
-//! or beside it as a read. A value may have a time to live, which is decided by
-//! log time alone: a replica that asked its own clock would drop a key that
-//! another one still answers.
+//! The store supports set, get and delete. A get either goes through the log like a set, or bypasses it as a read. A
+//! value may have a TTL, which is measured in log time only: with local clocks, one replica could expire a key that
+//! another still serves.
 //!
 //! `update` adds conditions, `revisions` numbers the changes, `page` lists keys, and `watch` reads the `history`.
 
@@ -32,75 +31,75 @@ pub use revisions::{FORMAT_KEY, RESTORED_ABOVE, REVISIONS_FORMAT, restored};
 pub use update::{Action, Condition, Item, MAX_REVISIONS, Revisions, Update, Written};
 pub use watch::{Change, Changes, Cursor, Effect, RUN_BYTES, WatchError};
 
-/// What a client may ask of the store.
+/// An operation on the key-value store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Operation {
-    /// Store `value` under `key`; answers the value that stood there before.
+    /// Stores `value` under `key` and returns the previous value.
     Set {
-        /// Where.
+        /// The key to set.
         key: String,
-        /// What.
+        /// The new value.
         value: String,
     },
-    /// Answers the value under `key`.
+    /// Returns the value of `key`.
     Get {
-        /// Where.
+        /// The key to read.
         key: String,
     },
-    /// Remove `key`; answers the value that stood there.
+    /// Removes `key` and returns the previous value.
     Delete {
-        /// Where.
+        /// The key to remove.
         key: String,
     },
-    /// Store `value` under `key` until so much log time has passed; answers the value that stood there before.
+    /// Stores `value` under `key` with a TTL and returns the previous value.
     SetFor {
-        /// Where.
+        /// The key to set.
         key: String,
-        /// What.
+        /// The new value.
         value: String,
-        /// How long it lives, from the log time of its entry.
+        /// The time to live, measured from the entry's log time.
         ttl: Span,
     },
-    /// Changes a key if a condition holds; answers [`Answer::Written`].
+    /// Changes a key if a condition holds. Returns [`Answer::Written`].
     Update(Box<Update>),
-    /// Answers the value under `key` with its revision.
+    /// Returns the value of `key` with its revision.
     Read {
-        /// Where.
+        /// The key to read.
         key: String,
     },
 }
 
-/// What a machine answers: the store with values, the others with refusals too.
+/// The result of a command. Shared by all state machines; the key-value store never returns `Refused`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Answer {
-    /// The value under the key: before a set or delete, now for a get.
+    /// The current value for a get, or the previous value for a set or delete.
     Value(Option<String>),
-    /// The command's bytes could not be read; nothing changed.
+    /// The command could not be decoded. Nothing changed.
     Malformed,
-    /// The command is invalid in the present state; nothing changed.
+    /// The command is invalid in the current state and was rejected.
     Refused(Refusal),
     /// The result of an update.
     Written {
-        /// Whether it happened.
+        /// The outcome of the update.
         written: Written,
-        /// The value that it replaced or deleted.
+        /// The value that was replaced or deleted.
         previous: Option<Bytes>,
     },
     /// The result of a read.
     Item(Option<Item>),
 }
 
-/// A value, and when it goes.
+/// A value with its expiry time and revision.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Stored {
     value: Bytes,
     expires: Option<Due>,
-    /// 0 if the write had none. A snapshot holds it in its trailer.
+    /// 0 if the write had no revision. Snapshots store revisions in their trailer.
     #[serde(skip)]
     revision: u64,
 }
 
-/// The store.
+/// The key-value store.
 #[derive(Clone, Debug, Default)]
 pub struct KeyValue {
     entries: PagedMap<String, Stored>,
@@ -109,24 +108,24 @@ pub struct KeyValue {
     origin: u64,
     /// `None` until the format has revisions.
     history: Option<History>,
-    /// The entry that is being applied. It is no part of the state.
+    /// The index of the entry being applied. Not part of the replicated state.
     index: LogIndex,
 }
 
 impl Operation {
-    /// The operation as bytes for a log entry.
+    /// Encodes the operation for a log entry.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         postcard::to_allocvec(self).expect("strings always encode").into()
     }
 
-    /// Reads an operation back.
+    /// Decodes an operation. Returns `None` if it is malformed.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         postcard::from_bytes(bytes).ok()
     }
 
-    /// The key that it is about.
+    /// The key that the operation accesses.
     #[must_use]
     pub fn key(&self) -> &str {
         match self {
@@ -136,7 +135,7 @@ impl Operation {
         }
     }
 
-    /// Whether it stores a value. A node with a full disk refuses such an operation.
+    /// Whether the operation stores a value. A node with a full disk rejects such operations.
     #[must_use]
     pub fn adds_data(&self) -> bool {
         match self {
@@ -146,7 +145,7 @@ impl Operation {
         }
     }
 
-    /// Short text for a log cell: `x=1`, `x?`, `x✕`.
+    /// A short label for a log view: `x=1`, `x?`, `x✕`.
     #[must_use]
     pub fn label(&self) -> String {
         match self {
@@ -182,7 +181,7 @@ impl core::fmt::Display for Operation {
 }
 
 impl Answer {
-    /// The answer as bytes.
+    /// Encodes the result.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let bytes = match self {
@@ -194,12 +193,12 @@ impl Answer {
         encode(self, bytes)
     }
 
-    /// The answer of a plain operation. It replaces the bytes that are not text.
+    /// Builds the result of a plain operation, replacing invalid UTF-8.
     fn text(value: Option<Bytes>) -> Self {
         Self::Value(value.map(|value| String::from_utf8_lossy(&value).into_owned()))
     }
 
-    /// Reads an answer back.
+    /// Decodes a result. Returns `None` if it is malformed.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         postcard::from_bytes(bytes).ok()
@@ -207,13 +206,13 @@ impl Answer {
 }
 
 impl KeyValue {
-    /// The value under `key`, if it is text.
+    /// Returns the value of `key`, if it exists and is valid UTF-8.
     #[must_use]
     pub fn get(&self, key: &str) -> Option<&str> {
         str::from_utf8(&self.entries.get(key)?.value).ok()
     }
 
-    /// All keys whose values are text, with those, in order of the keys.
+    /// Iterates over the entries in key order, skipping values that are not valid UTF-8.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.entries.iter().filter_map(|(key, stored)| Some((key.as_str(), str::from_utf8(&stored.value).ok()?)))
     }
@@ -264,7 +263,7 @@ impl KeyValue {
     }
 }
 
-/// The history does not count, here and in the digest: replicas keep more or less of it.
+/// Ignores the history's content, as the digest does, because replicas retain different amounts of it.
 impl PartialEq for KeyValue {
     fn eq(&self, other: &Self) -> bool {
         (&self.entries, &self.expiry) == (&other.entries, &other.expiry)
@@ -274,7 +273,7 @@ impl PartialEq for KeyValue {
 
 impl Eq for KeyValue {}
 
-/// A value without a revision hashes as a string, so that the digests of older snapshots stay true.
+/// A value without a revision hashes like a string, so that the digests of older snapshots remain valid.
 impl Hash for Stored {
     fn hash<H: Hasher>(&self, state: &mut H) {
         state.write(&self.value);
@@ -293,7 +292,7 @@ impl StateMachine for KeyValue {
         let answer = match Operation::decode(command) {
             Some(Operation::Set { key, value }) => Answer::text(self.set(key, value, None)),
             Some(Operation::Delete { key }) => Answer::text(self.remove(&key, NoteKind::Deleted)),
-            // What lives for no time at all is gone once it is there.
+            // A TTL of zero expires the key immediately.
             Some(Operation::SetFor { key, ttl: Span(0), .. }) => Answer::text(self.remove(&key, NoteKind::Expired)),
             Some(Operation::SetFor { key, value, ttl }) => {
                 Answer::text(self.set(key, value, Some(Due { at: log_time + ttl, by: index })))
@@ -365,13 +364,13 @@ impl StateMachine for KeyValue {
         self.get(name).map(str::to_owned)
     }
 
-    /// The format concerns all ranges.
+    /// A write to `FORMAT_KEY` is untagged, because every edge needs it.
     fn ranges(command: &[u8]) -> Tags {
         let operation = Operation::decode(command);
         operation.iter().map(Operation::key).filter(|key| *key != FORMAT_KEY).map(range_of).collect()
     }
 
-    /// A part's history begins empty.
+    /// The projection starts with an empty history.
     fn project(&self, ranges: &[u64]) -> Self {
         let wanted = self.entries.iter().filter(|(key, _)| ranges.contains(&range_of(key)) || *key == FORMAT_KEY);
         let mut entries = PagedMap::default();

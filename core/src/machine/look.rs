@@ -1,10 +1,8 @@
 //! Queries of the workflow and cluster machines.
 //!
-//! Each of their commands changes something; this question changes nothing, so
-//! it may go beside the log as a read, or through it like a command. It names
-//! one thing, as [`StateMachine::look`](super::StateMachine::look) knows it, and
-//! the answer is its text. The key-value store has `get` for that, and no need
-//! of this. Read `kv` next, or `cluster`, whose names have kinds.
+//! A query is read-only, so it can either bypass the log or go through it like a command. It holds a name in the form
+//! that [`StateMachine::look`](super::StateMachine::look) accepts, and returns the value as text. The key-value store
+//! uses `get` instead.
 
 use core::fmt;
 
@@ -13,7 +11,7 @@ use bytes::Bytes;
 use super::any::MachineKind;
 use super::{cluster, is_word, workflow};
 
-/// The first byte of every question: tells it from all commands.
+/// The first byte of every encoded query, which distinguishes it from commands.
 pub const MARK: u8 = 0x4C;
 
 /// A query for the value of a name.
@@ -23,25 +21,25 @@ pub struct Look {
     name: String,
 }
 
-/// A name under which the machine never has anything.
+/// The error for a name that is not valid in the queried state machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotAName {
-    /// The store is asked otherwise.
+    /// The key-value store uses `get` instead of this query.
     #[error("the key-value store takes get = \"x\"")]
     Store,
-    /// No case can have it.
+    /// The name is not valid in the workflow state machine.
     #[error("write \"c1\" for a case, \"c1/owner\", \"c1/policies\" or \"c1/overlays\" for its parts")]
     Case,
-    /// Nothing of a cluster can have it.
+    /// The name is not valid in the cluster state machine.
     #[error("write \"epoch\", \"node/n1\", \"agent/a1\", \"resource/r1\", \"setting/size\" or \"evidence/e1\"")]
     Cluster,
 }
 
 impl Look {
-    /// A question to this machine.
+    /// Creates a query for `name` in this kind of state machine.
     ///
     /// # Errors
-    /// A name that nothing in this machine can have: its answer would be *nothing* for ever, and say nothing.
+    /// Fails if `name` can never exist in that state machine, because the result would always be empty.
     pub fn new(machine: MachineKind, name: &str) -> Result<Self, NotAName> {
         let (kind, own) = name.split_once('/').unwrap_or((name, ""));
         let wrong = match machine {
@@ -58,19 +56,19 @@ impl Look {
         wrong.map_or_else(|| Ok(Self { machine, name: name.into() }), Err)
     }
 
-    /// Which machine is asked.
+    /// The kind of state machine to query.
     #[must_use]
     pub fn machine(&self) -> MachineKind {
         self.machine
     }
 
-    /// What it asks for.
+    /// The name to look up.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// The question as bytes, for a log entry or for a read.
+    /// Encodes the query for a log entry or a read request.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let machine = match self.machine {
@@ -81,7 +79,7 @@ impl Look {
         [&[MARK, machine], self.name.as_bytes()].concat().into()
     }
 
-    /// Reads a question back.
+    /// Decodes a query. Returns `None` if it is malformed.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let (machine, name) = bytes.strip_prefix(&[MARK])?.split_first()?;
@@ -93,7 +91,7 @@ impl Look {
         Self::new(machine, core::str::from_utf8(name).ok()?).ok()
     }
 
-    /// Short text for a log cell.
+    /// A short label for displaying the query in a log view.
     #[must_use]
     pub fn label(&self) -> String {
         format!("{}?", self.name)

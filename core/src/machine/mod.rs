@@ -1,8 +1,8 @@
 //! Replicated state machines.
 //!
-//! A state machine applies committed payloads in order; equal payloads in equal
-//! order give equal states and equal results on every replica. It never reads a
-//! clock: time is the entry's log time. Protocols never see this module.
+//! A state machine applies committed payloads in order. The same sequence of payloads produces the same state and
+//! results on every replica. A state machine never reads a clock; it uses each entry's log time. Protocols do not
+//! depend on this module.
 //!
 //! Commands over several ranges are not supported. Read `kv` next, the smallest machine. `session` deduplicates
 //! commands for all machines.
@@ -35,27 +35,29 @@ pub use crate::snapshot::NotAState;
 
 /// A deterministic state machine.
 pub trait StateMachine: Clone + Default {
-    /// Applies one command and answers. Any bytes give an answer: what cannot be read is answered as malformed.
+    /// Applies one command and returns its encoded result. An undecodable command must yield a result that reports it
+    /// as malformed.
     fn apply(&mut self, index: LogIndex, log_time: Wall, command: &[u8]) -> Bytes;
 
     /// A digest of the whole state; equal states have equal digests natively and in wasm.
     fn digest(&self) -> Digest;
 
-    /// The whole state as bytes; equal states give equal bytes natively and in wasm.
+    /// Serializes the whole state. Equal states produce equal bytes, both natively and in wasm.
     fn snapshot(&self) -> Bytes;
 
-    /// Takes the place of the state with what [`StateMachine::snapshot`] wrote.
+    /// Replaces the state with the output of [`StateMachine::snapshot`].
     ///
     /// # Errors
-    /// The bytes are not a state of this machine. The state stays unchanged.
+    /// Fails if `bytes` is not a snapshot of this state machine. The state is then unchanged.
     fn restore(&mut self, bytes: &[u8]) -> Result<(), NotAState>;
 
-    /// Writes the length of [`StateMachine::snapshot`], and then its bytes. A large machine does so piece by piece.
+    /// Writes the output of [`StateMachine::snapshot`] with a length prefix. A large state machine should write it in
+    /// chunks.
     fn write_snapshot(&self, out: stream::Sink<'_>) {
         stream::put(out, &self.snapshot());
     }
 
-    /// A copy that has this state's digest and snapshot, and serves nothing else. `None` if it would take long.
+    /// Returns a copy that is used only to compute the digest and the snapshot, or `None` if copying is expensive.
     fn freeze(&self) -> Option<Self> {
         None
     }
@@ -70,34 +72,37 @@ pub trait StateMachine: Clone + Default {
     /// nothing.
     fn convicted(&mut self, _log_time: Wall, _conviction: &Conviction) {}
 
-    /// The entry at this index comes next, with or without a command. A machine may number its changes by it.
+    /// Called before the entry at this index is applied, whether or not it holds a command. A state machine may use the
+    /// index to number its changes.
     fn reach(&mut self, _index: LogIndex) {}
 
-    /// Log time passes without a command: what expires by then is gone. [`StateMachine::apply`] begins with it, so
-    /// that no command meets anything that expired before it.
+    /// Advances log time and removes everything that has expired. [`StateMachine::apply`] must call this first, so that
+    /// a command never observes expired data.
     fn advance(&mut self, log_time: Wall);
 
-    /// Nothing expires before this log time; `None` where nothing will expire. A leader whose clock has reached it
-    /// lets log time pass.
+    /// A lower bound on the log time of the next expiry, or `None` if nothing expires. When the leader's clock reaches
+    /// this time, it appends a tick to advance log time.
     fn next_expiry(&self) -> Option<Wall>;
 
-    /// Answers a command that reads, from the state as it is, at the log time of the last applied entry. A caller that
-    /// calls it decides how fresh the state is. A command that would change something is answered as malformed.
+    /// Evaluates a read-only command at the log time of the last applied entry. The caller is responsible for the
+    /// freshness of the state. A command that would modify the state is reported as malformed.
     fn query(&self, command: &[u8]) -> Bytes;
 
-    /// The value of a name, for display and expectations.
+    /// Looks up the value of a name, for display and for scenario expectations.
     fn look(&self, name: &str) -> Option<String>;
 
-    /// Which ranges of the state a command touches; none where it may touch all of it.
+    /// Returns the key ranges that a command touches. An empty result means that it may touch the whole state.
     fn ranges(command: &[u8]) -> Tags;
 
-    /// The part of the state within these ranges. It commutes with applying: a replica that got the projection and
-    /// then only the commands that touch its ranges holds the projection of the whole.
+    /// Returns the part of the state within `ranges`.
+    ///
+    /// Projection must commute with `apply`: applying only the commands that touch `ranges` to a projection gives the
+    /// same state as applying all commands and then projecting.
     #[must_use]
     fn project(&self, ranges: &[u64]) -> Self;
 }
 
-/// The range that a name belongs to: all names with the same text before their first `/` share one.
+/// Returns the range of a name. Names with the same prefix before the first `/` share a range.
 #[must_use]
 pub fn range_of(name: &str) -> u64 {
     use core::hash::Hasher as _;
@@ -106,13 +111,13 @@ pub fn range_of(name: &str) -> u64 {
     chain.finish()
 }
 
-/// Encodes a value whose length is mostly known: a buffer that is filled to its last byte becomes `Bytes` without another
-/// allocation.
+/// Encodes a value with an expected size of `bytes`. If the size is exact, the buffer converts to `Bytes` without
+/// another allocation.
 fn encode(value: &impl serde::Serialize, bytes: usize) -> Bytes {
     postcard::to_extend(value, Vec::with_capacity(bytes)).expect("bytes and strings always encode").into()
 }
 
-/// Reads a snapshot to its last byte.
+/// Decodes a snapshot and rejects trailing bytes.
 fn read_state<T: for<'de> serde::Deserialize<'de>>(bytes: &[u8]) -> Result<T, NotAState> {
     match postcard::take_from_bytes(bytes) {
         Ok((state, [])) => Ok(state),

@@ -1,29 +1,29 @@
-//! Why does a machine refuse a command that it could read?
+//! Reasons why a state machine rejects a well-formed command.
 
 use serde::{Deserialize, Serialize};
 
-/// The command was applied, changed nothing, and is answered with this.
+/// The reason why a state machine rejected a committed command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    /// It speaks of something that is not there.
+    /// The command refers to an object that does not exist.
     #[error("there is nothing of this name")]
     Unknown,
-    /// It would make something that is there already, and different.
+    /// An object with this name already exists with different content.
     #[error("the name is taken")]
     Taken,
-    /// It names a version that does not follow the present one, or that another change has made.
+    /// The command's version is not the next one, or another change has already created it. Holds the current version.
     #[error("the version now is {0}")]
     Version(u64),
-    /// It comes from a controller of an older epoch.
+    /// The command comes from a controller with a stale epoch. Holds the current epoch.
     #[error("fenced off: the epoch now is {0}")]
     Epoch(u64),
-    /// Something still depends on what it would remove.
+    /// The object to remove is still in use.
     #[error("still in use")]
     InUse,
-    /// Nothing new is placed on a quarantined node.
+    /// The node is quarantined and accepts no new agents or resources.
     #[error("the node is in quarantine")]
     Quarantined,
-    /// So much is free.
+    /// The node has too little capacity. Holds the free amount.
     #[error("only {0} free")]
     Full(u64),
 }

@@ -1,4 +1,4 @@
-//! Which guards of client sessions can the laboratory switch off?
+//! The client session rules that the laboratory can switch off.
 
 crate::rules::rules! {
     /// A retried command is applied once (§8; thesis §6.3).

@@ -1,20 +1,20 @@
-//! How is a command applied exactly once?
+//! Client sessions, which provide exactly-once execution of commands.
 //!
 //! Each client has a session (thesis §6.3). It keeps the result of every request above the client's acknowledged
 //! low-water mark. A retry gets the stored result, and pipelined commands may arrive in any order.
 //!
-//! Log entries open and close sessions. Opening one in a full table evicts another (`owner`). An idle session
+//! Log entries open and close sessions. Opening a session in a full table evicts another (see `owner`). An idle session
 //! expires by log time, so all replicas expire it at the same entry. A command without an open session fails and never
-//! executes. Its client opens a new session and continues with higher numbers.
+//! executes. Its client opens a new session and continues with higher request numbers.
 //!
 //! Each command names its session by the index of the opening entry. A late duplicate of that entry therefore opens a
 //! different session, in which old commands cannot execute.
 //!
-//! Two kinds of request need no session. A replica requests a conviction under its own key ([`decided`]); this layer
-//! records it, regardless of what the machine does with it. A membership change concerns only the protocols, and the
+//! Two kinds of request need no session. A replica requests a conviction under its own key ([`decided`]), and this
+//! layer records it regardless of the state machine. A membership change concerns only the protocols, and the state
 //! machine ignores it ([`change`]).
 //!
-//! Read `payload` next for the requests and their answers.
+//! See `payload` for the request and response types.
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher as _};
@@ -40,29 +40,29 @@ use payload::Head;
 pub use payload::{Payload, SessionAnswer, ranges, session_of};
 use rest::Rest;
 
-/// How many sessions one cluster keeps: each costs every replica memory.
+/// The maximum number of open sessions. Each session uses memory on every replica.
 pub const MAX_SESSIONS: usize = 4_096;
 
-/// How many unacknowledged results one session keeps: a client may not have more outstanding.
+/// The maximum number of unacknowledged results per session, which limits a client's outstanding requests.
 pub const MAX_RESULTS: usize = 1_024;
 
-/// How long an unused session stays open, in log time, where nothing else is said.
+/// The default idle timeout of a session, in log time.
 pub const SESSION_IDLE_LIMIT: Span = Span::from_secs(600);
 
 /// One client's session.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct Session {
-    /// The entry that opened it.
+    /// The index of the entry that opened the session.
     opened: LogIndex,
     acknowledged: RequestNumber,
     last_used: LogIndex,
-    /// Log time of that entry.
+    /// The log time of the entry at `last_used`.
     last_used_at: Wall,
-    /// What came of the commands that are not acknowledged, by rising numbers: few, and new ones go last.
+    /// The cached results of unacknowledged commands, sorted by request number. Usually short and appended to.
     results: Vec<(RequestNumber, Bytes)>,
 }
 
-/// A state machine behind client sessions.
+/// A state machine wrapped in client sessions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sessions<S> {
     sessions: BTreeMap<ClientId, Session>,
@@ -70,68 +70,68 @@ pub struct Sessions<S> {
     #[serde(default)]
     owners: BTreeMap<ClientId, Owner>,
     machine: S,
-    /// Whom the cluster has convicted of lies, in the order of the log, each once.
+    /// The convictions in log order, at most one per node.
     #[serde(default)]
     convicted: Vec<Conviction>,
-    /// How long an unused session stays open; `None` for the usual time.
+    /// The idle timeout of a session, or `None` for `SESSION_IDLE_LIMIT`.
     #[serde(default)]
     idle_limit: Option<Span>,
-    /// No session expires before this log time. It is computed from sessions that were there before and only
-    /// rises, as their times do, so it stays true when a later state takes the place of this one.
+    /// A lower bound on the log time of the next session expiry. Last-use times only increase, so the bound remains
+    /// valid for any later state.
     #[serde(default)]
     quiet_until: Wall,
-    /// Whether retries are recognized; off only where a lesson shows why they must be.
+    /// Disables deduplication of retries. Used only to demonstrate the resulting violation.
     #[serde(default)]
     deduplication_off: bool,
-    /// Whether a number below the highest is taken for a retry; on only where a lesson shows why it must not be.
+    /// Treats any request number below the highest as a retry. Used only to demonstrate the resulting violation.
     #[serde(default)]
     swallows_late: bool,
-    /// Whether a command is taken whichever session it names; on only where a lesson shows why it must not be.
+    /// Accepts commands regardless of their session id. Used only to demonstrate the resulting violation.
     #[serde(default)]
     any_session: bool,
-    /// Whether snapshots hold the sessions; off only where a lesson shows why they must.
+    /// Omits sessions from snapshots. Used only to demonstrate the resulting violation.
     #[serde(default)]
     snapshots_without_sessions: bool,
-    /// Which ranges this node holds; `None` where it holds all. Who holds a part answers no command, so it keeps
-    /// which numbers were used and no results.
+    /// The ranges that an edge holds, or `None` for the full state. An edge does not respond to commands, so it keeps
+    /// the used request numbers but not their results.
     #[serde(default)]
     subscription: Option<Vec<u64>>,
 }
 
 impl<S: StateMachine> Sessions<S> {
-    /// The machine behind the sessions.
+    /// The wrapped state machine.
     pub fn machine(&self) -> &S {
         &self.machine
     }
 
-    /// The same, for a restore.
+    /// The wrapped state machine, for modification when restoring a backup.
     pub(super) fn machine_mut(&mut self) -> &mut S {
         &mut self.machine
     }
 
-    /// Whom the cluster has convicted of lies, in the order of the log.
+    /// The convictions applied so far, in log order.
     #[must_use]
     pub fn convicted(&self) -> &[Conviction] {
         &self.convicted
     }
 
-    /// Forgets all convictions. The nodes of a restored cluster have the old ids, but they are other nodes.
+    /// Clears all convictions. A cluster restored from a backup reuses the old ids for different nodes.
     pub(crate) fn forget_convictions(&mut self) {
         self.convicted.clear();
     }
 
-    /// How many sessions are open.
+    /// The number of open sessions.
     #[must_use]
     pub fn open_count(&self) -> u64 {
         self.sessions.len() as u64
     }
 
-    /// No sessions yet, and this machine behind them.
+    /// Wraps `machine`, with no open sessions.
     pub fn of(machine: S) -> Self {
         Self { machine, ..Self::default() }
     }
 
-    /// Answers a read beside the log. It changes nothing, so it needs no session.
+    /// Evaluates a read that bypasses the log. Reads have no side effects, so they need no session.
     pub fn read(&self, query: &[u8]) -> SessionAnswer {
         let held = |ranges: &Vec<u64>| {
             let asked = S::ranges(query);
@@ -143,13 +143,12 @@ impl<S: StateMachine> Sessions<S> {
         SessionAnswer::Result(self.machine.query(query))
     }
 
-    /// The ranges that this node holds; `None` where it holds all.
+    /// The ranges that this node holds, or `None` if it holds the full state.
     pub fn subscription(&self) -> Option<&[u64]> {
         self.subscription.as_deref()
     }
 
-    /// The part of state and sessions that a node with these ranges holds. It commutes with applying: see
-    /// [`StateMachine::project`].
+    /// Returns the state and sessions of an edge that subscribes to `ranges`. See [`StateMachine::project`].
     #[must_use]
     pub fn project(&self, ranges: &[u64]) -> Self {
         let numbers = |session: &Session| Session {
@@ -166,7 +165,7 @@ impl<S: StateMachine> Sessions<S> {
         }
     }
 
-    /// Switches recognition of retries off (rule `session.exactly-once`).
+    /// Disables deduplication of retries (rule `session.exactly-once`).
     pub fn without_deduplication(mut self) -> Self {
         self.deduplication_off = true;
         self
@@ -178,7 +177,7 @@ impl<S: StateMachine> Sessions<S> {
         self
     }
 
-    /// Takes a command whichever session of its client it names (rule `session.named-by-its-opening`).
+    /// Accepts commands regardless of their session id (rule `session.named-by-its-opening`).
     pub fn taking_any_session(mut self) -> Self {
         self.any_session = true;
         self
@@ -190,14 +189,14 @@ impl<S: StateMachine> Sessions<S> {
         self
     }
 
-    /// State and sessions as bytes; equal states give equal bytes natively and in wasm. Without the sessions a
-    /// replica that starts from a snapshot would apply again what was applied before it (thesis §6.3).
+    /// Serializes the state and the sessions. Equal states produce equal bytes, both natively and in wasm. Without the
+    /// sessions, a replica restored from the snapshot would execute retried commands again (thesis §6.3).
     #[must_use]
     pub fn snapshot(&self) -> Bytes {
         collect(&|out| self.write_snapshot(out)).into()
     }
 
-    /// Writes the bytes of [`Sessions::snapshot`] piece by piece.
+    /// Writes the output of [`Sessions::snapshot`] in chunks.
     pub fn write_snapshot(&self, out: Sink<'_>) {
         let none = BTreeMap::new();
         let sessions = if self.snapshots_without_sessions { &none } else { &self.sessions };
@@ -208,7 +207,7 @@ impl<S: StateMachine> Sessions<S> {
         out(&rest.write(Vec::new()));
     }
 
-    /// A copy for a snapshot, as [`StateMachine::freeze`] makes it.
+    /// Returns a copy for taking a snapshot. See [`StateMachine::freeze`].
     #[must_use]
     pub fn freeze(&self) -> Option<Self> {
         Some(Self {
@@ -231,10 +230,10 @@ impl<S: StateMachine> Sessions<S> {
         self.digest()
     }
 
-    /// Takes the place of state and sessions with what [`Sessions::snapshot`] wrote.
+    /// Replaces the state and the sessions with the output of [`Sessions::snapshot`].
     ///
     /// # Errors
-    /// The bytes are not a state of this machine. The state stays unchanged.
+    /// Fails if `bytes` is not a snapshot of this state machine. The state is then unchanged.
     pub fn restore(&mut self, bytes: &[u8]) -> Result<(), NotAState> {
         let ((sessions, machine), rest): ((BTreeMap<ClientId, Session>, &[u8]), _) =
             postcard::take_from_bytes(bytes).map_err(|_| NotAState)?;
@@ -252,7 +251,7 @@ impl<S: StateMachine> Sessions<S> {
         Ok(())
     }
 
-    /// Lets unused sessions expire after this span of log time.
+    /// Sets the idle timeout of sessions, in log time.
     pub fn with_idle_limit(mut self, limit: Span) -> Self {
         (self.idle_limit, self.quiet_until) = (Some(limit), Wall(0));
         self
@@ -264,13 +263,14 @@ impl<S: StateMachine> Sessions<S> {
         self.machine.advance(log_time);
     }
 
-    /// Nothing expires before this log time.
+    /// A lower bound on the log time at which the next session or value expires.
     pub fn next_expiry(&self) -> Option<Wall> {
         let session = (!self.sessions.is_empty()).then_some(self.quiet_until);
         session.into_iter().chain(self.machine.next_expiry()).min()
     }
 
-    /// All sessions are looked at only where one of them may be due: an active client's is due later and later.
+    /// Closes idle sessions. Scans the table only once `quiet_until` is reached, because activity only postpones
+    /// expiry.
     fn expire_sessions(&mut self, log_time: Wall) {
         if log_time < self.quiet_until {
             return;
@@ -297,7 +297,7 @@ impl<S: StateMachine> Sessions<S> {
         self.sessions.values().map(|session| session.last_used_at).min()
     }
 
-    /// Applies one command entry of `client` and answers.
+    /// Applies one command entry from `client` and returns the response.
     pub fn apply(
         &mut self,
         index: LogIndex,
@@ -350,8 +350,8 @@ impl<S: StateMachine> Sessions<S> {
         }
     }
 
-    /// Applies a replica's request for a conviction. The replicas that ordered it have verified its signatures. This
-    /// judges the attestations again. Only the first conviction of a node counts.
+    /// Applies a replica's request for a conviction. The replicas that ordered it have verified its signatures, so only
+    /// the attestations are checked again. Only the first conviction of a node counts.
     fn judge(&mut self, log_time: Wall, evidence: Option<Evidence>) -> SessionAnswer {
         let Some(conviction) = evidence.and_then(|evidence| evidence.verified().ok()) else {
             return SessionAnswer::Malformed;
@@ -415,7 +415,7 @@ impl<S: StateMachine> Sessions<S> {
             session.results.drain(..session.results.partition_point(|(number, _)| *number <= acknowledged));
         }
         let place = session.results.partition_point(|(known, _)| *known < number);
-        // A node that holds a part keeps no results, and so no fingerprints.
+        // An edge stores no results, and therefore no fingerprints.
         let is_bound = self.subscription.is_none() && self.owners.contains_key(&client);
         let answer = |stored: Bytes| match is_bound.then(|| Fingerprint::split(&stored)).flatten() {
             Some((request, result)) => SessionAnswer::Bound { request, result },
@@ -458,7 +458,7 @@ impl<S: StateMachine> Sessions<S> {
         answer(result)
     }
 
-    /// A digest over sessions and machine.
+    /// Returns a digest of the sessions and the state machine.
     pub fn digest(&self) -> Digest {
         let mut chain = crate::digest::Chain::new();
         self.sessions.hash(&mut chain);

@@ -1,4 +1,4 @@
-//! Sessions against a model that keeps everything in plain maps (thesis §6.3).
+//! Model-based tests of sessions, against a reference model built from plain maps (thesis §6.3).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,15 +17,15 @@ const IDLE_LIMIT: u64 = 100;
 
 #[derive(Clone, Debug)]
 enum Event {
-    /// Client, number.
+    /// Opens a session. The fields are the client and the request number.
     Open(u64, u64),
     Close(u64),
-    /// Client, which of its sessions (0: the last one, 1: the one before it), number, what it acknowledges. The same
-    /// number comes again with the same content.
+    /// A command. The fields are the client, its session (0 for the latest, 1 for the previous one), the request number
+    /// and the acknowledged number. A repeated request number has the same content.
     Command(u64, usize, u64, u64),
-    /// The replica starts again from a snapshot of itself.
+    /// The replica restarts from its own snapshot.
     Restore,
-    /// Log time passes by an entry that is no command.
+    /// An entry without a command advances log time.
     Tick,
 }
 
@@ -48,18 +48,18 @@ struct Session {
     results: BTreeMap<u64, Option<String>>,
 }
 
-/// What should be there.
+/// The reference model with the expected state.
 #[derive(Debug, Default)]
 struct Model {
     sessions: BTreeMap<u64, Session>,
     store: BTreeMap<String, String>,
-    /// How often a number was executed in one session of a client: which session, which number.
+    /// The number of executions for each (client, session, request number).
     executed: BTreeMap<(u64, LogIndex, u64), u32>,
-    /// The names of the sessions that each client has opened.
+    /// The ids of the sessions that each client has opened.
     opened: BTreeMap<u64, Vec<LogIndex>>,
 }
 
-/// The command that a client sends under a number.
+/// The key and value that `client` writes in request `number`.
 fn command_of(client: u64, number: u64) -> (String, String) {
     (["a", "b"][(client + number) as usize % 2].to_owned(), format!("{client}.{number}"))
 }
@@ -69,7 +69,7 @@ impl Model {
         self.sessions.retain(|_, session| session.last_used + IDLE_LIMIT > now);
     }
 
-    /// The name of a client's last session, or of one before it.
+    /// The id of a client's latest session, or of the one `before` sessions earlier.
     fn named(&self, client: u64, before: usize) -> LogIndex {
         let names = self.opened.get(&client).map_or(&[][..], Vec::as_slice);
         names.iter().rev().nth(before).copied().unwrap_or_default()
@@ -114,8 +114,8 @@ impl Model {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(sweep::cases(500)) })]
 
-    /// Retries, pipelining, acknowledgements, expiry, closing, opening again and restarts from snapshots: every
-    /// answer is the model's, and within one session no number is executed twice.
+    /// Under retries, pipelining, acknowledgements, expiry, closing, reopening and restarts from snapshots, every
+    /// response matches the model, and no request number executes twice within a session.
     #[test]
     fn a_number_is_applied_at_most_once_and_answered_alike_each_time(
         events in prop::collection::vec((prop_oneof![9 => 0..12_u64, 1 => 50..120_u64], event()), 0..80)
@@ -169,8 +169,8 @@ proptest! {
         prop_assert!(model.executed.values().all(|times| *times == 1), "{:?}", model.executed);
     }
 
-    /// What an edge holds after each entry is the projection of the whole, also where clients use a number twice for
-    /// different commands, and where the edge starts again from a snapshot of itself.
+    /// After each entry, an edge's state equals the projection of the full state. This also holds if clients reuse a
+    /// request number for a different command, and if the edge restarts from its own snapshot.
     #[test]
     fn an_edge_holds_the_projection_of_the_whole(
         events in prop::collection::vec((prop_oneof![9 => 0..12_u64, 1 => 50..120_u64], event(), 0..3_usize), 0..80),

@@ -1,28 +1,28 @@
-//! How does a state become bytes without a second copy in memory?
+//! Streaming serialization, which avoids a second copy of the state in memory.
 //!
-//! A machine writes value after value into a [`Sink`]. The bytes are those of postcard.
+//! A state machine writes its values one at a time to a [`Sink`], in postcard encoding.
 
 use postcard::ser_flavors::Flavor;
 use serde::Serialize;
 
 pub use crate::snapshot::Sink;
 
-/// Writes the same bytes each time that it is called.
+/// A closure that writes a serialized state. Every call writes the same bytes.
 pub type Stream<'a> = Box<dyn Fn(Sink<'_>) + 'a>;
 
-/// Writes a value.
+/// Serializes `value` to `out`.
 pub fn put(out: Sink<'_>, value: &impl Serialize) {
     postcard::serialize_with_flavor(value, Passing(out)).expect("a state knows the lengths of its parts");
 }
 
-/// How many bytes `write` writes.
+/// Counts the bytes that `write` produces.
 pub fn length_of(write: &dyn Fn(Sink<'_>)) -> u64 {
     let mut length = 0;
     write(&mut |piece| length += piece.len() as u64);
     length
 }
 
-/// The bytes that `write` writes. It runs twice, so that the buffer never grows.
+/// Collects the bytes that `write` produces. Calls `write` twice, so that the buffer is allocated at its exact size.
 pub fn collect(write: &dyn Fn(Sink<'_>)) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(length_of(write) as usize);
     write(&mut |piece| bytes.extend_from_slice(piece));

@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Things by name, in the order of names.
+/// A map from names to values, sorted by name.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct Table<V>(Vec<(String, Box<V>)>);
 
@@ -20,12 +20,10 @@ impl<V> Table<V> {
         self.0.binary_search_by(|(known, _)| known.as_str().cmp(name))
     }
 
-    /// The thing of this name.
     pub(super) fn get(&self, name: &str) -> Option<&V> {
         self.find(name).ok().map(|at| &*self.0[at].1)
     }
 
-    /// The same, to change it.
     pub(super) fn get_mut(&mut self, name: &str) -> Option<&mut V> {
         self.find(name).ok().map(|at| &mut *self.0[at].1)
     }
@@ -38,17 +36,15 @@ impl<V> Table<V> {
         }
     }
 
-    /// Takes a thing out.
     pub(super) fn remove(&mut self, name: &str) -> Option<V> {
         self.find(name).ok().map(|at| *self.0.remove(at).1)
     }
 
-    /// All of them.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&String, &V)> {
         self.0.iter().map(|(name, thing)| (name, &**thing))
     }
 
-    /// Whether names rise, each once: a list that was read may say anything.
+    /// Whether the names are strictly increasing. A deserialized table must be checked with this.
     pub(super) fn is_sorted(&self) -> bool {
         self.0.is_sorted_by(|(a, _), (b, _)| a < b)
     }

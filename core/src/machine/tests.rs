@@ -1,4 +1,4 @@
-//! Claims about all machines, checked on random commands.
+//! Property tests for all state machines, with random commands.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use super::session::{Payload, SessionAnswer, Sessions};
 use super::*;
 use crate::types::{ClientId, RequestNumber, Span};
 
-/// A command and how much log time passes before it.
+/// The log time that elapses before a command, and the command.
 type Step = (u64, AnyCommand);
 
 fn key() -> impl Strategy<Value = String> {
@@ -76,21 +76,21 @@ fn run() -> impl Strategy<Value = (MachineKind, Vec<Step>)> {
     ]
 }
 
-/// Applies a step, whose place in the run is its index.
+/// Applies a step at the next log index.
 fn apply(machine: &mut AnyMachine, now: &mut Now, (passes, command): &Step) -> Answer {
     now.time += passes;
     now.index += 1;
     Answer::decode(&machine.apply(LogIndex(now.index), Wall(now.time), &command.encode())).expect("an answer")
 }
 
-/// How far a replica has got.
+/// A replica's log time and applied index.
 #[derive(Clone, Copy, Default)]
 struct Now {
     time: u64,
     index: u64,
 }
 
-/// What a store with times to live should hold, without any index: every key with its last write.
+/// The reference model of a store with TTLs: the last write to each key, unless it has expired by `now`.
 fn model(now: u64, writes: &BTreeMap<String, (String, Option<u64>)>) -> BTreeMap<String, String> {
     let alive = writes.iter().filter(|(_, (_, expires))| expires.is_none_or(|at| at > now));
     alive.map(|(key, (value, _))| (key.clone(), value.clone())).collect()
@@ -221,8 +221,8 @@ proptest! {
         }
     }
 
-    /// A case that gets every change of a history, each any number of times, in any order that keeps first copies
-    /// in order, is as if it had got each once.
+    /// Duplicated changes, in any order that keeps the first copies in sequence, produce the same case as applying each
+    /// change once.
     #[test]
     fn copies_of_changes_change_no_case(
         words in prop::collection::vec("[a-d]", 1..20), copies in prop::collection::vec(any::<prop::sample::Index>(), 0..40)
@@ -245,8 +245,8 @@ proptest! {
         }
     }
 
-    /// Every numbered command arrives in some order, some of them several times: each is applied once, and every
-    /// copy gets the answer of the first.
+    /// Commands arrive in any order, some more than once. Each is applied once, and every duplicate gets the original
+    /// response.
     #[test]
     fn a_session_applies_each_number_once_however_often_and_in_whatever_order_it_comes(
         arrivals in prop::collection::vec(2u64..20, 0..80)

@@ -1,9 +1,9 @@
 //! A state machine for versioned workflow cases.
 //!
-//! A case has a state, policies, overlays, further facts and a version. Each change raises the version by one and names
-//! the version that it creates. Any client can therefore repeat a change: the machine applies it once, and refuses a
-//! different change for an existing version. Sessions protect one client's retries. Versions protect a case from two
-//! workers that do the same work.
+//! A case has a state, policies, overlays, custom facts and a version. Each change specifies the version that it
+//! creates, which must be the current version plus one. Any client can therefore repeat a change: the machine applies
+//! it once, and rejects a different change for an existing version. Sessions deduplicate one client's retries, while
+//! versions deduplicate the same work done by two workers.
 //!
 //! The machine never removes a case. The workers decide which state may follow which.
 
@@ -22,39 +22,39 @@ use super::{NotAState, Refusal, StateMachine, is_word, range_of, read_state};
 use crate::entry::Tags;
 use crate::types::{Digest, LogIndex, Wall};
 
-/// The first byte of every command: tells it from those of other machines in the same log.
+/// The first byte of every encoded command, which distinguishes it from commands of other state machines.
 pub const MARK: u8 = 0x57;
 
-/// Changes of a case that are remembered, so that a late copy is recognized; an older one is refused.
+/// The number of recent changes per case that are kept to recognize duplicates. Older duplicates are rejected.
 pub const REMEMBERED: usize = 64;
 
-/// One change of one case.
+/// A versioned change to one case.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Command {
-    /// Which case.
+    /// The name of the case.
     pub case: String,
-    /// The version that the change makes; 1 creates the case.
+    /// The version that the change creates. Version 1 creates the case.
     pub version: u64,
-    /// What changes.
+    /// The change to apply.
     pub change: Change,
 }
 
-/// What changes.
+/// A change to a case.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Change {
-    /// The case begins, in this state.
+    /// Creates the case in this state.
     Create(String),
-    /// It comes into this state.
+    /// Moves the case to this state.
     Update(String),
-    /// This policy holds from now on.
+    /// Adds a policy.
     Policy(String),
-    /// This overlay is deployed.
+    /// Deploys an overlay.
     Overlay(String),
-    /// A fact under a name of its own.
+    /// Sets a custom fact, given as name and value.
     Custom(String, String),
 }
 
-/// The text is not a command of this machine.
+/// The error for text that is not a workflow command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "write \"create case c1 open\", \"update case c1 v2 done\", \"apply policy c1 v3 strict\", \
@@ -62,7 +62,6 @@ pub enum Change {
 )]
 pub struct NotACommand;
 
-/// A case.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct Case {
     version: u64,
@@ -70,18 +69,18 @@ struct Case {
     policies: Vec<String>,
     overlays: Vec<String>,
     facts: Table<String>,
-    /// Digests of the latest changes, the last one made the present version.
+    /// The digests of the most recent changes, oldest first. The last one created the current version.
     changes: Vec<u64>,
 }
 
-/// All cases.
+/// The workflow state machine, which holds all cases.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Workflow {
     cases: Table<Case>,
 }
 
 impl Command {
-    /// The command as bytes for a log entry.
+    /// Encodes the command for a log entry.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         postcard::to_extend(self, vec![MARK]).expect("strings always encode").into()
@@ -95,7 +94,7 @@ impl Command {
         (is_word(&command.case) && is_word(one) && two.is_none_or(is_word)).then_some(command)
     }
 
-    /// Short text for a log cell.
+    /// A short label for displaying the command in a log view.
     #[must_use]
     pub fn label(&self) -> String {
         format!("{} v{}", self.case, self.version)
@@ -155,7 +154,7 @@ impl FromStr for Command {
 }
 
 impl Case {
-    /// What it answers about itself.
+    /// Formats the case's state and version.
     fn text(&self) -> String {
         format!("{} v{}", self.state, self.version)
     }
@@ -179,7 +178,7 @@ impl Case {
         self.changes.push(digest);
     }
 
-    /// Whether this very change made its version.
+    /// Whether `command` is a duplicate of the change that created its version.
     fn knows(&self, command: &Command, digest: u64) -> bool {
         let back = self.version.checked_sub(command.version).and_then(|back| usize::try_from(back).ok());
         back.is_some_and(|back| self.changes.iter().rev().nth(back) == Some(&digest))
@@ -268,7 +267,8 @@ impl StateMachine for Workflow {
         look.map_or(Answer::Malformed, |look| Answer::Value(self.look(look.name()))).encode()
     }
 
-    /// `c1` answers state and version, `c1/policies` and `c1/overlays` lists, `c1/owner` a fact.
+    /// `c1` returns the case's state and version, `c1/policies` and `c1/overlays` return lists, and any other suffix,
+    /// such as `c1/owner`, returns a custom fact.
     fn look(&self, name: &str) -> Option<String> {
         let (case, part) = name.split_once('/').unwrap_or((name, ""));
         let case = self.cases.get(case)?;

@@ -1,4 +1,4 @@
-//! What can a controller ask of a cluster, and how is it written?
+//! Commands of the cluster state machine.
 //!
 //! A command has three forms: a value, bytes in a log entry, and text. Each argument must be a single word, so that
 //! every command has a text form. `cluster` executes commands.
@@ -12,52 +12,52 @@ use serde::{Deserialize, Serialize};
 use crate::machine::is_word;
 use crate::types::Span;
 
-/// The first byte of every command: tells it from those of other machines in the same log.
+/// The first byte of every encoded command, which distinguishes it from commands of other state machines.
 pub const MARK: u8 = 0x43;
 
-/// What a controller wants done.
+/// A controller's command.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Command {
     /// The controller's epoch.
     pub epoch: u64,
-    /// What kind of thing it is about, and what happens to it.
+    /// The operation.
     pub verb: Verb,
-    /// The thing's name.
+    /// The name of the target node, agent, resource or setting.
     pub name: String,
-    /// A second name: the zone, node, agent, value, reason or evidence. Empty where there is none.
+    /// The verb's text argument: a zone, node, agent, value, reason or evidence. Empty if the verb takes none.
     pub word: String,
-    /// A number: the capacity, amount or version. 0 where there is none.
+    /// The verb's numeric argument: a capacity, amount or version. 0 if the verb takes none.
     pub number: u64,
     /// The allocation's lifetime; 0 for unlimited.
     pub ttl: Span,
 }
 
-/// What happens to what.
+/// The operation that a command performs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Verb {
-    /// A node joins in a zone, with a capacity.
+    /// Adds a node with a zone and a capacity.
     Join,
-    /// A node leaves; refused while agents run there.
+    /// Removes a node. Rejected while agents run on it.
     Leave,
-    /// An agent starts on a node.
+    /// Starts an agent on a node.
     Spawn,
-    /// An agent ends, and what it holds is free.
+    /// Stops an agent and frees its resources.
     Kill,
-    /// A resource of the agent's node is the agent's, so much of it.
+    /// Allocates part of a node's capacity to an agent on that node, as a named resource.
     Allocate,
-    /// It is free again.
+    /// Frees a resource.
     Free,
-    /// A setting gets a value; the number is the version that this makes.
+    /// Updates a setting. `number` is the new version.
     Configure,
-    /// Nothing new is placed on the node, for a reason.
+    /// Quarantines a node, with a reason. No new agents or resources are placed on it.
     Quarantine,
-    /// The quarantine is over.
+    /// Lifts a node's quarantine.
     Release,
-    /// A node loses an amount, for a piece of evidence; each piece counts once.
+    /// Penalizes a node by an amount. Each piece of evidence counts only once.
     Slash,
 }
 
-/// What a command's text looks like: verb, kind of thing, whether a word and a number follow its name.
+/// The syntax of each verb: its keyword, the kind of object, and whether a word and a number follow the name.
 const FORMS: [(Verb, &str, &str, bool, bool); 10] = [
     (Verb::Join, "join", "node", true, true),
     (Verb::Leave, "leave", "node", false, false),
@@ -71,7 +71,7 @@ const FORMS: [(Verb, &str, &str, bool, bool); 10] = [
     (Verb::Slash, "slash", "node", true, true),
 ];
 
-/// The text is not a command of this machine.
+/// The error for text that is not a cluster command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "write \"join node n1 zone-a 8\", \"leave node n1\", \"spawn agent a1 n1\", \"kill agent a1\", \
@@ -82,7 +82,7 @@ const FORMS: [(Verb, &str, &str, bool, bool); 10] = [
 pub struct NotACommand;
 
 impl Verb {
-    /// All of them.
+    /// All verbs.
     pub const ALL: [Self; 10] = [
         Self::Join,
         Self::Leave,
@@ -103,7 +103,7 @@ impl Verb {
 }
 
 impl Command {
-    /// The command as bytes for a log entry.
+    /// Encodes the command for a log entry.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         postcard::to_extend(self, vec![MARK]).expect("strings always encode").into()
@@ -121,7 +121,7 @@ impl Command {
         fits.then_some(command)
     }
 
-    /// Short text for a log cell.
+    /// A short label for displaying the command in a log view.
     #[must_use]
     pub fn label(&self) -> String {
         format!("{} {}", self.verb.form().0, self.name)

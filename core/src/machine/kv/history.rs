@@ -1,8 +1,8 @@
-//! Which changes does a store remember for its watchers?
+//! A size-bounded history of recent changes, for watchers.
 //!
-//! The latest ones, up to a number of bytes. They lie encoded in blocks, so a write allocates nothing for them and a
-//! snapshot copies them as they are. Blocks end at the same change on every replica. So every replica puts the same
-//! blocks into a snapshot, although a replica that has run for longer keeps more in memory.
+//! Changes are stored encoded in blocks, so a write needs no allocation of its own and a snapshot copies the blocks
+//! verbatim. Block boundaries are the same on every replica. All replicas therefore put the same blocks into a
+//! snapshot, even though one that has run for longer keeps more in memory.
 
 use std::collections::VecDeque;
 
@@ -11,27 +11,27 @@ use serde::{Deserialize, Serialize};
 
 use super::{Change, Effect};
 
-/// A running store keeps this many bytes of changes.
+/// The size of the history that a running store retains, in bytes.
 pub const HISTORY_BYTES: usize = 16 << 20;
 
-/// A snapshot keeps this many. Each snapshot writes them again.
+/// The size of the history in a snapshot, in bytes. Every snapshot rewrites it.
 pub const SAVED_HISTORY_BYTES: usize = 1 << 20;
 
-/// A block ends with the note that reaches this size. A watcher decodes its block from the start.
+/// A block is closed once it reaches this size. A watcher must decode its block from the start.
 const BLOCK_BYTES: usize = 4 << 10;
 
-/// The notes of a store, oldest first.
+/// A store's recent events, oldest first.
 #[derive(Clone, Debug)]
 pub struct History {
     blocks: VecDeque<Block>,
     bytes: usize,
-    /// The revision of the last note, or the one after which the history began.
+    /// The revision of the last event, or the starting revision if there is none.
     last: u64,
 }
 
 #[derive(Clone, Debug)]
 struct Block {
-    /// The revision before its first note.
+    /// The revision that precedes the block's first event.
     after: u64,
     notes: Vec<u8>,
 }
@@ -46,13 +46,13 @@ pub struct SavedHistory {
 /// One event of a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Note<'a> {
-    /// It is not below that of the note before.
+    /// The event's revision. Revisions never decrease along the history.
     pub revision: u64,
     /// The kind of event.
     pub kind: NoteKind,
     /// The key that changed.
     pub key: &'a str,
-    /// The value of a set.
+    /// The new value for `NoteKind::Set`.
     pub value: &'a [u8],
 }
 
@@ -63,13 +63,13 @@ pub enum NoteKind {
     Set,
     /// A client deleted the key.
     Deleted,
-    /// The key's time to live ended.
+    /// The key's TTL expired.
     Expired,
-    /// A shard took a range from another one.
+    /// A range migrated to this shard from another.
     Arrived {
-        /// The number of the source.
+        /// The number of the source shard.
         from: u16,
-        /// The source's changes of the range end at or before this revision.
+        /// An upper bound on the revisions of the source shard's changes to the range.
         through: u64,
     },
 }
@@ -81,19 +81,19 @@ impl History {
         Self { blocks: VecDeque::new(), bytes: 0, last: revision }
     }
 
-    /// The history holds all notes after this revision.
+    /// The revision after which the history is complete.
     #[must_use]
     pub fn oldest(&self) -> u64 {
         self.blocks.front().map_or(self.last, |block| block.after)
     }
 
-    /// The revision of its last note.
+    /// The revision of the last event, or the starting revision if there is none.
     #[must_use]
     pub fn last(&self) -> u64 {
         self.last
     }
 
-    /// Appends a note, and forgets the oldest blocks beyond `limit` bytes.
+    /// Appends an event, and discards the oldest blocks while the history exceeds `limit` bytes.
     pub fn push(&mut self, Note { revision, kind, key, value }: Note<'_>, limit: usize) {
         let open = self.blocks.pop_back_if(|block| block.notes.len() < BLOCK_BYTES);
         let Block { after, notes } = open.unwrap_or(Block { after: self.last, notes: Vec::new() });
@@ -112,13 +112,14 @@ impl History {
         self.blocks.push_back(Block { after, notes });
     }
 
-    /// The kept notes after `revision`. They are all of them unless it precedes [`History::oldest`].
+    /// Iterates over the retained events after `revision`. Some may be missing if `revision` precedes
+    /// [`History::oldest`].
     pub fn since(&self, revision: u64) -> impl Iterator<Item = Note<'_>> {
         let first = self.blocks.partition_point(|block| block.after <= revision).saturating_sub(1);
         self.blocks.range(first..).flat_map(Block::read).skip_while(move |note| note.revision <= revision)
     }
 
-    /// The newest blocks within `limit` bytes, and at least one.
+    /// Copies the newest blocks that fit in `limit` bytes. The newest block is always included.
     #[must_use]
     pub fn save(&self, limit: usize) -> SavedHistory {
         let (mut blocks, mut bytes) = (Vec::new(), 0);
@@ -154,7 +155,7 @@ impl Block {
 }
 
 impl Note<'_> {
-    /// The change that a watcher of `prefix` hears, if any.
+    /// Returns the change to deliver to a watcher of `prefix`, if any.
     #[must_use]
     pub fn change(&self, prefix: &str) -> Option<Change> {
         if !self.key.starts_with(prefix) {
@@ -169,7 +170,7 @@ impl Note<'_> {
         Some(Change { revision: self.revision, key: self.key.into(), effect })
     }
 
-    /// What reading it counts against [`RUN_BYTES`](super::RUN_BYTES).
+    /// The number of bytes that this event counts against [`RUN_BYTES`](super::RUN_BYTES).
     #[must_use]
     pub fn cost(&self, prefix: &str) -> usize {
         128 + if self.key.starts_with(prefix) { self.key.len() + self.value.len() } else { 0 }

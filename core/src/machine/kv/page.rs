@@ -1,7 +1,7 @@
-//! How does a client list keys?
+//! Paginated listing of keys.
 //!
-//! It asks for pages in the order of the keys. A page is bounded by count and by bytes. Each page shows the state at its
-//! own moment, so several pages are no snapshot.
+//! Pages are in key order and are bounded by count and by size. Each page is read at a different time, so several pages
+//! do not form a consistent snapshot.
 
 use core::ops::Bound;
 
@@ -9,34 +9,34 @@ use serde::{Deserialize, Serialize};
 
 use super::Item;
 
-/// The most keys of one page.
+/// The maximum number of keys in a page.
 pub const MAX_PAGE_KEYS: u32 = 1_000;
 
-/// A page ends with the key that reaches this many bytes of keys and values.
+/// A page ends once its keys and values reach this many bytes.
 pub const PAGE_BYTES: usize = 1 << 20;
 
-/// Asks for one page.
+/// A request for one page of keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct List {
-    /// The keys begin with this text.
+    /// Only keys with this prefix are listed.
     pub prefix: String,
-    /// The last key of the page before.
+    /// The last key of the previous page.
     pub after: Option<String>,
-    /// The most keys. It is clamped to the range from 1 to [`MAX_PAGE_KEYS`].
+    /// The maximum number of keys, clamped to the range from 1 to [`MAX_PAGE_KEYS`].
     pub limit: u32,
 }
 
 /// Keys in order, with their values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Page {
-    /// It is not empty if `more` is set.
+    /// The keys with their values. Never empty if `more` is set.
     pub items: Vec<(String, Item)>,
     /// Whether further keys may follow the last one.
     pub more: bool,
 }
 
 impl List {
-    /// The page's keys lie beyond this bound.
+    /// The lower bound of the page's keys.
     #[must_use]
     pub fn start(&self) -> Bound<&str> {
         match self.after.as_deref() {

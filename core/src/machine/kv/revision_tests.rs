@@ -1,4 +1,4 @@
-//! Revisions, conditions, pages and changes, on stores without a log.
+//! Tests of revisions, conditions, pagination and watches, applied directly to a store.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::membership::Membership;
 use crate::snapshot::{Snapshot, SnapshotMeta};
 use crate::types::Term;
 
-/// A store with its index and its log time.
+/// A store with its applied index and log time.
 #[derive(Clone, Default)]
 struct Replica {
     store: KeyValue,
@@ -54,7 +54,7 @@ impl Replica {
         changes.into_iter().map(|(change, _)| (change.revision, change.effect)).collect()
     }
 
-    /// A new cluster that begins at `index` from a backup of this one.
+    /// Restores a new cluster at `index` from a backup of this replica.
     fn restored(&self, index: u64, floor: u64) -> Self {
         let meta = SnapshotMeta {
             index: LogIndex(self.index),

@@ -1,12 +1,13 @@
-//! Which revision does a change get?
+//! Revision numbers for changes to the key-value store.
 //!
-//! The entry at index `i` gives its write the revision `origin + 2i`. Keys that expire just before that write get one
-//! less. So a key's revisions rise, also if it expires and is set within one entry. A counter would not do: an edge skips
-//! the entries of other ranges, and must evaluate conditions as the voters do. `origin` is 0 until a restore.
+//! The write in the entry at index `i` gets revision `origin + 2i`. Keys that expire just before that write get one
+//! less. A key's revisions therefore increase even if it expires and is set again within one entry. A counter would not
+//! work, because an edge skips the entries of other ranges but must evaluate conditions as the voters do. `origin` is 0
+//! until the cluster is restored from a backup.
 //!
-//! Older releases kept no revisions, and replicas load their snapshots at different indexes. So the plain operations give
-//! none until an entry raises [`FORMAT_KEY`] to [`REVISIONS_FORMAT`]. From that entry on, the older keys have revision 1,
-//! and the store keeps a history. Before it, snapshots and digests are those of the older releases.
+//! Older releases had no revisions, and replicas load their snapshots at different indexes. Plain operations therefore
+//! assign no revision until an entry raises [`FORMAT_KEY`] to [`REVISIONS_FORMAT`]. From that entry on, existing keys
+//! have revision 1 and the store keeps a history. Until then, snapshots and digests match those of older releases.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -28,7 +29,7 @@ pub const FORMAT_KEY: &str = "\0format";
 /// The first format with revisions.
 pub const REVISIONS_FORMAT: u8 = 3;
 
-/// A restored store continues at least this far above its backup, whatever the clock says.
+/// The minimum gap between a backup's revision and the revisions of the restored store, regardless of the clock.
 pub const RESTORED_ABOVE: u64 = 1 << 33;
 
 /// The end of a snapshot, after the keys. A store without revisions has none.
@@ -37,14 +38,15 @@ enum Trailer {
     First { origin: u64, revisions: Vec<u64>, history: Option<SavedHistory> },
 }
 
-/// The digest and the bytes with which a new cluster begins from a backup, at `index` of its log.
+/// Returns the digest and snapshot data for a new cluster that starts from `backup` at log index `index`.
 ///
-/// The old cluster may have gone on after the backup, and the backup may have been restored before. Revisions are fencing
-/// tokens, so new ones must exceed all of those. `floor` is the time of this restore in microseconds, the same on all
-/// nodes: no cluster hands out a million revisions a second. Keys keep their revisions, and the history is dropped.
+/// The old cluster may have continued after the backup, and the backup may have been restored before. Revisions are
+/// fencing tokens, so new ones must exceed all that those clusters issued. `floor` is the time of this restore in
+/// microseconds and must be the same on all nodes. It is high enough because no cluster issues a million revisions per
+/// second. Keys keep their revisions, and the history is dropped.
 ///
 /// # Errors
-/// The backup holds no key-value store.
+/// Fails if the backup does not contain a key-value store.
 pub fn restored(backup: &Snapshot, index: LogIndex, floor: u64) -> Result<(Digest, Bytes), NotAState> {
     let mut state = Sessions::<KeyValue>::default();
     state.restore(&backup.data.load()?)?;
@@ -87,7 +89,7 @@ impl KeyValue {
         list.fill(keys.map(|(key, stored)| (key.as_str(), self.item_of(stored))), PAGE_BYTES)
     }
 
-    /// Evaluates the condition and makes the change, in one step.
+    /// Evaluates the condition and applies the change atomically.
     pub(super) fn update(&mut self, update: Update, log_time: Wall) -> Answer {
         let current = self.entries.get(&update.key).map(|stored| self.revision_of(stored));
         if let Some(written) = update.action.refusal(&update.condition, current) {
@@ -113,8 +115,8 @@ impl KeyValue {
         Answer::Written { written: Written::Done { revision, existed: current.is_some() }, previous }
     }
 
-    /// Begins the history if this set raises the format. A watcher of a store without keys has missed nothing that lasts,
-    /// so its history begins at 0.
+    /// Starts the history if this write raises the format to one with revisions. If the store is empty, a watcher has
+    /// missed no surviving key, so the history starts at revision 0.
     pub(super) fn notice_format(&mut self, key: &str, level: &str) {
         if key == FORMAT_KEY && !self.has_revisions() && level.parse().is_ok_and(|level: u8| level >= REVISIONS_FORMAT)
         {
@@ -145,7 +147,7 @@ impl KeyValue {
             return Ok(());
         }
         let Trailer::First { origin, revisions, history } = read_state(bytes)?;
-        // One state has one form.
+        // Reject non-canonical encodings.
         if revisions.len() != self.entries.len() || history.is_none() && revisions.iter().all(|it| *it == 0) {
             return Err(NotAState);
         }

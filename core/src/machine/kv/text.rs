@@ -9,7 +9,7 @@ use super::{Action, Condition, Operation, Revisions, Update};
 use crate::types::Span;
 
 impl Operation {
-    /// Reads the text of an update or a read.
+    /// Parses the text form of an update or a read.
     #[must_use]
     pub fn from_text(text: &str) -> Option<Self> {
         let words: Vec<&str> = text.split_whitespace().collect();

@@ -1,7 +1,7 @@
-//! What can a client ask of one key, and what does it hear?
+//! Conditional updates of a single key, and their results.
 //!
-//! The ordinary store and the shards share these types. A condition has the two parts of RFC 9110 §13.1: `If-Match` and
-//! `If-None-Match`. A store evaluates it when it applies the entry, so no write can come between test and write.
+//! The unsharded store and the shards share these types. A condition has the two parts of RFC 9110 §13.1: `If-Match`
+//! and `If-None-Match`. The store evaluates it when it applies the entry, so the check and the write are atomic.
 
 use core::fmt;
 
@@ -20,30 +20,30 @@ pub struct Update {
     pub key: String,
     /// The change.
     pub action: Action,
-    /// If it does not hold, nothing changes.
+    /// The precondition. If it fails, nothing changes.
     pub condition: Condition,
 }
 
-/// The change that an [`Update`] makes. A time to live counts from the log time of its entry. Zero removes the key.
+/// The change that an [`Update`] makes. A TTL is measured from the entry's log time, and a TTL of zero removes the key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Action {
     /// Stores a value under a new revision.
     Set {
-        /// Any bytes.
+        /// The new value, which may be arbitrary bytes.
         value: Bytes,
-        /// `None` keeps the value for ever.
+        /// The time to live, or `None` if the value never expires.
         ttl: Option<Span>,
     },
     /// Removes the key.
     Delete,
-    /// Replaces the time to live. Value and revision stay, and watchers hear nothing.
+    /// Replaces the TTL. The value and revision are unchanged, and watchers are not notified.
     Renew {
         /// The new time to live.
         ttl: Span,
     },
 }
 
-/// A test of a key's revision. The default always holds.
+/// A precondition on a key's revision. The default always holds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Condition {
     /// The key must exist with one of these revisions.
@@ -57,28 +57,29 @@ pub struct Condition {
 pub enum Revisions {
     /// All revisions.
     Any,
-    /// The listed ones. The list may be empty.
+    /// The listed revisions. The list may be empty.
     These(Vec<u64>),
 }
 
 /// The result of a write. It has a fixed size, because each session of a shard keeps one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Written {
-    /// The write has happened.
+    /// The write succeeded.
     Done {
-        /// It is higher than that of each earlier write of this key. A renewal returns the key's revision.
+        /// The write's revision, which exceeds those of all earlier writes to the key. A renewal returns the key's
+        /// existing revision.
         revision: u64,
         /// Whether the key had a value before.
         existed: bool,
     },
-    /// The shard has no room for the value.
+    /// The shard has no space for the value.
     Full,
     /// The condition does not hold.
     Unmet {
         /// The key's revision, if the key exists.
         current: Option<u64>,
     },
-    /// The key of a renewal does not exist.
+    /// The key to renew does not exist.
     NoKey,
 }
 
@@ -87,14 +88,14 @@ pub enum Written {
 pub struct Item {
     /// The value.
     pub value: Bytes,
-    /// The revision of the write that set it. It is 0 while the store has no revisions.
+    /// The revision of the write that set the value, or 0 while the store has no revisions.
     pub revision: u64,
-    /// The log time at which it expires.
+    /// The log time at which the value expires.
     pub expires: Option<Wall>,
 }
 
 impl Update {
-    /// Sets a key for ever, without a condition.
+    /// Creates an unconditional set without a TTL.
     pub fn set(key: impl Into<String>, value: impl Into<Bytes>) -> Self {
         Self {
             key: key.into(),
@@ -103,12 +104,12 @@ impl Update {
         }
     }
 
-    /// Deletes a key, without a condition.
+    /// Creates an unconditional delete.
     pub fn delete(key: impl Into<String>) -> Self {
         Self { key: key.into(), action: Action::Delete, condition: Condition::default() }
     }
 
-    /// The same update under a condition.
+    /// Makes the update conditional on `condition`.
     #[must_use]
     pub fn when(self, condition: Condition) -> Self {
         Self { condition, ..self }
@@ -116,7 +117,8 @@ impl Update {
 }
 
 impl Action {
-    /// The answer if it must not change a key with this revision. `None` stands for an absent key.
+    /// Returns the rejection if this action must not be applied. `current` is the key's revision, or `None` if the key
+    /// does not exist.
     #[must_use]
     pub fn refusal(&self, condition: &Condition, current: Option<u64>) -> Option<Written> {
         if !condition.holds(current) {
@@ -127,25 +129,25 @@ impl Action {
 }
 
 impl Condition {
-    /// The key has this revision: compare-and-swap.
+    /// Requires that the key has this revision (compare-and-swap).
     #[must_use]
     pub fn revision(revision: u64) -> Self {
         Self { one_of: Some(Revisions::These(vec![revision])), none_of: None }
     }
 
-    /// The key exists.
+    /// Requires that the key exists.
     #[must_use]
     pub fn exists() -> Self {
         Self { one_of: Some(Revisions::Any), none_of: None }
     }
 
-    /// The key does not exist.
+    /// Requires that the key does not exist.
     #[must_use]
     pub fn absent() -> Self {
         Self { one_of: None, none_of: Some(Revisions::Any) }
     }
 
-    /// Whether it holds for a key with this revision. `None` stands for an absent key.
+    /// Whether the condition holds. `current` is the key's revision, or `None` if the key does not exist.
     #[must_use]
     pub fn holds(&self, current: Option<u64>) -> bool {
         let matches = |revisions: &Revisions| match revisions {
@@ -157,7 +159,7 @@ impl Condition {
 }
 
 impl Item {
-    /// The time that the value has left to live at `now`.
+    /// The remaining TTL at `now`, or `None` if the value never expires.
     #[must_use]
     pub fn remaining(&self, now: Wall) -> Option<Span> {
         self.expires.map(|expires| Span(expires.0.saturating_sub(now.0)))

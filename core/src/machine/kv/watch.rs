@@ -1,7 +1,8 @@
-//! What does a watcher hear?
+//! Watches on key prefixes.
 //!
-//! It hears effects, never requests: a refused write and a retry change nothing, so they leave no note. A watcher pulls
-//! the changes after its [`Cursor`]. The store keeps nothing for it, and every replica understands the cursor.
+//! A watcher sees changes, not requests: rejected writes and retries change nothing and produce no event. A watcher
+//! polls for the changes after its [`Cursor`]. The store keeps no per-watcher state, and a cursor is valid on every
+//! replica.
 
 use core::fmt;
 use core::str::FromStr;
@@ -10,57 +11,57 @@ use bytes::Bytes;
 
 use super::KeyValue;
 
-/// A run of changes ends after about this many bytes. It bounds the work of one call too.
+/// The approximate size limit of a batch of changes, in bytes. It also bounds the work of one call.
 pub const RUN_BYTES: usize = 1 << 20;
 
-/// A cursor has one number for each shard at most.
+/// A cursor has at most one component per shard.
 const MAX_CURSOR_PARTS: usize = 64;
 
 /// A change of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// It is higher than that of each earlier change of this key.
+    /// The change's revision, which exceeds those of all earlier changes to the key.
     pub revision: u64,
     /// The key.
     pub key: String,
-    /// What happened to it.
+    /// The kind of change.
     pub effect: Effect,
 }
 
-/// What happened to a key.
+/// The kind of change to a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// It has this value.
+    /// The key was set to this value.
     Set(Bytes),
-    /// A client deleted it.
+    /// A client deleted the key.
     Deleted,
-    /// Its time to live ended.
+    /// The key's TTL expired.
     Expired,
 }
 
-/// A watcher's position, written as numbers with dots between them.
+/// A watcher's position, written as dot-separated numbers.
 ///
-/// In the ordinary store, `12` lies after revision 12. Keys that expire together share a revision, and `13.2` lies after
-/// the second of those. Shards have one number for each group.
+/// In the unsharded store, `12` is the position after revision 12. Keys that expire together share a revision, and
+/// `13.2` is the position after the second change of revision 13. A sharded store uses one number per group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cursor(pub Vec<u64>);
 
-/// A run of changes.
+/// A batch of changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Changes {
     /// Each change with the cursor that resumes after it.
     pub changes: Vec<(Change, Cursor)>,
-    /// The cursor after the run. It also moves past the changes of other keys.
+    /// The cursor after the batch. It also skips changes to keys outside the watched prefix.
     pub next: Cursor,
 }
 
-/// Why a watch cannot go on.
+/// The reason why a watch cannot continue.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WatchError {
-    /// The store has forgotten changes after the cursor.
+    /// Some changes after the cursor have been discarded from the history.
     #[error("the kept history begins after {oldest}; list the keys, and watch from there")]
     Gone {
-        /// The oldest cursor that works.
+        /// The oldest valid cursor.
         oldest: Cursor,
     },
     /// The cursor is malformed, or belongs to other groups.
@@ -72,7 +73,7 @@ pub enum WatchError {
 }
 
 impl Cursor {
-    /// The position after this revision of the ordinary store.
+    /// The position after `revision` in the unsharded store.
     #[must_use]
     pub fn after(revision: u64) -> Self {
         Self(vec![revision])
@@ -96,11 +97,11 @@ impl FromStr for Cursor {
 }
 
 impl KeyValue {
-    /// The next changes of the keys with this prefix. `now` is the revision of the last applied entry. A cursor beyond it
-    /// stays where it is, because this replica may lag.
+    /// Returns the next batch of changes to keys with this prefix. `now` is the revision of the last applied entry. A
+    /// cursor beyond `now` is returned unchanged, because this replica may be lagging.
     ///
     /// # Errors
-    /// The cursor precedes the history, or is none of this store.
+    /// Fails if the cursor precedes the retained history or is not valid for this store.
     pub fn changes(&self, prefix: &str, after: &Cursor, now: u64) -> Result<Changes, WatchError> {
         let (whole, heard) = match after.0[..] {
             [revision] => (revision, 0),

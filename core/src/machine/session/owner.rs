@@ -1,8 +1,8 @@
-//! Whose is a session, and which request does a stored result answer?
+//! Session ownership and request fingerprints.
 //!
-//! A server opens each session for an [`Owner`]. An owner's further sessions push out its own, so it cannot end those of
-//! others. Such a session also stores a [`Fingerprint`] with each result. The server compares it with the request at
-//! hand, so a number that is used again for another request gets no result.
+//! A server opens each session on behalf of an [`Owner`]. An owner at its limit evicts its own sessions rather than
+//! those of others. An owned session also stores a [`Fingerprint`] with each result. The server compares it with the
+//! current request, so a request number that is reused for a different request does not get the cached result.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use super::{MAX_SESSIONS, Session};
 use crate::crypto::Hasher256;
 use crate::types::ClientId;
 
-/// How many sessions one owner keeps.
+/// The maximum number of sessions per owner.
 pub const MAX_OWNED_SESSIONS: usize = MAX_SESSIONS / 4;
 
 /// The subject that a session belongs to, as a hash of its name.
@@ -21,13 +21,13 @@ pub const MAX_OWNED_SESSIONS: usize = MAX_SESSIONS / 4;
 pub struct Owner(pub u64);
 
 impl Owner {
-    /// The owner with this name.
+    /// Derives the owner from the subject's name.
     #[must_use]
     pub fn named(subject: &str) -> Self {
         Self(u64::from_le_bytes(hash(0, subject.as_bytes())))
     }
 
-    /// A number that depends on the owner and on `number`. No other owner can choose a number with the same result.
+    /// Hashes `number` with this owner, so that no other owner can choose a number with the same result.
     #[must_use]
     pub fn bind(self, number: u64) -> u64 {
         u64::from_le_bytes(hash(self.0, &number.to_le_bytes()))
@@ -45,12 +45,12 @@ impl Fingerprint {
         Self(hash(0, command))
     }
 
-    /// A result as an owned session stores it.
+    /// Prepends the fingerprint to `result`, which is the stored form in an owned session.
     pub(super) fn before(self, result: &[u8]) -> Bytes {
         [&self.0, result].concat().into()
     }
 
-    /// Reads what [`Self::before`] wrote.
+    /// Splits the output of [`Self::before`] into fingerprint and result.
     pub(super) fn split(stored: &Bytes) -> Option<(Self, Bytes)> {
         let request = *stored.first_chunk()?;
         Some((Self(request), stored.slice(size_of::<Self>()..)))
@@ -62,9 +62,11 @@ fn hash<const N: usize>(key: u64, bytes: &[u8]) -> [u8; N] {
     core::array::from_fn(|at| hash.0[at])
 }
 
-/// The session that must end before `owner` opens another. It is the owner's least recently used one, if the owner is at
-/// its limit. In a full table it is that of the owner with the most sessions. All sessions without an owner count as
-/// one owner's, and have no limit of their own.
+/// Chooses the session to evict before `owner` opens another, if any.
+///
+/// If `owner` is at its limit, this is its least recently used session. Otherwise, if the table is full, it is the
+/// least recently used session of the owner with the most sessions. Unowned sessions count as one owner without a
+/// limit.
 pub(super) fn to_evict(
     sessions: &BTreeMap<ClientId, Session>,
     owners: &BTreeMap<ClientId, Owner>,
@@ -92,7 +94,7 @@ mod tests {
     use crate::machine::session::{Payload, SessionAnswer, Sessions};
     use crate::types::{LogIndex, RequestNumber, Span, Wall};
 
-    /// Opens the session of client `number` at the entry of that number.
+    /// Opens a session for client `number` at log index `number`.
     fn open(sessions: &mut Sessions<KeyValue>, number: usize, owner: u64) {
         let (number, payload) = (number as u64, Payload::OpenFor { owner: Owner(owner) }.encode());
         sessions.apply(LogIndex(number), Wall(0), ClientId(number), RequestNumber(1), &payload);

@@ -1,4 +1,4 @@
-//! The encoding of session commands and answers.
+//! The encoding of session commands and responses.
 //!
 //! Leaders and edges also use this module to inspect a payload without applying it. `session` applies payloads.
 
@@ -13,17 +13,17 @@ use crate::types::{ClientId, LogIndex, RequestNumber};
 /// The content of a command entry's payload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Payload {
-    /// Opens the client's session; harmless where it is open already.
+    /// Opens the client's session. If it is already open, only refreshes it.
     Open,
     /// Ends the client's session.
     Close,
     /// A command of an open session.
     Command {
-        /// Which one, by the entry that opened it: [`SessionAnswer::Opened`] told it.
+        /// The session id from [`SessionAnswer::Opened`]: the index of the entry that opened the session.
         session: LogIndex,
-        /// All numbers up to this one are answered: their results may be forgotten.
+        /// The client has received the responses up to this request number, so their cached results may be discarded.
         acknowledged: RequestNumber,
-        /// For the state machine.
+        /// The command for the state machine.
         command: Bytes,
     },
     /// Opens a session that counts against its owner's limit, and whose results are [`SessionAnswer::Bound`].
@@ -33,36 +33,37 @@ pub enum Payload {
     },
 }
 
-/// What a client's request led to.
+/// The session layer's response to a client request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SessionAnswer {
-    /// The session is open, by this entry.
+    /// The session is open. Holds the session id, which is the index of the entry that opened it.
     Opened(LogIndex),
-    /// The session is over.
+    /// The session was closed.
     Closed,
-    /// The state machine's answer, the same for every retry.
+    /// The state machine's result, which is the same for every retry.
     Result(Bytes),
-    /// The session is not open (it never was, expired, or was evicted; the client may have another one meanwhile):
-    /// nothing was executed.
+    /// The session was never opened, has expired or was evicted. The client may have opened another since. Nothing was
+    /// executed.
     NoSession,
-    /// The client has acknowledged this number before: its result is forgotten and nothing was executed.
+    /// The client has already acknowledged this request number, so its result was discarded. Nothing was executed.
     Forgotten,
     /// Too many unacknowledged results: nothing was executed.
     TooManyOutstanding,
-    /// The payload could not be read: nothing was executed.
+    /// The payload could not be decoded. Nothing was executed.
     Malformed,
-    /// This node holds a part of the state, and what was asked does not lie in it.
+    /// The query is outside the ranges that this edge holds.
     NotHere,
-    /// The state machine's answer in a session with an owner.
+    /// The state machine's result in a session with an owner.
     Bound {
-        /// The command that first used this number. Another command has not been executed.
+        /// The fingerprint of the command that first used this request number. A different command with the same number
+        /// is not executed.
         request: Fingerprint,
-        /// The answer to that command.
+        /// The result of that command.
         result: Bytes,
     },
 }
 
-/// A payload as it is looked at without copying the command.
+/// A borrowed `Payload`, which decodes without copying the command.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Head<'a> {
     Open,
@@ -72,13 +73,12 @@ pub(super) enum Head<'a> {
 }
 
 impl<'a> Head<'a> {
-    /// Reads a payload where it lies.
     pub(super) fn read(payload: &'a [u8]) -> Option<Self> {
         postcard::from_bytes(payload).ok()
     }
 }
 
-/// The session that a command names, and the low-water mark that it carries; `None` where the payload is none.
+/// Returns a command's session id and acknowledged request number, or `None` if the payload is not a command.
 #[must_use]
 pub fn session_of(payload: &[u8]) -> Option<(LogIndex, RequestNumber)> {
     match Head::read(payload)? {
@@ -97,13 +97,13 @@ pub fn ranges<S: StateMachine>(payload: &[u8]) -> Tags {
 }
 
 impl Payload {
-    /// The payload as bytes for a log entry.
+    /// Encodes the payload for a log entry.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         postcard::to_allocvec(self).expect("bytes always encode").into()
     }
 
-    /// Reads a payload back.
+    /// Decodes a payload. Returns `None` if it is malformed.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         postcard::from_bytes(bytes).ok()
@@ -111,14 +111,17 @@ impl Payload {
 }
 
 impl Proposal {
-    /// Opens a session. Its answer is [`SessionAnswer::Opened`], with the name that each operation has to say.
+    /// Creates a proposal that opens a session. The response, [`SessionAnswer::Opened`], holds the session id for later
+    /// operations.
     #[must_use]
     pub fn open_session(client: ClientId, number: RequestNumber) -> Self {
         Self::new(client, number, Payload::Open.encode())
     }
 
-    /// An operation in an open session, for the state machine. `acknowledged` is the client's highest number up to which
-    /// it has all answers: their results are forgotten. Its answer is a [`SessionAnswer`].
+    /// Creates a proposal that executes `operation` in an open session. The response is a [`SessionAnswer`].
+    ///
+    /// `acknowledged` is the request number up to which the client has received all responses. The session discards
+    /// their cached results.
     #[must_use]
     pub fn operation(
         client: ClientId,
@@ -133,13 +136,13 @@ impl Proposal {
 }
 
 impl SessionAnswer {
-    /// The answer as bytes.
+    /// Encodes the response.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         encode(self, if let Self::Result(result) = self { 2 + result.len() } else { 1 })
     }
 
-    /// Reads an answer back.
+    /// Decodes a response. Returns `None` if it is malformed.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         postcard::from_bytes(bytes).ok()

@@ -1,7 +1,10 @@
 //! The trailer of a snapshot, after sessions and machine state.
 //!
-//! The trailer has up to three parts, and ends after the last that is not empty: the ranges of a partial state; a flag
-//! that says whether the ranges apply, with the convictions; the owners of the sessions.
+//! The trailer has up to three parts, and trailing empty parts are omitted:
+//!
+//! 1. The ranges of a partial state.
+//! 2. A flag that says whether the ranges apply, and the convictions.
+//! 3. The owners of the sessions.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +15,7 @@ use crate::conviction::Conviction;
 use crate::machine::{NotAState, read_state};
 use crate::types::ClientId;
 
-/// The rest of a snapshot.
+/// The decoded snapshot trailer.
 #[derive(Default)]
 pub(super) struct Rest {
     pub(super) ranges: Option<Vec<u64>>,
@@ -28,7 +31,7 @@ struct Verdicts {
 }
 
 impl Rest {
-    /// Writes it behind the bytes.
+    /// Appends the encoded trailer to `bytes`.
     pub(super) fn write(self, mut bytes: Vec<u8>) -> Vec<u8> {
         let Self { ranges, convicted, owners } = self;
         let (is_a_part, goes_on) = (ranges.is_some(), !convicted.is_empty() || !owners.is_empty());
@@ -42,7 +45,7 @@ impl Rest {
         if owners.is_empty() { bytes } else { postcard::to_extend(&owners, bytes).expect("numbers always encode") }
     }
 
-    /// Reads it back, to the last byte.
+    /// Decodes a trailer, which must span all of `bytes`.
     pub(super) fn read(bytes: &[u8]) -> Result<Self, NotAState> {
         if bytes.is_empty() {
             return Ok(Self::default());
@@ -53,7 +56,7 @@ impl Rest {
         }
         let (Verdicts { is_a_part, convicted }, bytes) = postcard::take_from_bytes(bytes).map_err(|_| NotAState)?;
         let owners: BTreeMap<_, _> = if bytes.is_empty() { BTreeMap::new() } else { read_state(bytes)? };
-        // One state has one form.
+        // Reject non-canonical encodings.
         let last_is_empty = if bytes.is_empty() { convicted.is_empty() } else { owners.is_empty() };
         if last_is_empty || !is_a_part && !ranges.is_empty() {
             return Err(NotAState);

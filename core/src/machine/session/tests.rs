@@ -1,11 +1,11 @@
-//! Claims about sessions, one each. Those against a model stand in `machine/session_tests`.
+//! Unit tests for sessions. The model-based tests are in `machine/session_tests`.
 
 use super::*;
 use crate::machine::kv::{Answer, KeyValue, Operation};
 
 const CLIENT: ClientId = ClientId(7);
 
-/// A command of the first session.
+/// Encodes a set command in the session that was opened at index 1.
 fn set(value: &str, acknowledged: u64) -> Bytes {
     set_in(LogIndex(1), value, acknowledged)
 }
@@ -40,7 +40,7 @@ fn a_retry_is_answered_from_memory_and_not_executed() {
     assert_eq!(sessions.machine().get("x"), Some("2"));
 }
 
-/// Trap: `number ≤ last → duplicate` swallows a lost or reordered command under pipelining.
+/// Pitfall: treating every `number ≤ last` as a duplicate drops lost or reordered commands under pipelining.
 #[test]
 fn pipelined_commands_may_arrive_out_of_order_and_none_is_swallowed() {
     for rule_on in [true, false] {
@@ -62,7 +62,7 @@ fn an_acknowledged_number_is_forgotten_and_never_executed_again() {
     assert_eq!(sessions.machine().get("x"), Some("2"));
 }
 
-/// Trap: a snapshot whose session table is older than its index.
+/// Pitfall: a snapshot whose session table is older than its index.
 #[test]
 fn a_replica_that_starts_from_a_snapshot_knows_what_was_applied_before_it() {
     for carried in [true, false] {
@@ -95,7 +95,7 @@ fn without_a_session_nothing_is_executed() {
     assert_eq!(sessions.machine().get("x"), None);
 }
 
-/// Trap: a session expires on one replica only.
+/// Pitfall: a session expires on only one replica.
 #[test]
 fn an_unused_session_expires_at_an_entry_and_its_command_is_not_executed() {
     let mut sessions = opened().with_idle_limit(Span(100));
@@ -111,7 +111,7 @@ fn an_unused_session_expires_at_an_entry_and_its_command_is_not_executed() {
     assert_eq!(sessions.machine().get("x"), Some("1"));
 }
 
-/// A copy of a command that comes late, when its session is gone and its client has another one.
+/// A duplicate command arrives after its session has expired and its client has opened a new one.
 #[test]
 fn what_was_asked_for_in_an_expired_session_is_not_executed_in_the_next_one() {
     let mut sessions = opened().with_idle_limit(Span(100));
@@ -131,7 +131,7 @@ fn what_was_asked_for_in_an_expired_session_is_not_executed_in_the_next_one() {
     assert_eq!(before(next), Some("2".into()));
 }
 
-/// Copies of two requests come late, in their order, when the session that the first one opened is gone.
+/// Duplicates of an open request and a command arrive in order after the original session has expired.
 #[test]
 fn an_opening_that_comes_again_opens_a_session_in_which_nothing_old_is_executed() {
     for rule_on in [true, false] {

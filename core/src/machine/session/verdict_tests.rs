@@ -1,4 +1,4 @@
-//! What does a decided piece of evidence change, and what changes nothing?
+//! Tests of how committed evidence changes the state, and that invalid evidence changes nothing.
 
 use super::*;
 use crate::crypto::{Domain, Family, Hash256, Identity, Signer as _};
@@ -10,7 +10,7 @@ use crate::replica::request::client_of;
 use crate::replica::testing::TestSigner;
 use crate::types::{NodeId, Sequence, Term};
 
-/// Two commits of one node at one place, of values that these bytes stand for.
+/// Builds evidence that `culprit` committed two values, derived from `bytes`, at the same sequence number.
 fn two_commits(culprit: u32, bytes: [u8; 2]) -> Evidence {
     let domain = Domain { cluster: 1, configuration: 0, instance: 4, family: Family::Pbft };
     let [one, other] = bytes.map(|byte| {
@@ -65,12 +65,12 @@ fn what_convicts_nobody_changes_nothing() {
     let mut sessions = Sessions::<KeyValue>::default();
     let before = sessions.digest();
     let sound = decided::payload(&two_commits(1, [1, 2]));
-    // A client, and no node.
+    // The request comes from a client instead of a node.
     assert_eq!(decide(&mut sessions, 1, ClientId(7), &sound), SessionAnswer::Malformed);
-    // Bytes that are no evidence, and evidence with bytes behind it.
+    // The payload is not evidence, or has trailing bytes.
     assert_eq!(decide(&mut sessions, 1, of_a_node(2), b"evidence"), SessionAnswer::Malformed);
     assert_eq!(decide(&mut sessions, 1, of_a_node(2), &[&sound[..], b"!"].concat()), SessionAnswer::Malformed);
-    // The two attestations in the other order: evidence has one form.
+    // The attestations are in non-canonical order.
     let bytes = two_commits(1, [1, 2]).encode();
     let mut turned = bytes.to_vec();
     let at = turned.windows(32).position(|window| window == [1; 32]).expect("the first value");
