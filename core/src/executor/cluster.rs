@@ -1,4 +1,4 @@
-//! How does a program run a whole cluster in one thread?
+//! An in-memory cluster that runs on a single thread.
 
 use std::collections::VecDeque;
 
@@ -10,13 +10,13 @@ use crate::types::{NodeId, Now};
 
 /// Nodes on a perfect network, in virtual time.
 ///
-/// Messages arrive at once and in order. No node lies, so the cluster verifies no signature. The laboratory simulates
-/// faults.
+/// Messages arrive instantly and in order. All nodes are honest, so signatures are not verified. Use the laboratory to
+/// simulate faults.
 #[derive(Clone)]
 pub struct Cluster<P: Protocol, M> {
     ids: Vec<NodeId>,
     nodes: Vec<Executor<P, M>>,
-    /// Messages with their sender and receiver.
+    /// Messages in flight, each with its sender and receiver.
     network: VecDeque<(NodeId, NodeId, P::Message)>,
     now: Now,
 }
@@ -38,11 +38,11 @@ impl<P: Protocol, M: Machine + Clone> Cluster<P, M> {
         &self.nodes
     }
 
-    /// Passes an input to a node, and delivers messages until none is left. Returns all other outputs. An input for an
-    /// unknown node is lost.
+    /// Passes an input to a node and delivers messages until none is left. Returns all outputs other than messages. An
+    /// input for an unknown node is dropped.
     ///
     /// # Errors
-    /// A node has stopped.
+    /// Fails if a node has stopped.
     pub fn step(&mut self, mut id: NodeId, mut input: Input<P::Message>) -> Result<Vec<Output<P>>, Broken> {
         let mut outputs = Vec::new();
         loop {
@@ -57,10 +57,10 @@ impl<P: Protocol, M: Machine + Clone> Cluster<P, M> {
         }
     }
 
-    /// Advances the clock to the earliest deadline, and fires it by [`Self::step`].
+    /// Advances the clock to the earliest deadline and fires it with [`Self::step`].
     ///
     /// # Errors
-    /// A node has stopped.
+    /// Fails if a node has stopped.
     pub fn tick(&mut self) -> Result<Vec<Output<P>>, Broken> {
         let deadlines = self.nodes.iter().zip(&self.ids).filter_map(|(node, id)| Some((node.next_deadline()?, *id)));
         let Some((deadline, id)) = deadlines.min() else { return Ok(Vec::new()) };

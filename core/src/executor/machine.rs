@@ -1,4 +1,4 @@
-//! What does an executor need from a state machine?
+//! The interface between an executor and its state machine.
 
 use bytes::Bytes;
 
@@ -11,18 +11,19 @@ use crate::protocol::Applied;
 use crate::snapshot::Snapshot;
 use crate::types::{Digest, Wall};
 
-/// Receives the committed log. [`Sessions`] implements this for every [`StateMachine`], and filters out repeated commands.
+/// Applies committed log entries. [`Sessions`] implements this trait for every [`StateMachine`] and deduplicates
+/// commands.
 pub trait Machine {
-    /// Applies the next entry, of any kind. Returns the result if a client waits for one.
+    /// Applies the next entry, of any kind. Returns the result if the entry is a client command.
     fn apply(&mut self, entry: EntryRef<'_>) -> Option<Applied>;
 
-    /// Answers a read from the current state.
+    /// Evaluates a read-only query against the current state.
     fn read(&self, query: &[u8]) -> Bytes;
 
-    /// The digest and the bytes of the state. An edge node needs only its `ranges`.
+    /// Returns the digest and the serialized state, restricted to an edge's `ranges` if given.
     fn snapshot(&self, ranges: Option<&[u64]>) -> (Digest, Bytes);
 
-    /// The digest and the bytes of the whole state. A large machine writes them piece by piece.
+    /// Returns the digest and a writer for the serialized state. A large state machine should write it in chunks.
     fn stream(&self) -> (Digest, Stream<'_>) {
         let (digest, bytes) = self.snapshot(None);
         (digest, Box::new(move |out| out(&bytes)))
@@ -50,15 +51,15 @@ pub trait Machine {
     /// Replaces the state.
     ///
     /// # Errors
-    /// The snapshot is not from this kind of machine.
+    /// Fails if the snapshot cannot be decoded by this kind of state machine.
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), NotAState>;
 
-    /// Nothing in the state expires before this log time.
+    /// A lower bound on the log time of the next expiry, or `None` if nothing expires.
     fn next_expiry(&self) -> Option<Wall> {
         None
     }
 
-    /// The convictions that the log has decided.
+    /// The convictions applied so far.
     fn convicted(&self) -> &[Conviction] {
         &[]
     }

@@ -1,8 +1,9 @@
-//! How does a program run a node without writing an executor?
+//! Ready-made executors for running a node.
 //!
-//! - [`Executor`] holds one node of any protocol, its store and its state machine in memory. It carries out each effect
-//!   at once. A [`Cluster`] connects several of them in one process.
-//! - [`Durable`] runs a node on a real disk. It hands out each write, and holds a message until its write is durable.
+//! - [`Executor`] holds one node of any protocol, with its store and state machine in memory. It executes each effect
+//!   synchronously. A [`Cluster`] connects several of them in one process.
+//! - [`Durable`] runs a node on a real disk. It passes each write to the caller, and holds a message until the write
+//!   that it depends on is durable.
 //! - [`Recorded`] is a durable key-value node that also publishes records.
 
 mod cluster;
@@ -30,25 +31,25 @@ use crate::types::{ClientId, LogIndex, Mono, NodeId, Now, RequestNumber, Wall};
 /// An output of a node for the program that runs it.
 #[derive(Clone, Debug)]
 pub enum Output<P: Protocol> {
-    /// A message for this peer. The store already holds what the message promises.
+    /// A message for this peer. The state that it depends on is already stored.
     Send(NodeId, P::Message),
-    /// The answer to a client's request.
+    /// The response to a client's request.
     Answer(ClientId, RequestNumber, Outcome),
-    /// The answer to a reconfiguration or a leadership transfer.
+    /// The response to a membership change or a leadership transfer.
     Operator(OperatorAnswer),
-    /// An event for people. Only [`Effects::listening`] keeps events.
+    /// An event for observers. Emitted only with [`Effects::listening`].
     Note(P::Event),
 }
 
-/// A node has stopped because this invariant does not hold.
+/// The error from a node that has stopped, with the violated invariant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the node stopped because this does not hold: {0}")]
 pub struct Broken(pub &'static str);
 
 /// One node with a store and a state machine in memory.
 ///
-/// The caller keeps promises 7, 10 and 11 of [`Protocol`]: it fires deadlines, tags proposals for edges, and verifies
-/// signatures.
+/// The caller is responsible for items 7, 10 and 11 of the contract on [`Protocol`]: it fires deadlines, tags proposals
+/// for edges, and verifies signatures.
 #[derive(Clone, Debug)]
 pub struct Executor<P: Protocol, M> {
     pub(crate) protocol: P,
@@ -58,7 +59,7 @@ pub struct Executor<P: Protocol, M> {
     pub(crate) broken: Option<&'static str>,
     /// `None` during a step.
     effects: Option<Box<EffectsOf<P>>>,
-    /// Inputs that tell the protocol about finished work.
+    /// Completion reports that have not yet been passed to the protocol.
     reports: VecDeque<Input<P::Message>>,
     /// The last reported expiry.
     expiry: Option<Wall>,
@@ -88,8 +89,8 @@ impl<P: Protocol, M: Machine> Executor<P, M> {
         executor
     }
 
-    /// Replaces the default buffer, [`Effects::immediate`]. With any other, the executor reports each write and each
-    /// application in a step of its own.
+    /// Replaces the default buffer, [`Effects::immediate`]. With any other buffer, the executor reports each write and
+    /// each apply in a separate step.
     #[must_use]
     pub fn with_effects(mut self, effects: EffectsOf<P>) -> Self {
         if !effects.is_immediate() {
@@ -98,30 +99,31 @@ impl<P: Protocol, M: Machine> Executor<P, M> {
         Self { effects: Some(Box::new(effects)), ..self }
     }
 
-    /// The node.
+    /// The protocol state.
     pub fn protocol(&self) -> &P {
         &self.protocol
     }
 
-    /// A copy of its store. To restart the node, raise the incarnation and pass the copy to [`Self::recover`].
+    /// Returns a copy of the store. To restart the node, increment the incarnation and pass the copy to
+    /// [`Self::recover`].
     pub fn image(&self) -> DiskImage<P::Hard> {
         self.store.image(&self.protocol)
     }
 
-    /// Its state machine.
+    /// The state machine.
     pub fn machine(&self) -> &M {
         &self.machine
     }
 
-    /// When the node needs [`Input::DeadlineReached`]. A stopped node has no deadline.
+    /// The time at which to deliver [`Input::DeadlineReached`]. A stopped node has no deadline.
     pub fn next_deadline(&self) -> Option<Mono> {
         self.protocol.next_deadline().filter(|_| self.broken.is_none())
     }
 
-    /// Passes one input to the node and carries out all that follows. `emit` receives the outputs in order.
+    /// Passes one input to the node and executes all resulting effects. `emit` receives the outputs in order.
     ///
     /// # Errors
-    /// The node has stopped, in this step or an earlier one.
+    /// Fails if the node has stopped, in this step or an earlier one.
     #[inline]
     pub fn step(&mut self, now: Now, input: Input<P::Message>, mut emit: impl FnMut(Output<P>)) -> Result<(), Broken> {
         if let Some(fact) = self.broken {
@@ -143,7 +145,7 @@ impl<P: Protocol, M: Machine> Executor<P, M> {
         Ok(())
     }
 
-    /// Carries out one effect and queues its report. The error is the invariant that does not hold.
+    /// Executes one effect and queues its report. On failure, returns the violated invariant.
     #[inline]
     fn execute(
         &mut self,

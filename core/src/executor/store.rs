@@ -1,4 +1,4 @@
-//! What does an executor remember of the writes that it has seen?
+//! The store of the in-memory executor.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ pub(crate) struct Store<H> {
     format: Option<Arc<Format>>,
     incarnation: Incarnation,
     hard: H,
-    /// `None` if the [protocol's log](Protocol::written_log) stands in for it.
+    /// `None` if the [protocol's log](Protocol::written_log) is used instead.
     pub(crate) log: Option<Log>,
     pub(crate) snapshot: Option<Arc<Snapshot>>,
 }
@@ -30,7 +30,7 @@ impl<H: Hard> Store<H> {
         }
     }
 
-    /// Applies a write, and takes from it what it can. The error is the invariant that does not hold.
+    /// Applies a write, moving its hard state and snapshot out of it. On failure, returns the violated invariant.
     #[inline]
     pub(crate) fn take(&mut self, write: &mut Write<H>) -> Result<(), &'static str> {
         if let Some(hard) = write.hard.take() {

@@ -12,7 +12,7 @@ use crate::snapshot::Snapshot;
 use crate::storage::DiskImage;
 use crate::types::{ClientId, Digest, LogIndex, NodeId, Now, RecordId, RequestNumber, Term, Ticket};
 
-/// A node of any test cluster. Its writes wait in the outbox until the test syncs them.
+/// A node for test clusters. Its writes stay in the outbox until the test syncs them.
 pub(crate) type TestNode<P, M> = Durable<P, M, Probe<P>>;
 
 /// Holds a node's disk and records its effects. Panics if the protocol breaks the executor's contract.
@@ -20,14 +20,14 @@ pub(crate) struct Probe<P: Protocol> {
     /// The synced part of the store.
     pub(crate) disk: DiskImage<P::Hard>,
     pub(crate) events: Vec<P::Event>,
-    /// Each message, and whether it names a write to wait for.
+    /// Each sent message, and whether it had to wait for a write.
     pub(crate) sent: Vec<(P::Message, bool)>,
-    /// The answered reads, each with its read index.
+    /// The reads that were served, each with its read index.
     pub(crate) reads: Vec<(RequestNumber, LogIndex, ReadHow)>,
     pub(crate) applied: Vec<Arc<Entry>>,
     /// The indexes of the snapshots that the node has installed.
     pub(crate) restored: Vec<LogIndex>,
-    /// Whether the node may stop without a panic. The protocol allows it when it stops itself.
+    /// Whether the node may halt without failing the test. Set when the protocol itself emits `Effect::Broken`.
     pub(crate) may_halt: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Does the executor run every protocol, and does it stop a node that cannot go on?
+//! Tests that the in-memory executor runs every protocol and stops a node on a fatal error.
 
 use std::sync::Arc;
 
@@ -16,7 +16,8 @@ use crate::types::{NodeId, Now};
 
 const VOTERS: [NodeId; 4] = [NodeId(1), NodeId(2), NodeId(3), NodeId(4)];
 
-/// Commits nine requests past a snapshot. All replicas answer a `signed` request; only the leader answers another.
+/// Commits nine requests, enough to trigger a snapshot. If `signed` is set, all replicas respond; otherwise only the
+/// leader does.
 fn runs<P: Protocol>(config: &P::Config, signed: bool) {
     let mut cluster = Cluster::<P, _>::new(config, &VOTERS, &Journal::default());
     cluster.tick().unwrap();

@@ -22,7 +22,7 @@ use crate::protocol::Protocol;
 use crate::snapshot::{Snapshot, SnapshotMeta, Taken};
 use crate::types::{Digest, LogIndex};
 
-/// The applied state at one index.
+/// The applied state at one index, captured so that another thread can snapshot it.
 #[derive(Debug)]
 pub struct Frozen<M> {
     index: LogIndex,
@@ -43,7 +43,7 @@ impl<M: Machine> Frozen<M> {
     /// `blank` is the state before the first entry. It is used only if the machine allows replay.
     ///
     /// # Errors
-    /// The machine cannot read the last snapshot.
+    /// Fails if the state machine cannot decode the previous snapshot.
     pub fn make(self, blank: M) -> Result<Taken, NotAState> {
         let (digest, data) = match self.source {
             Source::Serialized(digest, data) => (digest, data),
@@ -110,7 +110,8 @@ impl<P: Protocol, M: Machine, H> Durable<P, M, H> {
             .then(|| Source::Replay(self.snapshot.clone(), self.log.entries(from.next(), index)))
     }
 
-    /// Describes the applied state, without its digest. `None` before the first entry, and while a snapshot is installed.
+    /// Returns the snapshot metadata of the applied state, except for the digest. Returns `None` before the first entry
+    /// and while a snapshot is being installed.
     pub fn applied_meta(&self) -> Option<SnapshotMeta> {
         self.meta_at(self.applied)
     }

@@ -1,4 +1,4 @@
-//! How does an owner observe its executor?
+//! Callbacks for observing a durable executor.
 
 use crate::entry::EntryRef;
 use crate::executor::Machine;
@@ -6,9 +6,10 @@ use crate::protocol::{EffectOf, Protocol};
 use crate::snapshot::Snapshot;
 use crate::types::{LogIndex, RecordId};
 
-/// Hears what a [`Durable`](super::Durable) does, in order. Every method has a default, and `()` uses them all.
+/// Callbacks that a [`Durable`](super::Durable) invokes in execution order. Every method has a default, and `()`
+/// implements the trait with only the defaults.
 pub trait Hook<P: Protocol, M: Machine> {
-    /// The executor is about to execute this effect. Returns the id for a message or an answer.
+    /// Called before each effect is executed. Returns the record id to assign to a message or a client response.
     fn on_effect(&mut self, _effect: &EffectOf<P>) -> RecordId {
         RecordId::default()
     }
@@ -18,20 +19,20 @@ pub trait Hook<P: Protocol, M: Machine> {
         RecordId::default()
     }
 
-    /// A message goes into the outbox.
+    /// Called when a message is added to the outbox.
     fn on_departed(&mut self, _message: RecordId) {}
 
-    /// The executor has dropped a message, because too many wait for a write.
+    /// Called when a message is dropped because too many messages are waiting for a write.
     fn on_lost(&mut self, _message: RecordId) {}
 
-    /// The machine has applied all entries up to `through`.
+    /// Called after the state machine has applied all entries up to `through`.
     fn on_applied(&mut self, _through: LogIndex, _machine: &M) {}
 
-    /// The node has stopped because `fact` does not hold.
+    /// Called when the node stops because the invariant `fact` is violated.
     fn on_halted(&mut self, _fact: &str) {}
 
-    /// Whether a client may wait for the result of this entry. A start applies the whole log at once, and all its
-    /// results could be larger than the log.
+    /// Whether a client may be waiting for this entry's result. Discarding other results saves memory at startup, when
+    /// the whole log is replayed at once and its results could be larger than the log.
     fn needs_result(&self, _protocol: &P, _entry: EntryRef<'_>) -> bool {
         true
     }
@@ -39,7 +40,7 @@ pub trait Hook<P: Protocol, M: Machine> {
     /// Replaces the machine's state with a snapshot.
     ///
     /// # Errors
-    /// The invariant that does not hold. The node stops.
+    /// Returns the violated invariant, which stops the node.
     fn restore(&mut self, machine: &mut M, snapshot: &Snapshot) -> Result<(), &'static str> {
         machine.restore(snapshot).map_err(|_| "the state machine can read the stored snapshot")
     }

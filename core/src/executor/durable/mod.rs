@@ -1,13 +1,13 @@
-//! How does a node run on a real disk?
+//! An executor for nodes with asynchronous, durable storage.
 //!
-//! [`Durable`] keeps the contract of [`Protocol`] without I/O. Its owner repeats three things:
+//! [`Durable`] implements the executor contract of [`Protocol`] without doing I/O. The caller runs this loop:
 //!
-//! 1. It passes an input and the time to [`Durable::step`].
-//! 2. It empties the [`Outbox`]: it starts the writes, sends the messages and delivers the answers.
-//! 3. It passes [`Input::Written`] once a write is durable.
+//! 1. Pass an input and the current time to [`Durable::step`].
+//! 2. Drain the [`Outbox`]: start the writes, send the messages and deliver the responses.
+//! 3. Pass [`Input::Written`] once a write is durable.
 //!
-//! **A message is held for its write** in `Durable::send_or_hold`, and `Durable::release` lets it go. Both are in this
-//! file. Read `hook` next, then `frozen` for snapshots.
+//! **A message is held until the write that it depends on is durable**: see `Durable::send_or_hold` and
+//! `Durable::release`. See `hook` for callbacks and `frozen` for snapshots.
 
 mod frozen;
 mod hook;
@@ -34,23 +34,24 @@ use crate::storage::{DiskImage, Format, Hard as _, Write};
 use crate::types::{Incarnation, LogIndex, Mono, NodeId, Now, Ticket, Wall};
 use crate::wire::Answer;
 
-/// At most this many messages wait for a write. One more drops the oldest, which every protocol survives.
+/// The maximum number of messages waiting for a write. On overflow the oldest is dropped, which is safe because every
+/// protocol tolerates message loss.
 const MAX_HELD: usize = 4_096;
 
-/// One node whose writes take time: protocol `P`, state machine `M` and an optional [`Hook`].
+/// A node with asynchronous writes, consisting of protocol `P`, state machine `M` and an optional [`Hook`].
 ///
-/// The owner keeps promises 1, 7, 10 and 11 of [`Protocol`]: it completes writes in order, fires deadlines, tags
-/// proposals for edges, and verifies signatures.
+/// The caller is responsible for items 1, 7, 10 and 11 of the contract on [`Protocol`]: it completes writes in order,
+/// fires deadlines, tags proposals for edges, and verifies signatures.
 #[derive(Debug)]
 pub struct Durable<P: Protocol, M, H = ()> {
-    /// The work that the owner must do.
+    /// The pending work for the caller.
     pub outbox: Outbox<P, M>,
-    /// The hook.
+    /// The callbacks that observe this node.
     pub hook: H,
     id: NodeId,
     protocol: P,
     effects: EffectsOf<P>,
-    /// Why the node has stopped.
+    /// The violated invariant, if the node has stopped.
     broken: Option<String>,
 
     // The store's content once all writes are durable.
@@ -60,21 +61,21 @@ pub struct Durable<P: Protocol, M, H = ()> {
     log: Log,
     snapshot: Option<Arc<Snapshot>>,
 
-    /// The last write that began, and the last that is durable.
+    /// The last write that was issued, and the last that is durable.
     begun: Option<Ticket>,
     durable: Option<Ticket>,
-    /// The messages that wait, each with its write.
+    /// Messages that are held back, each with the write that it waits for.
     held: VecDeque<(Ticket, Outgoing<P::Message>)>,
 
     machine: M,
     applied: LogIndex,
-    /// The members as of `applied`.
+    /// The membership as of `applied`.
     members: Membership,
 
-    /// The application and the projection that the protocol has not heard of yet.
+    /// The apply results and the projection that have not yet been reported to the protocol.
     unreported: Option<(LogIndex, Vec<Applied>)>,
     projected: Option<Input<P::Message>>,
-    /// Whether the machine may have another expiry or more convictions than the protocol last heard.
+    /// Whether the state machine's next expiry or convictions may have changed since they were last reported.
     changed: bool,
     expiry: Option<Wall>,
     convictions: usize,
@@ -124,7 +125,8 @@ impl<P: Protocol, M: Machine, H: Hook<P, M>> Durable<P, M, H> {
         node
     }
 
-    /// Passes one input to the protocol, and then the reports of all that it caused. A broken node ignores it.
+    /// Passes an input to the protocol, followed by all completion reports that result from it. Does nothing if the
+    /// node has halted.
     pub fn step(&mut self, now: Now, input: Input<P::Message>) {
         let mut next = Some(input);
         while let Some(input) = next {
@@ -133,7 +135,8 @@ impl<P: Protocol, M: Machine, H: Hook<P, M>> Durable<P, M, H> {
         }
     }
 
-    /// Passes one input and no report. A simulation takes them from [`Self::next_report`] and may delay them.
+    /// Passes a single input without the resulting reports. A simulator fetches those with [`Self::next_report`] and
+    /// may delay them.
     #[inline]
     pub fn step_once(&mut self, now: Now, input: Input<P::Message>) {
         if let Input::Written(ticket) = input {
@@ -156,7 +159,7 @@ impl<P: Protocol, M: Machine, H: Hook<P, M>> Durable<P, M, H> {
         }
     }
 
-    /// The next input that tells the protocol about its state machine.
+    /// Returns the next pending report from the state machine to the protocol.
     #[inline]
     pub fn next_report(&mut self) -> Option<Input<P::Message>> {
         if let Some((through, results)) = self.unreported.take() {
@@ -175,7 +178,7 @@ impl<P: Protocol, M: Machine, H: Hook<P, M>> Durable<P, M, H> {
         self.projected.take()
     }
 
-    /// Stops the node because `fact` does not hold. Only the first call counts.
+    /// Stops the node because the invariant `fact` is violated. Later calls have no effect.
     pub fn halt(&mut self, fact: &str) {
         if self.broken.is_none() {
             self.broken = Some(fact.into());
@@ -183,7 +186,7 @@ impl<P: Protocol, M: Machine, H: Hook<P, M>> Durable<P, M, H> {
         }
     }
 
-    /// The error is the invariant that does not hold.
+    /// Executes one effect. On failure, returns the violated invariant.
     fn execute(&mut self, effect: EffectOf<P>) -> Result<(), &'static str> {
         let id = self.hook.on_effect(&effect);
         match effect {
@@ -221,7 +224,8 @@ impl<P: Protocol, M: Machine, H: Hook<P, M>> Durable<P, M, H> {
         Ok(())
     }
 
-    /// Holds a message until the write `after` is durable. A vote that left earlier could be given twice after a crash.
+    /// Holds a message until the write `after` is durable. Otherwise a node could vote, crash, and vote again in the
+    /// same term.
     fn send_or_hold(&mut self, message: Outgoing<P::Message>, after: Option<Ticket>) {
         let Some(ticket) = after.filter(|_| after > self.durable) else { return self.depart(message) };
         self.held.push_back((ticket, message));
@@ -294,17 +298,17 @@ impl<P: Protocol, M: Machine, H: Hook<P, M>> Durable<P, M, H> {
 }
 
 impl<P: Protocol, M, H> Durable<P, M, H> {
-    /// Says whether the protocol makes notes for the hook. At first it makes none.
+    /// Sets whether the protocol emits events for the hook. Off by default.
     pub fn set_listening(&mut self, listening: bool) {
         self.effects = if listening { Effects::listening() } else { Effects::new() };
     }
 
-    /// When the node needs [`Input::DeadlineReached`]. A broken node has no deadline.
+    /// The time at which to deliver [`Input::DeadlineReached`]. A halted node has no deadline.
     pub fn next_deadline(&self) -> Option<Mono> {
         self.protocol.next_deadline().filter(|_| self.broken.is_none())
     }
 
-    /// Why the node has stopped, if it has.
+    /// The violated invariant, if the node has stopped.
     pub fn broken(&self) -> Option<&str> {
         self.broken.as_deref()
     }
@@ -324,17 +328,17 @@ impl<P: Protocol, M, H> Durable<P, M, H> {
         self.applied
     }
 
-    /// The members as of the last applied entry.
+    /// The membership as of the last applied entry.
     pub fn members(&self) -> &Membership {
         &self.members
     }
 
-    /// The log, with the entries that are not durable yet.
+    /// The log, including entries that are not yet durable.
     pub fn log(&self) -> &Log {
         &self.log
     }
 
-    /// The log time of the last entry, which a snapshot may have replaced. 0 before the first.
+    /// The log time of the last entry, even if it has been compacted. Returns 0 if there is none yet.
     pub fn last_log_time(&self) -> Wall {
         let of_snapshot = self.snapshot.as_ref().map(|snapshot| snapshot.meta.log_time);
         self.log.last().map(|last| last.log_time).max(of_snapshot).unwrap_or_default()

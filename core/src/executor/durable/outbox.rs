@@ -1,4 +1,4 @@
-//! What must the owner do after a step?
+//! The I/O that a durable executor hands to its caller.
 
 use super::Frozen;
 use crate::protocol::{OperatorAnswer, Protocol};
@@ -6,18 +6,18 @@ use crate::storage::Write;
 use crate::types::{NodeId, RecordId};
 use crate::wire::Answer;
 
-/// The work that steps have left. The owner drains the lists, so that they keep their memory.
+/// The pending work from earlier steps. Drain the vectors rather than replacing them, so that they keep their capacity.
 #[derive(Debug)]
 pub struct Outbox<P: Protocol, M> {
-    /// Store these in order, and report the last by [`Input::Written`](crate::protocol::Input::Written).
+    /// Writes to persist in order. Report the last one with [`Input::Written`](crate::protocol::Input::Written).
     pub writes: Vec<Write<P::Hard>>,
-    /// Send these. The store holds what they promise.
+    /// Messages to send. The writes that they depend on are already durable.
     pub messages: Vec<Outgoing<P::Message>>,
-    /// Answers for clients.
+    /// Responses to clients.
     pub answers: Vec<Answer>,
-    /// Answers to membership changes and leadership transfers.
+    /// Responses to membership changes and leadership transfers.
     pub operator: Vec<OperatorAnswer>,
-    /// Make these snapshots, and report each by [`Input::SnapshotTaken`](crate::protocol::Input::SnapshotTaken).
+    /// Snapshots to build. Report each one with [`Input::SnapshotTaken`](crate::protocol::Input::SnapshotTaken).
     pub snapshots: Vec<Frozen<M>>,
 }
 
@@ -32,9 +32,9 @@ impl<P: Protocol, M> Default for Outbox<P, M> {
 pub struct Outgoing<M> {
     /// The receiver.
     pub to: NodeId,
-    /// The record that sent it, if the hook makes records.
+    /// The record that sent the message, if the hook creates records.
     pub id: RecordId,
-    /// The first record of the step that sent it.
+    /// The first record of the step that sent the message.
     pub cause: RecordId,
     /// The message.
     pub message: M,

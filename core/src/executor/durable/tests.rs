@@ -1,4 +1,4 @@
-//! Does the durable executor keep its contract? The tests hand it effects, as a protocol would.
+//! Tests of the durable executor's contract. They feed it effects directly, as a protocol would.
 
 use super::*;
 use crate::entry::{Entry, Proposal};

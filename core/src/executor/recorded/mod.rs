@@ -1,7 +1,7 @@
-//! How does a live node publish the same records as the simulator?
+//! An executor for live nodes that publishes the same records as the simulator.
 //!
 //! [`Recorded`] is a [`Durable`] key-value node. It records each input, verifies its signatures, and steps the node.
-//! Its owner supplies the [`Clock`] and the keys. This file handles inputs, and `recorder` the effects.
+//! The caller supplies the [`Clock`] and the keys. This file records inputs, and `recorder` records effects.
 
 mod recorder;
 #[cfg(test)]
@@ -27,8 +27,8 @@ use crate::snapshot::{Base, Taken};
 use crate::storage::{DiskImage, Write};
 use crate::types::{ClientId, Digest, LogIndex, Mono, NodeId, Now, RecordId, RequestNumber, Span, Ticket, Time};
 
-/// A frame of the relay holds this much of a log. The relay's clients may not fill a log beyond it, and observers of a
-/// longer log see only its end.
+/// The maximum log size that fits in one relay frame. Requests from the relay's clients are rejected beyond this size,
+/// and observers see only the tail of a longer log.
 const MAX_LOG_BYTES: u64 = 3 << 20;
 
 /// The size of one entry without its payload.
@@ -37,25 +37,25 @@ const ENTRY_BYTES: u64 = 64;
 /// A live node cannot measure its clock's drift, so it assumes the rate of global time.
 const TRUE_RATE_PPM: u32 = 1_000_000;
 
-/// A node remembers this many verified signatures. Proposals and certificates repeat them.
+/// The size of the cache of verified signatures. Proposals and certificates repeat the same signatures.
 const REMEMBERED: usize = 1_024;
 
 type Values = Sessions<KeyValue>;
 
 /// The clocks of a live node.
 pub trait Clock {
-    /// Both readings for one step.
+    /// Reads the monotonic and wall clocks for one step.
     fn now(&self) -> Now;
 
-    /// The estimate of the cluster's time at a reading of the monotonic clock. It never steps back.
+    /// Estimates the cluster's global time at the monotonic reading `mono`. The estimate never decreases.
     fn global(&self, mono: Mono) -> Time;
 }
 
-/// A key-value node that makes records. It dereferences to its [`Durable`] executor, for reading.
+/// A key-value node that publishes records. It dereferences to its [`Durable`] executor for read-only access.
 #[derive(Debug)]
 pub struct Recorded<P: Recordable, C> {
     node: Durable<P, Values, Recorder<C>>,
-    /// `None` under a protocol without signatures.
+    /// `None` if the protocol does not use signatures.
     keys: Option<Arc<dyn Verifier>>,
     verified: Verified,
     claims: Vec<Claim>,
@@ -64,18 +64,18 @@ pub struct Recorded<P: Recordable, C> {
     status: NodeStatus,
 }
 
-/// A node's state for its owner, who compares it with the records.
+/// A copy of a node's state, for comparison with its records.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Report {
-    /// Its status.
+    /// The node's status.
     pub status: NodeStatus,
-    /// Its log.
+    /// The node's log.
     pub log: Vec<Arc<Entry>>,
     /// The last entry that a snapshot has replaced.
     pub base: Base,
-    /// The applied index and the digest of its state machine.
+    /// The applied index and the state machine's digest.
     pub state: (LogIndex, Digest),
-    /// Its state machine.
+    /// The key-value store.
     pub machine: KeyValue,
 }
 
@@ -88,7 +88,8 @@ impl<P: Recordable, C> Deref for Recorded<P, C> {
 }
 
 impl<P: Recordable, C: Clock> Recorded<P, C> {
-    /// Starts a node from its store. A Byzantine protocol needs `keys`. Only a `watched` node makes records.
+    /// Starts a node from its store. Byzantine protocols require `keys`. The node creates records only if `watched` is
+    /// set.
     pub fn start(
         config: &P::Config,
         id: NodeId,
@@ -105,7 +106,8 @@ impl<P: Recordable, C: Clock> Recorded<P, C> {
             applying: (Mono(0), Mono(0)),
             restoring: None,
             node: id,
-            // Numbers must rise beyond those of earlier starts: no node records one each microsecond.
+            // Record ids must exceed those of earlier incarnations. A node creates less than one record per
+            // microsecond.
             sequence: clock.global(now.mono).0,
             clock,
             real: now.mono,
@@ -127,17 +129,17 @@ impl<P: Recordable, C: Clock> Recorded<P, C> {
         node
     }
 
-    /// The work that the owner must do.
+    /// The pending work for the caller.
     pub fn outbox(&mut self) -> &mut Outbox<P, Values> {
         &mut self.node.outbox
     }
 
-    /// The records and timings that the owner takes.
+    /// The recorder, from which the caller takes records and timings.
     pub fn recorder(&mut self) -> &mut Recorder<C> {
         &mut self.node.hook
     }
 
-    /// Replaces the clock with one of another epoch. Their monotonic readings must agree.
+    /// Replaces the clock with one that has a different epoch. Both must have the same monotonic readings.
     pub fn set_clock(&mut self, clock: C) {
         self.node.hook.clock = clock;
     }
@@ -148,12 +150,12 @@ impl<P: Recordable, C: Clock> Recorded<P, C> {
         self.node.set_listening(watched);
     }
 
-    /// When the node needs [`Self::on_wake`], on its owner's clock.
+    /// The time at which to call [`Self::on_wake`], on the caller's clock.
     pub fn next_wake(&self) -> Option<Mono> {
         self.next_deadline().map(|deadline| Mono(deadline.0.saturating_sub(self.hook.ahead.0)))
     }
 
-    /// A peer's message arrived; `id` names it.
+    /// Handles a message from a peer. `id` is the record that sent it.
     pub fn on_message(&mut self, from: NodeId, id: RecordId, message: P::Message) {
         let now = self.begin(Some(id), Body::Delivered { message: id });
         if self.keys.is_none() || self.verify(|protocol, claims| protocol.claims(from, &message, claims)) {
@@ -163,7 +165,7 @@ impl<P: Recordable, C: Clock> Recorded<P, C> {
         self.step(now, Input::Forged { from });
     }
 
-    /// A signed bundle of requests arrived from a node, perhaps this one.
+    /// Handles a signed bundle of requests from a node, which may be this node.
     pub fn on_bundle(&mut self, from: NodeId, bundle: Arc<Bundle>) {
         let now = self.begin_requests(bundle.proposals().iter().map(|it| (it.client, it.number)));
         if from == self.hook.node || self.verify(|protocol, claims| protocol.request_claims(&bundle, claims)) {
@@ -173,19 +175,19 @@ impl<P: Recordable, C: Clock> Recorded<P, C> {
         self.step(now, Input::Forged { from });
     }
 
-    /// Commands of this node's own clients.
+    /// Handles commands from this node's own clients.
     pub fn on_proposals(&mut self, proposals: Vec<Proposal>) {
         let now = self.begin_requests(proposals.iter().map(|it| (it.client, it.number)));
         self.propose(now, proposals);
     }
 
-    /// Reads of this node's own clients.
+    /// Handles reads from this node's own clients.
     pub fn on_reads(&mut self, reads: Vec<ReadRequest>) {
         let now = self.begin_requests(reads.iter().map(|it| (it.client, it.number)));
         self.step(now, Input::Read(reads));
     }
 
-    /// A command of a client of the relay arrived; `id` names it.
+    /// Handles a client command that arrived through the relay. `id` is the record that sent it.
     pub fn on_request(&mut self, id: RecordId, proposal: Proposal) {
         let (client, number) = (proposal.client, proposal.number);
         let now = self.begin_relayed(id, client, number);
@@ -196,25 +198,25 @@ impl<P: Recordable, C: Clock> Recorded<P, C> {
         self.propose(now, vec![proposal]);
     }
 
-    /// A read of a client of the relay arrived; `id` names it.
+    /// Handles a client read that arrived through the relay. `id` is the record that sent it.
     pub fn on_question(&mut self, id: RecordId, request: ReadRequest) {
         let now = self.begin_relayed(id, request.client, request.number);
         self.step(now, Input::Read(vec![request]));
     }
 
-    /// Handles a membership change. Returns `None` if the node is broken or has lost its store.
+    /// Handles a membership change. Returns `None` if the node has halted or has lost its store.
     pub fn on_change_asked(&mut self, change: MembershipChange) -> Option<OperatorAnswer> {
         let text = format!("{} is asked to change the members", self.hook.node);
         self.answer_operator(text, Input::Reconfigure(Box::new(change)))
     }
 
-    /// Handles a leadership transfer. Returns `None` if the node is broken or has lost its store.
+    /// Handles a leadership transfer. Returns `None` if the node has halted or has lost its store.
     pub fn on_transfer_asked(&mut self, to: NodeId) -> Option<OperatorAnswer> {
         let text = format!("{} is asked to hand leadership to {to}", self.hook.node);
         self.answer_operator(text, Input::TransferLeadership { to })
     }
 
-    /// The clock may have reached the deadline.
+    /// Fires the node's timer if its deadline has passed.
     pub fn on_wake(&mut self) {
         let now = self.node.hook.read_clock();
         if self.next_deadline().is_some_and(|deadline| deadline <= now.mono) {
@@ -235,13 +237,13 @@ impl<P: Recordable, C: Clock> Recorded<P, C> {
         self.step(now, Input::DeadlineReached);
     }
 
-    /// The store holds this write and all before it.
+    /// Reports that this write and all earlier writes are durable.
     pub fn on_written(&mut self, ticket: Ticket) {
         let now = self.begin(None, Body::Written { ticket });
         self.step(now, Input::Written(ticket));
     }
 
-    /// The owner has made a snapshot.
+    /// Reports that the caller has finished building a snapshot.
     pub fn on_snapshot_made(&mut self, taken: Taken) {
         let now = self.begin(None, Body::SnapshotTaken { index: taken.index, bytes: taken.data.len() as u64 });
         self.step(now, Input::SnapshotTaken(Box::new(taken)));
@@ -253,40 +255,40 @@ impl<P: Recordable, C: Clock> Recorded<P, C> {
         self.step(now, Input::TakeSnapshot);
     }
 
-    /// Records an event that is no input of the protocol.
+    /// Records an event that is not a protocol input.
     pub fn tell(&mut self, body: Body) {
         self.begin(None, body);
     }
 
-    /// An answer stays in the process.
+    /// Records the delivery of a response to a client in this process.
     pub fn on_answer_taken(&mut self, message: RecordId) {
         self.node.hook.record(Some(message), Body::Delivered { message });
     }
 
-    /// An answer for a client of the relay leaves the node.
+    /// Records that a response was sent to a client through the relay.
     pub fn on_answer_sent(&mut self, message: RecordId) {
         self.node.hook.record(Some(message), Body::Departed { message, arrives: None, duplicate: false });
     }
 
-    /// A message did not reach its receiver.
+    /// Records that a message was dropped before it reached its receiver.
     pub fn on_returned(&mut self, message: RecordId, reason: DropReason) {
         self.begin(Some(message), Body::Dropped { message, reason });
     }
 
-    /// Stops the node because `fact` does not hold of its surroundings.
+    /// Stops the node because `fact`, an assumption about its environment, is violated.
     pub fn halt(&mut self, fact: &str) {
         self.node.hook.cause = None;
         self.node.halt(fact);
     }
 
-    /// Records the whole node, for observers who missed records. `gap` says that records were lost.
+    /// Records the node's complete state, for observers that missed records. Set `gap` if records were lost.
     pub fn record_state(&mut self, gap: bool, paused: bool) {
         let mono = self.node.hook.read_clock().mono;
         if gap {
             self.node.hook.record(None, Body::Gap { missing: None });
         }
         let (image, base, status, writing) = (self.image(), self.shown_base(), self.status(), self.writing());
-        // Observers take the state's log for durable, so the rest follows as a write.
+        // Observers treat the log in `NodeState` as durable, so record the unsynced entries as a separate write.
         let shown = image.log.into_iter().filter(|entry| entry.index > base.index);
         let (log, append): (Vec<_>, Vec<_>) =
             shown.partition(|entry| writing.is_none() || entry.index <= status.durable);
@@ -322,30 +324,30 @@ impl<P: Recordable, C: Clock> Recorded<P, C> {
         }
     }
 
-    /// Its status now.
+    /// The node's current status.
     pub fn status(&self) -> NodeStatus {
         self.protocol().node_status()
     }
 
-    /// Its keys and values.
+    /// The key-value store.
     pub fn values(&self) -> &KeyValue {
         self.machine().machine()
     }
 
-    /// The number of messages that it dropped for a bad signature.
+    /// The number of messages dropped because of an invalid signature.
     pub fn forged(&self) -> u64 {
         self.forged
     }
 
-    /// The voter with most of a leader's log, which takes over when the leader stops.
+    /// Returns the voter with the highest match index, as the successor of a leader that is shutting down.
     pub fn heir(&self) -> Option<NodeId> {
         let voters = &self.members().voters;
         let follows = |other: &&Progress| voters.contains(&other.node) && !other.probing && other.snapshot.is_none();
-        // Only a leader knows how far the others are.
+        // Only a leader tracks progress, so this is `None` on other nodes.
         self.status().progress.iter().filter(follows).max_by_key(|other| other.matched).map(|other| other.node)
     }
 
-    /// A copy of its state.
+    /// Returns a copy of the node's state.
     pub fn report(&self) -> Report {
         Report {
             status: self.status(),
@@ -368,7 +370,7 @@ impl<P: Recordable, C: Clock> Recorded<P, C> {
         now
     }
 
-    /// The last request is the step's cause.
+    /// Records each request. The last one becomes the step's cause.
     fn begin_requests(&mut self, requests: impl Iterator<Item = (ClientId, RequestNumber)>) -> Now {
         let now = self.node.hook.read_clock();
         requests.for_each(|(client, number)| self.record_cause(None, Body::Proposed { client, number }));
@@ -381,12 +383,12 @@ impl<P: Recordable, C: Clock> Recorded<P, C> {
         now
     }
 
-    /// Records the cause of the records that follow.
+    /// Records an event and makes it the cause of subsequent records.
     fn record_cause(&mut self, cause: Option<RecordId>, body: Body) {
         self.node.hook.cause = Some(self.node.hook.record(cause, body));
     }
 
-    /// Whether the node has keys, and all the claims that `list` adds hold.
+    /// Returns whether the node has keys and all signatures that `list` adds are valid.
     fn verify(&mut self, list: impl FnOnce(&P, &mut Vec<Claim>)) -> bool {
         let Some(keys) = &self.keys else { return false };
         self.claims.clear();
@@ -401,7 +403,8 @@ impl<P: Recordable, C: Clock> Recorded<P, C> {
         self.step(now, Input::Propose(proposals));
     }
 
-    /// The step's first answer belongs to the request. Notes tell what becomes of it later.
+    /// Steps the node with an operator request and returns the immediate response. The final outcome is reported
+    /// through events.
     fn answer_operator(&mut self, text: String, asked: Input<P::Message>) -> Option<OperatorAnswer> {
         let now = self.begin(None, Body::ConditionChanged { text });
         self.step(now, asked);
@@ -421,7 +424,7 @@ impl<P: Recordable, C: Clock> Recorded<P, C> {
         }
     }
 
-    /// The entry after which the log fits into a frame.
+    /// Returns the earliest base for which the rest of the log fits in one frame.
     fn shown_base(&self) -> Base {
         let (log, mut bytes) = (self.log(), 0);
         let indexes = (log.base().index.0..=log.last_index().0).rev();

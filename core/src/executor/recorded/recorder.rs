@@ -1,4 +1,4 @@
-//! How do effects become records?
+//! The hook that turns effects into records.
 
 use super::{Clock, Values};
 use crate::entry::{EntryKind, EntryRef};
@@ -9,32 +9,32 @@ use crate::record::{Body, DropReason, Record, Recordable};
 use crate::snapshot::{Base, Snapshot};
 use crate::types::{Digest, LogIndex, Mono, NodeId, Now, RecordId, Span};
 
-/// Records carry the digest of a state up to this size, and 0 for a larger one. A digest reads the whole state.
+/// The largest state whose digest is recorded. Larger states record 0, because a digest reads the whole state.
 const MAX_DIGESTED_BYTES: usize = 4 << 20;
 
 /// The [`Hook`] of a [`Recorded`](super::Recorded) node.
 #[derive(Debug)]
 pub struct Recorder<C> {
-    /// The records that the owner has not taken yet.
+    /// The records that the caller has not taken yet.
     pub records: Vec<Record>,
-    /// When the last application began and ended.
+    /// The start and end time of the last apply.
     pub applying: (Mono, Mono),
-    /// When the last restoration began and ended, until the owner takes it.
+    /// The start and end time of the last snapshot restore, until the caller takes them.
     pub restoring: Option<(Mono, Mono)>,
     pub(super) node: NodeId,
     pub(super) clock: C,
     /// The last reading of the clock.
     pub(super) real: Mono,
-    /// How far an operator has moved the node's own clock ahead of it.
+    /// How far an operator has advanced the node's clock beyond `real`.
     pub(super) ahead: Span,
-    /// Whether it makes records. They cost more than the protocol does.
+    /// Whether recording is enabled. Recording costs more than running the protocol.
     pub(super) watched: bool,
     pub(super) sequence: u64,
     /// The first record of the current step.
     pub(super) cause: Option<RecordId>,
-    /// No client of this process waits for the entries up to this one.
+    /// The last entry in the log at startup. No client of this process waits for the results of entries up to it.
     pub(super) replayed: Base,
-    /// Whether any configuration has named an edge. From then on entries carry tags.
+    /// Whether any configuration has included an edge. Once set, proposals are tagged.
     pub(super) tags: bool,
 }
 
@@ -49,12 +49,12 @@ impl<C: Clock> Recorder<C> {
         self.record_with(cause, || body)
     }
 
-    /// Records something that the current step has caused.
+    /// Records an event caused by the current step.
     pub(super) fn follow(&mut self, body: impl FnOnce() -> Body) -> RecordId {
         self.record_with(self.cause, body)
     }
 
-    /// Makes the body only if the node is watched.
+    /// Allocates a record id, and builds the record only if recording is enabled.
     fn record_with(&mut self, cause: Option<RecordId>, body: impl FnOnce() -> Body) -> RecordId {
         self.sequence += 1;
         let id = RecordId { origin: self.node, sequence: self.sequence };
@@ -118,7 +118,7 @@ impl<P: Recordable, C: Clock> Hook<P, Values> for Recorder<C> {
 
     fn restore(&mut self, machine: &mut Values, snapshot: &Snapshot) -> Result<(), &'static str> {
         let (began, mut restored) = (self.clock.now().mono, Values::default());
-        // The old state goes first, so that memory never holds both. A failure stops the node.
+        // Drop the old state first, so that both are never in memory at once. A failure stops the node.
         *machine = Values::default();
         let read = snapshot.data.load().and_then(|data| restored.restore(&data));
         if read.is_err() || restored.digest() != snapshot.meta.digest {
@@ -131,7 +131,7 @@ impl<P: Recordable, C: Clock> Hook<P, Values> for Recorder<C> {
     }
 }
 
-/// The record of an applied state.
+/// Builds the `AppliedThrough` record for this state.
 pub(super) fn applied(through: LogIndex, machine: &Values) -> Body {
     let mut bytes = 0;
     let is_small = machine.machine().iter().all(|(key, value)| {

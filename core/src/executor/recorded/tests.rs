@@ -1,4 +1,4 @@
-//! The executor keeps its part of the contract, and its records tell all of it.
+//! Tests that the recording executor follows the executor contract and that its records are complete.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -21,7 +21,7 @@ const N2: NodeId = NodeId(2);
 
 type Node = Recorded<Raft, Ticking>;
 
-/// Each reading takes 20 µs, which is longer than a step's records are many.
+/// A clock that advances 20 µs per reading, so that time in microseconds outpaces the number of records.
 #[derive(Debug, Default)]
 struct Ticking(AtomicU64);
 
@@ -57,7 +57,7 @@ fn leader() -> (Node, DiskImage<HardState>) {
     (node, image)
 }
 
-/// Completes all writes, as a store would, until none is begun any more.
+/// Completes writes, as a store would, until the node issues no more.
 fn sync(node: &mut Node, image: &mut DiskImage<HardState>) -> (Vec<Record>, Vec<Answer>) {
     loop {
         let writes = std::mem::take(&mut node.outbox().writes);
@@ -230,7 +230,8 @@ fn a_broken_node_is_not_stepped_again() {
     assert!(take(&mut node).0.writes.is_empty());
 }
 
-/// Only a voter can take over: with anybody else the leader would wait for an election timeout in vain.
+/// The successor must be a voter. Otherwise the leader would wait a full election timeout for a transfer that cannot
+/// succeed.
 #[test]
 fn a_leader_hands_over_to_a_voter_although_an_observer_is_as_far() {
     let observer = NodeId(3);
