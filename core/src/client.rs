@@ -7,8 +7,10 @@ pub mod request;
 
 use crate::crypto::{Domain, Family};
 
-/// What clients and replicas sign to each other belongs to a cluster, whichever protocol orders it: a request that is
-/// asked again after a switch of protocols is the same request.
+/// Returns the signature domain for client requests and replies.
+///
+/// The domain depends on the cluster but not on the protocol, so a request that is retried after a protocol switch
+/// keeps its signature.
 #[must_use]
 pub fn session(cluster: u64) -> Domain {
     Domain { cluster, configuration: 0, instance: 0, family: Family::Session }

@@ -1,7 +1,7 @@
 //! The offences for which a cluster can convict a node.
 //!
-//! The state machine records convictions, and the executor hands them to the protocol.
-//! [`evidence`](crate::replica::evidence) proves them.
+//! The state machine records convictions, and the executor passes them to the protocol.
+//! [`evidence`](crate::replica::evidence) has the proofs.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +11,7 @@ use crate::types::NodeId;
 /// A verdict that every honest node reaches from the same evidence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Conviction {
-    /// The node that lied.
+    /// The Byzantine node that committed the offence.
     pub culprit: NodeId,
     /// The offence.
     pub offence: Offence,
@@ -22,7 +22,7 @@ pub struct Conviction {
 }
 
 impl Conviction {
-    /// The evidence's hash in hex. The cluster's records use it to name the evidence.
+    /// The evidence's hash in hexadecimal, which identifies the evidence in the cluster's records.
     #[must_use]
     pub fn name(&self) -> String {
         use core::fmt::Write as _;
@@ -43,9 +43,10 @@ pub enum Offence {
     /// PBFT §4.4: omitted a prepared value from a view change. An honest replica stores the proof before it sends the
     /// commit. It includes the proof in every later view change, until a checkpoint or a later proof replaces it.
     HidPrepared,
-    /// PBFT §4.4: sent a new view that does not follow from the view changes that it cites.
+    /// PBFT §4.4: sent a NEW-VIEW message that does not follow from the VIEW-CHANGE messages that it cites.
     UnfoundedNewView,
-    /// PBFT §4.4: sent two different new views for one view. An honest primary stores the new view before it sends it.
+    /// PBFT §4.4: sent two different NEW-VIEW messages for one view. An honest primary stores the message before it
+    /// sends it.
     TwoNewViews,
     /// `HotStuff` §5: proposed or voted for two blocks in one view. An honest replica stores each proposal and vote
     /// before it sends it, and an honest leader votes for its own block.
@@ -53,15 +54,15 @@ pub enum Offence {
     /// `DiemBFT` v4: sent a timeout that hides a certificate that it had seen when it voted. An honest replica stores
     /// its highest certificate before it votes, and never lowers it. It never votes in a view after its timeout.
     HidCertificate,
-    /// The hybrid's two rounds: acknowledged two histories at one sequence number in one term. An honest replica stores
-    /// its acknowledgement and the links before it sends it.
+    /// Hybrid protocol, two-round replication: acknowledged two histories at one sequence number in one term. An honest
+    /// replica stores its acknowledgement and the links before it sends the acknowledgement.
     TwoHistories,
-    /// The hybrid: named a prepare certificate, then voted in a later term or stopped without it or a higher one. An
-    /// honest replica stores the certificate before it names it, and never lowers its rank. It acknowledges nothing in
-    /// a term after it has voted in a later one or stopped.
+    /// Hybrid protocol: cited a prepare certificate, then voted in a later term or stopped without reporting that
+    /// certificate or a higher one. An honest replica stores the certificate before citing it and never replaces it
+    /// with a lower one. It acknowledges nothing in a term after it has voted in a later term or stopped.
     HidHistory,
-    /// The hybrid: signed two different stop statements for one instance. An honest replica stores its statement before
-    /// it sends it, and never changes it.
+    /// Hybrid protocol: signed two different stop statements for one instance. An honest replica stores its statement
+    /// before it sends it, and never changes it.
     TwoStops,
 }
 

@@ -1,9 +1,8 @@
 //! Digests for comparing runs.
 //!
-//! A 64-bit chain over a canonical encoding, cheap natively and in wasm: one multiplication and a rotation a word, no
-//! 128-bit products. It is not a cryptographic hash. Types feed it through `derive(Hash)`; lengths and discriminants,
-//! which the standard library hands over in the machine's word size, are widened to 64 bits, so that 32- and 64-bit
-//! machines agree.
+//! A non-cryptographic 64-bit hash that is cheap both natively and in wasm: it needs one multiplication and one
+//! rotation per word, and no 128-bit products. Types feed it through `derive(Hash)`. The standard library hashes
+//! lengths and discriminants at pointer width, so they are widened to 64 bits to make 32-bit and 64-bit targets agree.
 
 use core::hash::Hasher;
 
@@ -12,7 +11,7 @@ use core::hash::Hasher;
 pub struct Chain(u64);
 
 impl Chain {
-    /// The digest of nothing.
+    /// Creates a digest with no input.
     #[must_use]
     pub const fn new() -> Self {
         Self(0x243F_6A88_85A3_08D3)
@@ -102,6 +101,6 @@ mod tests {
         assert_eq!(digest(&(1u64, "raft", Some(3u32), vec![1u8, 2, 3])), KNOWN);
     }
 
-    /// Seen on x86-64; the wasm tests compare against the same number.
+    /// Recorded on x86-64. The wasm tests compare against the same value.
     const KNOWN: u64 = 1_064_122_250_598_105_011;
 }

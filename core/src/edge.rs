@@ -22,7 +22,8 @@ use crate::machine::session;
 pub use crate::membership::{Edge, MAX_RANGES};
 use crate::types::Digest;
 
-/// The entry as it goes to a node that holds these ranges.
+/// Returns the entry to send to an edge that subscribes to the sorted `ranges`. The payload is elided if the entry has
+/// tags and none of them matches.
 #[must_use]
 pub fn entry_for(ranges: &[u64], entry: &Arc<Entry>) -> Arc<Entry> {
     let concerns = entry.tags.is_empty() || entry.tags.iter().any(|tag| ranges.binary_search(tag).is_ok());
@@ -93,7 +94,7 @@ mod tests {
         }
     }
 
-    /// A client that names a wrong range must not be able to keep an entry from those whom it concerns.
+    /// A client must not be able to hide an entry from its subscribers by supplying a wrong tag.
     #[test]
     fn tags_say_what_the_command_touches_whatever_the_client_said() {
         let Entry { client, number, class, payload, .. } = Entry::clone(&set("x", "a"));

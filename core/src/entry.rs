@@ -1,8 +1,8 @@
 //! Log entries.
 //!
-//! The envelope is the same for all protocols; the payload is bytes to them.
-//! Entries are shared in [runs](Run): a log, the messages that carry a batch and
-//! the write that stores it hold the same bytes. Read `storage` next.
+//! All protocols use the same entry format and treat the payload as opaque bytes. Entries are reference-counted in
+//! [runs](Run), so the log, the messages that carry a batch and the write that stores it share the same memory. See
+//! `storage` for writes.
 
 mod entries;
 mod run;
@@ -17,12 +17,12 @@ pub use self::entries::Entries;
 pub use self::run::Run;
 use crate::types::{ClientId, Digest, LogIndex, RequestNumber, Span, Term, Wall};
 
-/// What an entry is for.
+/// The kind of a log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum EntryKind {
-    /// A client's command; the state machine looks into its payload.
+    /// A client command, whose payload the state machine interprets.
     Command,
-    /// A change of the cluster's members.
+    /// A membership change.
     Configuration,
     /// Appended by a new leader so that it can commit in its own term (Raft paper §8).
     NoOp,
@@ -33,10 +33,10 @@ pub enum EntryKind {
     Elided,
 }
 
-/// Whether the fast path may answer before the quorum has the entry.
+/// The durability class of a command, which decides whether it may be acknowledged before it commits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Class {
-    /// Answered only once committed and applied.
+    /// Acknowledged only after it is committed and applied.
     #[default]
     Critical,
     /// May be acknowledged after one node's durable write, shown as *not yet safe*.
@@ -53,24 +53,25 @@ pub struct Entry {
     pub index: LogIndex,
     /// Term of the leader that created it.
     pub term: Term,
-    /// What it is for.
+    /// The kind of entry.
     pub kind: EntryKind,
-    /// max(previous entry's log time, the leader's [agreed time](crate::clocks)) when it was created.
+    /// The entry's timestamp: the later of the previous entry's log time and the leader's [agreed time](crate::clocks)
+    /// when it created the entry.
     pub log_time: Wall,
-    /// Whose command it is; `ClientId(0)` for entries of the protocol itself.
+    /// The client that proposed the command, or `ClientId(0)` for entries that the protocol generates.
     pub client: ClientId,
-    /// The client's own number for it.
+    /// The client's request number.
     pub number: RequestNumber,
-    /// Whether it must be committed before it is answered.
+    /// Whether the command must commit before it is acknowledged.
     pub class: Class,
-    /// Key ranges that it touches.
+    /// The key ranges that the command touches.
     pub tags: Tags,
-    /// Bytes for the state machine; no protocol looks into them.
+    /// The command for the state machine. Opaque to the protocols.
     #[serde(with = "crate::readable")]
     pub payload: Bytes,
 }
 
-/// An [`Entry`] that a log or a message lends out. It has the same hash and the same encoding.
+/// A borrowed [`Entry`], with the same hash and encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 #[expect(missing_docs, reason = "the fields are those of `Entry`")]
 pub struct EntryRef<'a> {
@@ -87,7 +88,7 @@ pub struct EntryRef<'a> {
 }
 
 impl Entry {
-    /// Lends the entry out.
+    /// Borrows the entry as an `EntryRef`.
     #[inline]
     #[must_use]
     pub fn borrowed(&self) -> EntryRef<'_> {
@@ -106,25 +107,25 @@ impl From<EntryRef<'_>> for Entry {
 /// An idle leader appends a tick once log time is this far behind: ten minutes.
 pub const TICK_INTERVAL: Span = Span::from_secs(600);
 
-/// A command on its way into the log.
+/// A client command to be appended to the log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Proposal {
-    /// Who proposes; answers go to this client.
+    /// The proposing client, which receives the response.
     pub client: ClientId,
-    /// The client's own number for it.
+    /// The client's request number.
     pub number: RequestNumber,
-    /// Whether it must be committed before it is answered.
+    /// Whether the command must commit before it is acknowledged.
     pub class: Class,
-    /// Key ranges that it touches.
+    /// The key ranges that the command touches.
     pub tags: Tags,
-    /// Bytes for the state machine.
+    /// The command for the state machine.
     #[serde(with = "crate::readable")]
     pub payload: Bytes,
 }
 
 impl Proposal {
-    /// A command with these bytes for the state machine, answered once it is committed and applied. Behind
-    /// [`Sessions`](crate::machine::session::Sessions) see [`Proposal::open_session`] and [`Proposal::operation`].
+    /// Creates a proposal that is acknowledged once it is committed and applied. For a state machine wrapped in
+    /// [`Sessions`](crate::machine::session::Sessions), use [`Proposal::open_session`] and [`Proposal::operation`].
     #[must_use]
     pub fn new(client: ClientId, number: RequestNumber, payload: impl Into<Bytes>) -> Self {
         Self { client, number, class: Class::Critical, tags: Tags::new(), payload: payload.into() }
@@ -136,7 +137,7 @@ impl Proposal {
 pub struct LeftOut {
     /// Digest of the whole entry.
     pub entry: Digest,
-    /// The session that the client's command names.
+    /// The command's session, identified by the index of the entry that opened it.
     pub session: LogIndex,
     /// The low-water mark that the client's command carries.
     pub acknowledged: RequestNumber,

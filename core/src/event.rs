@@ -1,6 +1,6 @@
 //! The events of all protocols.
 //!
-//! Each protocol defines its own events. [`Event`] joins them for records. Read `codec` for its encoding.
+//! Each protocol defines its own events. [`Event`] wraps them all for use in records.
 
 mod codec;
 
@@ -18,10 +18,10 @@ macro_rules! any_event {
         #[derive(Clone, Debug, PartialEq, Eq, Hash)]
         pub enum Event {
             $(#[doc = concat!("An event of ", stringify!($variant), ".")] $variant(protocols::$module::Event),)+
-            /// An event of the hybrid's two rounds.
+            /// An event of the hybrid protocol's two-round replication.
             Rounds(rounds::Event),
-            /// An event of the PBFT instance that decides how the hybrid switches. It has its own views and sequence
-            /// numbers.
+            /// An event of the PBFT instance that decides the hybrid protocol's switch. That instance has its own views
+            /// and sequence numbers.
             Opening(pbft::Event),
             /// An event about evidence of misbehaviour.
             Evidence(evidence::Event),

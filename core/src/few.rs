@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use litemap::LiteMap;
 
-/// The items in order, each once.
+/// Returns the items sorted and deduplicated.
 pub fn distinct<T: Ord>(items: impl IntoIterator<Item = T>) -> Vec<T> {
     let mut list = Vec::new();
     for item in items {
@@ -18,8 +18,8 @@ pub fn distinct<T: Ord>(items: impl IntoIterator<Item = T>) -> Vec<T> {
     list
 }
 
-/// The peer to ask when `source` does not answer: the next in the list, skipping `own`. Returns `source` if there is no
-/// other peer.
+/// Returns the next peer to try if `source` does not respond: its cyclic successor in `list`, skipping `own`. Returns
+/// `source` if there is no other peer.
 #[must_use]
 pub fn after<T: PartialEq + Copy>(list: &[T], source: T, own: T) -> T {
     let after = list.iter().position(|item| *item == source).map_or(0, |place| place + 1);
@@ -27,7 +27,7 @@ pub fn after<T: PartialEq + Copy>(list: &[T], source: T, own: T) -> T {
     around.find(|item| **item != own).copied().unwrap_or(source)
 }
 
-/// Sorts by insertion; equal items keep their order.
+/// Sorts `list` with a stable insertion sort.
 pub fn sort<T>(list: &mut [T], is_before: impl Fn(&T, &T) -> bool) {
     for end in 1..list.len() {
         let mut at = end;
@@ -38,7 +38,7 @@ pub fn sort<T>(list: &mut [T], is_before: impl Fn(&T, &T) -> bool) {
     }
 }
 
-/// A map of these pairs; the last of a key stays.
+/// Collects the pairs into a map. For a duplicate key, the last value wins.
 pub fn map<K: Ord, V>(pairs: impl IntoIterator<Item = (K, V)>) -> LiteMap<K, V> {
     let mut map = LiteMap::new();
     for (key, value) in pairs {
@@ -47,7 +47,7 @@ pub fn map<K: Ord, V>(pairs: impl IntoIterator<Item = (K, V)>) -> LiteMap<K, V> 
     map
 }
 
-/// A set of these items.
+/// Collects the items into a set.
 pub fn set<T: Ord>(items: impl IntoIterator<Item = T>) -> BTreeSet<T> {
     let mut set = BTreeSet::new();
     for item in items {

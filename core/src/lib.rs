@@ -47,16 +47,16 @@
 //!
 //! Each layer imports only the layers before it.
 //!
-//! 1. Data: [`types`], [`entry`], [`log`], [`membership`], [`storage`], [`crypto`], [`client`], [`rules`].
-//!    [`clocks`] finds the time that a majority confirms. [`sim`] has the clocks, disks and events of simulators.
+//! 1. Data: [`types`], [`entry`], [`log`], [`membership`], [`storage`], [`crypto`], [`client`], [`rules`]. [`clocks`]
+//!    computes the time that a majority confirms. [`sim`] has simulated clocks, disks and an event queue.
 //! 2. [`protocol`]: the interface between a node and its executor.
-//! 3. [`replica`]: what the Byzantine protocols share.
+//! 3. [`replica`]: code shared by the Byzantine protocols.
 //! 4. [`machine`]: state machines and client sessions.
-//! 5. [`protocols`]: one folder for each protocol, and the registry.
-//! 6. [`event`], [`record`], [`wire`]: the types that join all protocols for observers.
-//! 7. [`executor`]: runs a node, in memory or on its owner's disk.
+//! 5. [`protocols`]: one module for each protocol, and the protocol registry.
+//! 6. [`event`], [`record`], [`wire`]: protocol-independent types for observers.
+//! 7. [`executor`]: runs a node, in memory or on storage that the caller provides.
 
-// Tests may; a protocol path says with `expect` why the value is there.
+// Tests may use `unwrap`. Protocol code must use `expect` and state why the value is present.
 #![warn(clippy::unwrap_used)]
 
 pub mod client;

@@ -1,10 +1,10 @@
 //! The in-memory log.
 //!
-//! The log is a sequence of [runs](Run). An append is O(runs), a search by index O(log runs), a truncation
-//! O(removed runs), and a compaction O(runs). The log starts after its *base*, the last entry that a snapshot replaced (Raft paper
-//! §7). It keeps only the index and term of the base. Without a snapshot the base is index 0, with term 0.
+//! The log is a sequence of [runs](Run). An append is O(runs), a search by index O(log runs), a truncation O(removed
+//! runs), and a compaction O(runs). The log starts after its *base*, the last entry that a snapshot replaced (Raft
+//! paper §7). It keeps only the index and term of the base. Without a snapshot the base is index 0, with term 0.
 //!
-//! Only the first and the last run may keep more than twice their own entries alive.
+//! Only the first and the last run may keep alive a pack of more than twice their own size.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -14,14 +14,14 @@ use crate::entry::{Entries, Entry, EntryRef, Run};
 use crate::snapshot::Base;
 use crate::types::{LogIndex, Term};
 
-/// A log after its base.
+/// The log entries that have not been compacted.
 #[derive(Clone, Debug, Default)]
 pub struct Log {
     base: Base,
-    /// The last entry, or the base.
+    /// The index and term of the last entry, or the base if the log is empty.
     last: Base,
     runs: VecDeque<Run>,
-    /// Bytes of payload in all entries.
+    /// The total payload size in bytes.
     bytes: u64,
 }
 
@@ -34,13 +34,13 @@ impl PartialEq for Log {
 impl Eq for Log {}
 
 impl Log {
-    /// A log that holds these entries, which start at index 1.
+    /// Creates a log from entries that start at index 1.
     #[must_use]
     pub fn new(entries: &[Arc<Entry>]) -> Self {
         Self::after(Base::NONE, entries)
     }
 
-    /// A log that holds these entries, as far as they follow `base` without a gap.
+    /// Creates a log that starts after `base`. Entries that would leave a gap are ignored.
     #[must_use]
     pub fn after(base: Base, entries: &[Arc<Entry>]) -> Self {
         let mut log = Self { base, last: base, runs: VecDeque::with_capacity(entries.len()), bytes: 0 };
@@ -50,19 +50,19 @@ impl Log {
         log
     }
 
-    /// The last entry that was compacted away.
+    /// The index and term of the last compacted entry.
     #[must_use]
     pub fn base(&self) -> Base {
         self.base
     }
 
-    /// Bytes of payload in all entries.
+    /// The total payload size in bytes.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// The entry at `index`; `None` at the base and before it, and beyond the end.
+    /// Returns the entry at `index`, or `None` if it was compacted or is past the end of the log.
     #[inline]
     #[must_use]
     pub fn get(&self, index: LogIndex) -> Option<EntryRef<'_>> {
@@ -70,7 +70,7 @@ impl Log {
         Some(self.runs[run].entry(position))
     }
 
-    /// The term at `index`: known at the base, `None` before it and beyond the end.
+    /// Returns the term at `index`, or `None` if `index` is before the base or past the end of the log.
     #[inline(always)]
     #[must_use]
     pub fn term_at(&self, index: LogIndex) -> Option<Term> {
@@ -101,7 +101,7 @@ impl Log {
         self.runs.back().map(|run| run.entry(run.count() - 1))
     }
 
-    /// Adds an entry or a run at the end. Returns false, and does nothing, where its index does not continue the log.
+    /// Appends an entry or a run. Returns false and leaves the log unchanged unless it starts at the next index.
     #[inline(always)]
     pub fn append(&mut self, run: impl Into<Run>) -> bool {
         let run: Run = run.into();
@@ -120,7 +120,7 @@ impl Log {
         true
     }
 
-    /// Adds entries at the end. Returns false at the first one that does not continue the log.
+    /// Appends entries. Stops and returns false at the first entry that does not have the next index.
     #[inline(always)]
     pub fn extend(&mut self, entries: &Entries) -> bool {
         for run in entries.runs() {
@@ -142,8 +142,8 @@ impl Log {
         self.last = self.last().map_or(self.base, |last| Base { index: last.index, term: last.term });
     }
 
-    /// Removes all entries up to `through`, which is then the base. What follows stays where the log holds that
-    /// entry; otherwise all of the log is superseded (§7). Returns how many entries were removed.
+    /// Removes all entries up to and including `through`, which becomes the new base. If the log does not contain that
+    /// entry, discards the entire log (Raft paper §7). Returns the number of removed entries.
     pub fn compact(&mut self, through: Base) -> u64 {
         let holds = self.term_at(through.index) == Some(through.term);
         let removed = if holds { through.index } else { self.last.index }.0 - self.base.index.0;
@@ -160,12 +160,14 @@ impl Log {
         removed
     }
 
-    /// At most `limit` entries from `from` on, and the bytes of payload in them; none where `from` was compacted
-    /// away. The first one goes with up to `first_bytes`, all of them together with up to `bytes`.
+    /// Returns up to `limit` entries starting at `from`, and their total payload size in bytes.
+    ///
+    /// The result is empty if `from` was compacted or the first payload exceeds `first_bytes`. Further entries are
+    /// included while the total stays within `bytes`.
     #[inline(always)]
     #[must_use]
     pub fn slice(&self, from: LogIndex, limit: u32, first_bytes: u64, bytes: u64) -> (Entries, u64) {
-        // A follower that keeps up lacks just the last run.
+        // Fast path: an up-to-date follower needs only the last run.
         if let Some(run) = self.runs.back().filter(|run| run.index() == from && run.count() <= limit as usize) {
             let all = run.all_bytes();
             if all <= first_bytes.min(bytes) {
@@ -198,47 +200,47 @@ impl Log {
         (entries, sum)
     }
 
-    /// Bytes of payload after `index`.
+    /// The total payload size of the entries after `index`, in bytes.
     #[must_use]
     pub fn bytes_after(&self, index: LogIndex) -> u64 {
         self.parts(index.next(), self.last.index).map(|(run, positions)| run.bytes(positions)).sum()
     }
 
-    /// First index of the entries of one term that `index` belongs to, as far as the log reaches back.
-    /// Terms never fall along a log (§5.3).
+    /// Returns the first uncompacted index with the same term as the entry at `index`. Relies on terms never decreasing
+    /// along the log (Raft paper §5.3).
     #[must_use]
     pub fn first_of_term_at(&self, index: LogIndex) -> LogIndex {
         let Some(term) = self.get(index).map(|entry| entry.term) else { return index };
         self.start_of(self.runs.partition_point(|run| run.term() < term))
     }
 
-    /// Last index whose entry has this term, where there is one at or before `limit`.
+    /// Returns the last index at or before `limit` whose entry has this term, if any.
     #[must_use]
     pub fn last_of_term(&self, term: Term, limit: LogIndex) -> Option<LogIndex> {
         let last = self.start_of(self.runs.partition_point(|run| run.term() <= term)).previous().min(limit);
         (last > LogIndex::ZERO && self.term_at(last)? == term).then_some(last)
     }
 
-    /// Whether the log holds all entries from `from` to `through`, and those are at least one.
+    /// Whether `from..=through` is non-empty and lies entirely within the log.
     #[inline]
     #[must_use]
     pub fn holds(&self, from: LogIndex, through: LogIndex) -> bool {
         self.base.index < from && from <= through && through <= self.last.index
     }
 
-    /// The entries from `from` to `through`, both included, as far as the log holds them.
+    /// Iterates over the entries in `from..=through` that the log contains.
     #[inline]
     pub fn between(&self, from: LogIndex, through: LogIndex) -> impl Iterator<Item = EntryRef<'_>> {
         self.parts(from, through).flat_map(|(run, positions)| positions.map(|position| run.entry(position)))
     }
 
-    /// Passes on the same entries as [`Self::between`], and is faster.
+    /// Calls `visit` for each entry that [`Self::between`] would yield. Faster than the iterator.
     #[inline]
     pub fn visit(&self, from: LogIndex, through: LogIndex, mut visit: impl FnMut(EntryRef<'_>)) {
         self.parts(from, through).for_each(|(run, positions)| run.visit(positions, &mut visit));
     }
 
-    /// The same entries as [`Self::between`], to keep. They share the log's runs.
+    /// Returns the entries that [`Self::between`] would yield as an owned list, which shares the log's runs.
     #[must_use]
     pub fn entries(&self, from: LogIndex, through: LogIndex) -> Entries {
         let mut entries = Entries::new();
@@ -251,27 +253,27 @@ impl Log {
         self.between(self.base.index, self.last.index)
     }
 
-    /// All entries, each to keep for itself, as a [`DiskImage`](crate::storage::DiskImage) holds them.
+    /// Returns all entries as owned values, in the form that a [`DiskImage`](crate::storage::DiskImage) stores.
     #[must_use]
     pub fn shared(&self) -> Vec<Arc<Entry>> {
         self.entries(self.base.index, self.last.index).shared().collect()
     }
 
-    /// The number of the run that holds `index`, and the entry's position in it.
+    /// Returns the position of the run that contains `index`, and the entry's offset in that run.
     #[inline(always)]
     fn find(&self, index: LogIndex) -> Option<(usize, usize)> {
         if !self.holds(index, index) {
             return None;
         }
-        // Most searches ask for one of the last two runs.
+        // Most lookups hit one of the last two runs.
         let position = |run: usize| Some((run, usize::try_from(index.0.checked_sub(self.runs[run].index().0)?).ok()?));
         let last = self.runs.len() - 1;
         position(last).or_else(|| position(last - 1)).or_else(|| position(self.search(index)))
     }
 
-    /// The number of the run that holds `index`, which the log holds.
+    /// Returns the position of the run that contains `index`, which must be in the log.
     fn search(&self, index: LogIndex) -> usize {
-        // This is the run if all earlier entries stand alone. Otherwise it is an earlier one.
+        // The guess is exact if every earlier run has a single entry. Otherwise fall back to binary search.
         let guess = usize::try_from(index.0 - self.base.index.0 - 1).unwrap_or(usize::MAX);
         match self.runs.get(guess) {
             Some(run) if run.index() == index => guess,
@@ -279,12 +281,12 @@ impl Log {
         }
     }
 
-    /// The first index of the run with this number, or the index after the log.
+    /// The first index of the run at position `run`, or the last index plus one if there is no such run.
     fn start_of(&self, run: usize) -> LogIndex {
         self.runs.get(run).map_or(self.last.index.next(), Run::index)
     }
 
-    /// The runs that hold the entries from `from` to `through`, each with the positions of those entries.
+    /// Iterates over the runs that overlap `from..=through`, each with the range of offsets that overlaps.
     #[inline]
     fn parts(&self, from: LogIndex, through: LogIndex) -> impl Iterator<Item = (&Run, Range<usize>)> {
         let from = from.max(self.base.index.next());
@@ -298,7 +300,7 @@ impl Log {
         })
     }
 
-    /// Bytes of payload that the log keeps alive.
+    /// The payload memory that the log keeps alive, in bytes.
     #[cfg(test)]
     pub(crate) fn held_bytes(&self) -> usize {
         self.runs.iter().map(Run::held_bytes).sum()

@@ -1,7 +1,8 @@
 //! Cluster membership.
 //!
-//! A configuration names voters, learners and observers. While it is *joint*, the outgoing voters vote too, and every
-//! decision needs a quorum of both halves (Raft paper §6). Configurations travel in entries and in snapshots.
+//! A configuration lists voters, learners and observers. In a *joint* configuration the outgoing voters also vote, and
+//! every decision needs a quorum of both the old and the new voters (Raft paper §6). Configurations are stored in log
+//! entries and snapshots.
 //!
 //! A learner replicates like a voter and can be promoted. An observer serves reads and is never promoted. An edge is an
 //! observer with a subscription. To turn a learner into an observer or back, or to change a subscription, remove the
@@ -17,22 +18,22 @@ pub use edge::{Edge, MAX_RANGES};
 use crate::few;
 use crate::types::NodeId;
 
-/// Most members of a cluster. A configuration that names more is refused.
+/// The maximum number of members. A larger configuration is rejected.
 pub const MAX_MEMBERS: usize = 1_024;
 
-/// The members of a cluster at one index of its log. All lists are sorted and name a node once.
+/// The members of a cluster at one log index. All lists are sorted and free of duplicates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Membership {
-    /// Who votes; while joint, the incoming half.
+    /// The voters. In a joint configuration, the new voter set.
     pub voters: Vec<NodeId>,
-    /// The outgoing half while joint; empty otherwise.
+    /// The old voter set of a joint configuration; empty otherwise.
     pub outgoing: Vec<NodeId>,
-    /// Who gets the log and has no vote yet.
+    /// Nodes that replicate the log and may be promoted to voters.
     pub learners: Vec<NodeId>,
-    /// Who gets what is committed, answers reads, and is never promoted.
+    /// Nodes that receive committed entries and serve reads, but are never promoted.
     #[serde(default)]
     pub observers: Vec<NodeId>,
-    /// Who gets what is committed as far as it subscribes to it; sorted by node.
+    /// Nodes that receive committed data only for their subscribed ranges, sorted by node.
     #[serde(default)]
     pub edges: Vec<Edge>,
 }
@@ -44,13 +45,13 @@ impl Membership {
         Self { voters: few::distinct(voters), ..Self::default() }
     }
 
-    /// Whether two halves decide together.
+    /// Whether this is a joint configuration.
     #[must_use]
     pub fn is_joint(&self) -> bool {
         !self.outgoing.is_empty()
     }
 
-    /// Whether `node` has a vote, in either half.
+    /// Whether `node` is in the new or the old voter set.
     #[must_use]
     pub fn is_voter(&self, node: NodeId) -> bool {
         self.voters.contains(&node) || self.outgoing.contains(&node)
@@ -62,25 +63,25 @@ impl Membership {
         self.is_voter(node) || self.learners.contains(&node) || self.is_observer(node) || self.edge(node).is_some()
     }
 
-    /// What `node` subscribes to, where it is an edge.
+    /// Returns the subscription of `node`, if it is an edge.
     #[must_use]
     pub fn edge(&self, node: NodeId) -> Option<&Edge> {
         self.edges.iter().find(|edge| edge.node == node)
     }
 
-    /// Whether `node` votes or is on its way to a vote.
+    /// Whether `node` is a voter or a learner.
     #[must_use]
     pub fn is_full_member(&self, node: NodeId) -> bool {
         self.is_voter(node) || self.learners.contains(&node)
     }
 
-    /// Whether `node` gets what is committed and never a vote.
+    /// Whether `node` is an observer.
     #[must_use]
     pub fn is_observer(&self, node: NodeId) -> bool {
         self.observers.binary_search(&node).is_ok()
     }
 
-    /// As the payload of a configuration entry.
+    /// Encodes the membership as the payload of a configuration entry.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         postcard::to_allocvec(self).map(Bytes::from).unwrap_or_default()
@@ -93,8 +94,8 @@ impl Membership {
         (rest.is_empty() && members.is_well_formed()).then_some(members)
     }
 
-    /// Whether a voter exists, all lists are sorted, name a node once, and are short enough, and no observer or edge
-    /// has another part as well.
+    /// Whether there is at least one voter, all lists are sorted, free of duplicates and within the size limit, and no
+    /// observer or edge has a second role.
     #[must_use]
     pub fn is_well_formed(&self) -> bool {
         let lists = [&self.voters, &self.outgoing, &self.learners, &self.observers];
@@ -111,10 +112,10 @@ impl Membership {
         Self { outgoing: Vec::new(), ..self.clone() }
     }
 
-    /// The configuration that a change leads to, not joint yet.
+    /// Returns the final, non-joint configuration that results from `change`.
     ///
     /// # Errors
-    /// The first reason for which the change is invalid here.
+    /// Returns the first reason why the change is invalid for this configuration.
     pub fn after(&self, change: &MembershipChange) -> Result<Self, InvalidChange> {
         let MembershipChange { add, promote, remove, observe, edge, demote } = change;
         let known = |node: &NodeId| self.contains(*node);
@@ -165,7 +166,7 @@ impl Membership {
         }
     }
 
-    /// All members, sorted, each once.
+    /// All members, sorted and without duplicates.
     pub fn members(&self) -> impl Iterator<Item = NodeId> + use<> {
         let lists = [&self.voters, &self.outgoing, &self.learners, &self.observers];
         let edges = self.edges.iter().map(|edge| edge.node);
@@ -173,54 +174,54 @@ impl Membership {
     }
 }
 
-/// What an operator asks for; all of it happens in one step or not at all.
+/// A membership change requested by an operator. It is applied atomically.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct MembershipChange {
     /// Nodes that join as learners.
     pub add: Vec<NodeId>,
-    /// Learners that get a vote.
+    /// Learners to promote to voters.
     pub promote: Vec<NodeId>,
-    /// Members of any kind that leave.
+    /// Members to remove, of any role.
     pub remove: Vec<NodeId>,
     /// Nodes that join as observers.
     #[serde(default)]
     pub observe: Vec<NodeId>,
-    /// Nodes that join as edges, each with its ranges. Who is to hold other ranges leaves first.
+    /// Nodes that join as edges, each with its ranges. To change an edge's ranges, remove it first.
     #[serde(default)]
     pub edge: Vec<Edge>,
-    /// Voters that lose their vote and stay as learners.
+    /// Voters to demote to learners.
     #[serde(default)]
     pub demote: Vec<NodeId>,
 }
 
-/// Why a change is invalid for a configuration.
+/// The reason why a membership change is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum InvalidChange {
-    /// It joins twice.
+    /// The node is already a member, or the change adds it twice.
     #[error("{0} is a member already")]
     IsMember(NodeId),
-    /// Only a learner is promoted.
+    /// The node to promote is not a learner.
     #[error("{0} is not a learner; add it first")]
     IsNoLearner(NodeId),
-    /// An observer never gets a vote.
+    /// The node to promote is an observer or an edge.
     #[error("{0} is an observer, which is never promoted; remove it and add it as a learner")]
     IsObserver(NodeId),
-    /// An edge names what it holds.
+    /// The edge's list of ranges is empty, too long, unsorted or has duplicates.
     #[error("{0} must subscribe to 1 to {max} ranges, sorted and each once", max = MAX_RANGES)]
     NoSubscription(NodeId),
-    /// It cannot leave.
+    /// The node to remove is not a member, or the same change promotes it.
     #[error("{0} is not a member, or is promoted by the same change")]
     IsNoMember(NodeId),
-    /// A cluster needs a voter.
+    /// The change would leave no voters.
     #[error("no voter would be left")]
     NobodyVotes,
-    /// The bound on members.
+    /// The change would exceed `MAX_MEMBERS`.
     #[error("a cluster has at most {MAX_MEMBERS} members")]
     TooMany,
-    /// An empty change.
+    /// The change would have no effect.
     #[error("nothing would change")]
     Nothing,
-    /// Only a voter has a vote to lose.
+    /// The node to demote is not a voter, or the same change removes it.
     #[error("{0} does not vote, or leaves by the same change")]
     IsNoVoter(NodeId),
 }

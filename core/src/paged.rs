@@ -1,4 +1,4 @@
-//! How does a snapshot begin without a copy of the state?
+//! A copy-on-write ordered map, so that taking a snapshot does not copy the state.
 //!
 //! A [`PagedMap`] keeps its items in sorted pages. A clone shares the pages, and a write copies the one page that it
 //! changes. The persistent maps of `rpds` and `immutable-chunkmap` take twice as long as a `BTreeMap` for a write.
@@ -12,13 +12,14 @@ use std::sync::Arc;
 use serde::ser::SerializeSeq as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// The most items of a page. A write after a clone copies that many.
+/// The maximum number of items in a page. The first write to a shared page copies up to this many.
 const PAGE: usize = 64;
 
-/// A page grows by this many items, so that it wastes little memory.
+/// A page's capacity grows by this many items at a time, to limit unused memory.
 const GROWTH: usize = 8;
 
-/// An ordered map whose clone copies one key for each page. It hashes like a `BTreeMap`, and has its postcard encoding.
+/// An ordered map that is cheap to clone: a clone copies one key per page. It has the same hash and postcard encoding
+/// as a `BTreeMap`.
 #[derive(Clone)]
 pub struct PagedMap<K, V> {
     /// No page is empty.
@@ -28,7 +29,7 @@ pub struct PagedMap<K, V> {
 
 #[derive(Clone)]
 struct Page<K, V> {
-    /// All keys of earlier pages are lower, and none of this page is. It does not count in the first page.
+    /// The page's inclusive lower bound, which exceeds all keys of earlier pages. Ignored for the first page.
     from: K,
     items: Arc<Vec<(K, V)>>,
 }
@@ -40,7 +41,7 @@ impl<K, V> PagedMap<K, V> {
         self.length
     }
 
-    /// Whether it has no items.
+    /// Whether the map is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.length == 0
@@ -76,7 +77,7 @@ impl<K, V> PagedMap<K, V> {
         }
     }
 
-    /// The value under `key`.
+    /// Returns the value for `key`.
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
@@ -89,7 +90,7 @@ impl<K, V> PagedMap<K, V> {
         self.pages[page..].iter().flat_map(|page| page.items.iter()).skip(place).map(|(key, value)| (key, value))
     }
 
-    /// The page of a key, and the place where it is or belongs.
+    /// Returns the page for `key` and the result of a binary search within that page.
     fn find<Q: Ord + ?Sized>(&self, key: &Q) -> (usize, Result<usize, usize>)
     where
         K: Borrow<Q>,
@@ -101,7 +102,7 @@ impl<K, V> PagedMap<K, V> {
 }
 
 impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
-    /// The value under `key`, to change it.
+    /// Returns a mutable reference to the value for `key`.
     pub fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
         K: Borrow<Q>,
@@ -110,7 +111,7 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
         place.ok().map(|place| &mut self.own(page)[place].1)
     }
 
-    /// All values in the order of their keys, to change them.
+    /// Iterates mutably over the values, in key order.
     pub fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
         self.pages.iter_mut().flat_map(|page| Arc::make_mut(&mut page.items)).map(|(_, value)| value)
     }
@@ -124,7 +125,7 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
         None
     }
 
-    /// Appends an item without a search. Returns false, and drops the item, unless its key is the highest.
+    /// Appends an item without a search. Returns false and drops the item unless its key exceeds all existing keys.
     pub fn push(&mut self, key: K, value: V) -> bool {
         let items = self.pages.last().map_or(&[][..], |page| &page.items);
         let rises = items.last().is_none_or(|(last, _)| *last < key);
@@ -134,7 +135,7 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
         rises
     }
 
-    /// Takes the value under `key` out.
+    /// Removes `key` and returns its value.
     pub fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<V>
     where
         K: Borrow<Q>,
@@ -153,14 +154,14 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
         Some(value)
     }
 
-    /// The items of a page. It copies them if a clone has them too.
+    /// Returns a page's items for writing, and copies them first if the page is shared.
     fn own(&mut self, page: usize) -> &mut Vec<(K, V)> {
         Arc::make_mut(&mut self.pages[page].items)
     }
 
     fn insert_at(&mut self, page: usize, place: usize, key: K, value: V) {
         self.length += 1;
-        // Rising keys leave full pages behind.
+        // Start a new page instead of splitting the last one, so that ascending inserts produce full pages.
         if self.pages.is_empty() || place == PAGE && page + 1 == self.pages.len() {
             return self.pages.push(Page { from: key.clone(), items: Arc::new(vec![(key, value)]) });
         }
@@ -176,7 +177,7 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
         }
     }
 
-    /// Joins a page with the next one if both are small. So deletes leave no long row of small pages.
+    /// Merges a page with the next one if both are small, so that deletes do not leave many small pages.
     fn join(&mut self, page: usize) {
         if let Some([first, second]) = self.pages.get(page..page + 2)
             && first.items.len() + second.items.len() <= PAGE / 2
@@ -234,7 +235,7 @@ impl<'de, K: Deserialize<'de> + Ord + Clone, V: Deserialize<'de> + Clone> Deseri
     }
 }
 
-/// Fills a map item by item, so that no list holds them all.
+/// A visitor that deserializes items directly into the map, without an intermediate list.
 struct Filling<K, V>(PagedMap<K, V>);
 
 impl<'de, K: Deserialize<'de> + Ord + Clone, V: Deserialize<'de> + Clone> de::Visitor<'de> for Filling<K, V> {
@@ -281,7 +282,7 @@ mod tests {
             let (mut rng, mut clones) = (Rng::new(seed, 0), Vec::new());
             let (mut map, mut tree) = (PagedMap::default(), BTreeMap::new());
             for step in 0..6_000 {
-                // The map grows, shrinks to almost nothing, and grows again. Half of the runs begin with falling keys.
+                // The map grows, shrinks to almost nothing, and grows again. Even seeds start with descending keys.
                 let key = if step < 300 && seed % 2 == 0 { 600 - step } else { rng.below(600) };
                 if rng.below(16) < if (1_500..4_500).contains(&step) { 15 } else { 2 } {
                     assert_eq!(map.remove(&key), tree.remove(&key));

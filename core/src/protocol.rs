@@ -8,7 +8,8 @@
 //!
 //! [`Protocol`] states the executor's contract.
 //!
-//! Read `effects` next: the buffer; then `raft`, or `record` for what executors publish.
+//! See `effects` for the effect buffer, `raft` for an implementation, and `record` for the records that executors
+//! publish.
 
 mod effects;
 mod operator;
@@ -44,12 +45,12 @@ pub type EffectsOf<P> = Effects<<P as Protocol>::Message, <P as Protocol>::Hard,
 
 /// A deterministic protocol: the same inputs at the same times give the same effects.
 ///
-/// An *executor* runs the protocol: it starts a node by [`recover`](Self::recover), calls [`step`](Self::step) with
-/// each input, one after the other, and carries out the effects in their order. A step may have none.
-/// [`Executor`](crate::executor::Executor) does this in memory, and [`Durable`](crate::executor::Durable) for a real
+/// An *executor* runs the protocol: it starts a node with [`recover`](Self::recover), calls [`step`](Self::step) for
+/// each input in turn, and executes the resulting effects in order. A step may produce no effects.
+/// [`Executor`](crate::executor::Executor) does this in memory, and [`Durable`](crate::executor::Durable) on a real
 /// disk.
 ///
-/// # A node's store
+/// # Storage
 /// - Give a new node [`DiskImage::formatted`] with the cluster's initial members, even if it joins later. It then waits
 ///   for a leader to send the log. [`DiskImage::empty`] means a lost store. Such a node may have forgotten a vote, so
 ///   it stays silent.
@@ -57,44 +58,45 @@ pub type EffectsOf<P> = Effects<<P as Protocol>::Message, <P as Protocol>::Hard,
 ///   before each call of [`recover`](Self::recover). Tickets carry it, so that a node can ignore write completions from
 ///   before a crash.
 ///
-/// # What the executor promises
-/// 1. Writes complete in the order of their tickets and are reported by [`Input::Written`] after they are durable. One
-///    report may stand for several: it names the last.
-/// 2. A send with `after: Some(t)` leaves once `t` is durable, never before.
-/// 3. Entries are applied in the order of the log, and each [`Effect::Apply`] is reported by [`Input::Applied`] in the
-///    same order. One report may stand for several.
-/// 4. Its `results` are those of the applied commands in the order of the log. A client whose result is missing gets no
-///    answer. They may be empty where no command was applied, and at a non-leader, which answers no client.
-/// 5. A machine starts from the snapshot of the store. [`Effect::Restore`] puts the durable one in its place and is
-///    reported like an application, without results.
-/// 6. [`Effect::Snapshot`] may take its time and is reported by [`Input::SnapshotTaken`], with the index of the state
-///    that it holds: it may be later than the one asked for. So may [`Effect::Project`], reported by
+/// # Executor contract
+/// 1. Writes complete in ticket order and are reported with [`Input::Written`] once they are durable. A report also
+///    covers all earlier writes.
+/// 2. A message with `after: Some(t)` is sent only after write `t` is durable.
+/// 3. Entries are applied in log order, and each [`Effect::Apply`] is reported with [`Input::Applied`] in the same
+///    order. One report may cover several effects.
+/// 4. The report's `results` are those of the applied commands, in log order. A client whose result is missing gets no
+///    response. `results` may be empty if no command was applied, or on a non-leader, which does not respond to
+///    clients.
+/// 5. The state machine starts from the stored snapshot. [`Effect::Restore`] replaces its state with the durable
+///    snapshot and is reported with `Input::Applied`, without results.
+/// 6. [`Effect::Snapshot`] may complete asynchronously. It is reported with [`Input::SnapshotTaken`], whose index may
+///    be later than the requested one. The same applies to [`Effect::Project`], which is reported with
 ///    [`Input::Projected`], one at a time.
-/// 7. [`Input::DeadlineReached`] comes once the node's clock reaches [`next_deadline`](Self::next_deadline); an early or
-///    repeated one is harmless.
+/// 7. [`Input::DeadlineReached`] is delivered once the node's clock reaches [`next_deadline`](Self::next_deadline). An
+///    early or repeated delivery is harmless.
 /// 8. After [`Effect::Broken`] the node is stopped and not stepped again.
-/// 9. Entries of all kinds let the machine's log time pass. Where its next expiry changes, [`Input::ExpiryAt`] says so;
-///    it has no effects by itself.
-/// 10. Where the cluster has edges, a proposal's tags are set by [`edge::tagged`](crate::edge::tagged) before it is
-///     handed in, overwriting any that its client has set.
-/// 11. A message or request is handed in once all signatures hold that [`claims`](Self::claims) and
-///     [`request_claims`](Self::request_claims) list at that moment: who verifies ahead of a step asks anew where the
-///     members ([`epoch`](crate::replica::epoch)) have changed. Of one that fails, [`Input::Forged`] tells whose channel it
-///     came on.
+/// 9. Entries of every kind advance the state machine's log time. A change of its next expiry time is reported with
+///    [`Input::ExpiryAt`], which produces no effects by itself.
+/// 10. If the cluster has edges, the executor calls [`edge::tagged`](crate::edge::tagged) on each proposal before
+///     delivering it. This overwrites any tags that the client has set.
+/// 11. A message or request is delivered only if all signatures listed by [`claims`](Self::claims) and
+///     [`request_claims`](Self::request_claims) at the time of delivery are valid. An executor that verifies signatures
+///     in advance must call these methods again after a membership change ([`epoch`](crate::replica::epoch)). If
+///     verification fails, the executor delivers [`Input::Forged`] with the peer from which the input arrived.
 pub trait Protocol: Clone {
     /// The messages between nodes.
     type Message: Clone + Debug + PartialEq + Hash + Serialize + for<'de> Deserialize<'de>;
     /// The durable state apart from the log.
     type Hard: Hard + Debug + PartialEq + Hash + Serialize + for<'de> Deserialize<'de>;
-    /// What its nodes report about their decisions.
+    /// The events in which a node reports its decisions.
     type Event: Clone + Debug;
-    /// The part of a node's [`Status`] that only this protocol has.
+    /// The protocol-specific part of a node's [`Status`].
     type Detail: Debug;
     /// Validated settings, shared by all nodes.
     type Config: Clone + Debug;
 
-    /// Starts `node` from what its store holds. `seed` feeds its own generator and must differ
-    /// between nodes and between incarnations (timeouts would repeat otherwise).
+    /// Starts `node` from its stored state. `seed` seeds the node's random number generator and must differ between
+    /// nodes and between incarnations, or randomized timeouts would repeat.
     ///
     /// The caller has validated the settings, once for all nodes.
     /// [`Raft::recover`](crate::protocols::raft::Raft::recover) does both.
@@ -106,14 +108,14 @@ pub trait Protocol: Clone {
     /// The node's next deadline, on its own monotonic clock. There are no periodic ticks.
     fn next_deadline(&self) -> Option<Mono>;
 
-    /// A user fires the node's timer early: its clock skips this much time before the next step. The time did
-    /// not pass, so nothing has waited for it.
+    /// Notifies the node that its clock skips `time` before the next step, because a user fired its timer early. The
+    /// skipped time did not really elapse and must not count as waiting time.
     fn clock_skipped(&mut self, time: Span) {
         let _ = time;
     }
 
-    /// The node's own log, if after each step it is what all writes so far make of the stored log. An executor in memory
-    /// then needs no second log.
+    /// Returns the node's in-memory log if, after every step, it equals the stored log with all issued writes applied.
+    /// An in-memory executor then does not need its own copy.
     fn written_log(&self) -> Option<&crate::log::Log> {
         None
     }
@@ -136,49 +138,49 @@ pub trait Protocol: Clone {
 /// An input to [`Protocol::step`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Input<M> {
-    /// A verified message of a peer.
+    /// A verified message from a peer.
     Receive {
-        /// Who sent it.
+        /// The sender.
         from: NodeId,
         /// The message.
         message: M,
     },
     /// The node's clock has reached the deadline.
     DeadlineReached,
-    /// Commands of clients, in order.
+    /// Client commands, in order.
     Propose(Vec<Proposal>),
     /// Signed and verified client commands, for Byzantine protocols.
     Requests(Vec<Arc<Bundle>>),
     /// The executor dropped a message with an invalid signature. The peer may have forged it or only forwarded it.
     Forged {
-        /// Whose channel it came on.
+        /// The peer from which the message arrived.
         from: NodeId,
     },
-    /// The write of this ticket, and all before it, are durable.
+    /// The write with this ticket and all earlier writes are durable.
     Written(Ticket),
     /// The state machine has applied everything up to and including `through`.
     Applied {
         /// Last applied index.
         through: LogIndex,
-        /// Results of the applied commands of clients, in log order.
+        /// The results of the applied client commands, in log order.
         results: Vec<Applied>,
     },
-    /// An operator requests a membership change. Raft answers with [`Effect::AnswerOperator`]. Byzantine protocols
+    /// An operator requests a membership change. Raft responds with [`Effect::AnswerOperator`]. Byzantine protocols
     /// ignore this input and use ordered requests ([`epoch`](crate::replica::epoch)).
     Reconfigure(Box<MembershipChange>),
-    /// The snapshot that [`Effect::Snapshot`] asked for is made.
+    /// The snapshot requested by [`Effect::Snapshot`] is complete.
     SnapshotTaken(Box<Taken>),
-    /// The part of the state that [`Effect::Project`] asked for.
+    /// The partial snapshot requested by [`Effect::Project`] is complete.
     Projected {
-        /// The last entry applied to the state that it is a part of.
+        /// The last applied index of the state that was projected.
         index: LogIndex,
-        /// Digest of the part.
+        /// The digest of the partial state.
         digest: Digest,
-        /// State and sessions, as the machine writes them.
+        /// The serialized partial state, including sessions.
         #[serde(with = "crate::readable")]
         data: Bytes,
     },
-    /// An operator asks for a snapshot now.
+    /// An operator requests an immediate snapshot.
     TakeSnapshot,
     /// The state machine's next expiry changed to this log time.
     ExpiryAt(Option<Wall>),
@@ -186,8 +188,8 @@ pub enum Input<M> {
     Convicted(Vec<Conviction>),
     /// Client reads that bypass the log, in order.
     Read(Vec<ReadRequest>),
-    /// Hand leadership over to this node. Raft answers by [`Effect::AnswerOperator`]; elsewhere leaders take turns, and it
-    /// does nothing.
+    /// An operator requests a leadership transfer. Raft responds with [`Effect::AnswerOperator`]. The other protocols
+    /// ignore this input.
     TransferLeadership {
         /// The next leader.
         to: NodeId,
@@ -200,7 +202,7 @@ impl<M> Input<M> {
         Self::SnapshotTaken(Box::new(Taken { index, digest, data: data.into(), hash: None }))
     }
 
-    /// Converts the message type. Returns `None` if `own` does.
+    /// Converts the message type with `own`. Returns `None` if the conversion fails.
     pub fn with_message<N>(self, own: impl FnOnce(M) -> Option<N>) -> Option<Input<N>> {
         Some(match self {
             Self::Receive { from, message } => Input::Receive { from, message: own(message)? },
@@ -225,19 +227,20 @@ impl<M> Input<M> {
 /// A read-only query that needs no log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ReadRequest {
-    /// Who asks.
+    /// The requesting client.
     pub client: ClientId,
-    /// The client's number for it.
+    /// The client's request number.
     pub number: RequestNumber,
     /// The required consistency.
     pub how: ReadHow,
-    /// For the state machine.
+    /// The query, encoded for the state machine.
     #[serde(with = "crate::readable")]
     pub query: Bytes,
 }
 
 impl ReadRequest {
-    /// A linearizable read: a round of messages proves that the leader still leads. [`Input::Read`] takes it.
+    /// Creates a linearizable read for [`Input::Read`]. The leader confirms its leadership with a round of messages
+    /// before it responds.
     #[must_use]
     pub fn linearizable(client: ClientId, number: RequestNumber, query: impl Into<Bytes>) -> Self {
         Self { client, number, how: ReadHow::Index, query: query.into() }
@@ -247,56 +250,56 @@ impl ReadRequest {
 /// The consistency of a read that bypasses the log (thesis §6.4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum ReadHow {
-    /// A round of messages proves that the leader still leads. Linearizable.
+    /// ReadIndex: the leader confirms its leadership with a round of messages. Linearizable.
     Index,
-    /// The leader relies on its lease, or on a round if the lease has expired. Linearizable while clock drift stays
-    /// within its bound.
+    /// The leader relies on its lease, and falls back to ReadIndex if the lease has expired. Linearizable while clock
+    /// drift stays within its bound.
     Lease,
-    /// The node answers from its applied state, which may be out of date.
+    /// The node reads its local applied state, which may be stale.
     Stale,
 }
 
 /// The result of one applied command.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Applied {
-    /// Its index.
+    /// The command's log index.
     pub index: LogIndex,
-    /// Whose command it was.
+    /// The client that proposed the command.
     pub client: ClientId,
-    /// The client's number for it.
+    /// The client's request number.
     pub number: RequestNumber,
-    /// What the state machine answered.
+    /// The state machine's encoded result.
     #[serde(with = "crate::readable")]
     pub result: Bytes,
 }
 
-/// The answer to a client.
+/// The response to a client request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Outcome {
-    /// Committed and applied; the state machine's answer.
+    /// The command was committed and applied.
     Applied {
-        /// Its log index.
+        /// The command's log index.
         index: LogIndex,
-        /// What the state machine answered.
+        /// The state machine's encoded result.
         #[serde(with = "crate::readable")]
         result: Bytes,
     },
-    /// Refused before anything was appended: it has not happened and will not.
+    /// The node is not the leader. Nothing was appended, so the command will not take effect.
     NotLeader {
         /// The leader, if known.
         leader: Option<NodeId>,
     },
-    /// Refused before anything was appended: too much is waiting already.
+    /// Too many requests are pending. Nothing was appended.
     Overloaded,
-    /// Appended, then the node lost its leadership: it may still happen.
+    /// The node lost leadership after appending the command. The command may still commit.
     Unknown,
     /// The result of a read that bypassed the log.
     Read {
         /// The state machine had applied everything up to this index.
         index: LogIndex,
-        /// The consistency of the answer. With `Stale`, newer values may exist.
+        /// The consistency of the read. With `Stale`, newer values may exist.
         how: ReadHow,
-        /// What the state machine answered.
+        /// The state machine's encoded result.
         #[serde(with = "crate::readable")]
         result: Bytes,
     },
@@ -310,9 +313,9 @@ pub enum Outcome {
     /// The leader has stored a relaxed command. The command has no result yet and may be lost with the leader.
     /// [`Outcome::Applied`] follows if it commits.
     Accepted {
-        /// Its index in that leader's log.
+        /// The command's index in the leader's log.
         index: LogIndex,
-        /// The leader's term: the entry is lost where another term is committed at that index.
+        /// The leader's term. The command is lost if an entry of another term commits at `index`.
         term: Term,
     },
     /// One replica's signed reply. The client waits for f+1 matching replies.
@@ -322,7 +325,7 @@ pub enum Outcome {
 /// An action for the executor. Execute effects in order.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect<M, H, E> {
-    /// Send a message to a peer, not before `after` is durable.
+    /// Send a message to a peer once `after` is durable.
     Send {
         /// The receiver.
         to: NodeId,
@@ -331,55 +334,55 @@ pub enum Effect<M, H, E> {
         /// The write that must be durable first.
         after: Option<Ticket>,
     },
-    /// Write to the store; report by [`Input::Written`].
+    /// Write to the store, and report completion with [`Input::Written`].
     Write(Write<H>),
-    /// Apply the committed entries from `from` to `through`, both included; report by [`Input::Applied`].
+    /// Apply the committed entries in `from..=through`, and report completion with [`Input::Applied`].
     Apply {
         /// First index to apply.
         from: LogIndex,
         /// Last index to apply.
         through: LogIndex,
     },
-    /// Make a snapshot of the state as it is now, without stopping; report by [`Input::SnapshotTaken`].
+    /// Snapshot the current state without blocking the node, and report completion with [`Input::SnapshotTaken`].
     Snapshot {
-        /// The last entry applied to that state.
+        /// The last applied index.
         index: LogIndex,
     },
-    /// Replace the state with the durable snapshot; report by [`Input::Applied`], without results.
+    /// Replace the state with the durable snapshot, and report completion with [`Input::Applied`], without results.
     Restore {
         /// The snapshot's index.
         index: LogIndex,
     },
-    /// Make a snapshot of these ranges of the state as it is now; report by [`Input::Projected`].
+    /// Snapshot the key ranges that an edge subscribes to, and report completion with [`Input::Projected`].
     Project {
-        /// The last entry applied to that state.
+        /// The last applied index.
         index: LogIndex,
         /// The edge and its subscription.
         edge: Arc<Edge>,
     },
-    /// Answer a client.
+    /// Respond to a client.
     Answer {
         /// The client.
         client: ClientId,
-        /// Which of its requests.
+        /// The client's request number.
         number: RequestNumber,
-        /// The answer.
+        /// The response.
         outcome: Outcome,
     },
-    /// Answer the operator's reconfiguration or leadership transfer.
+    /// Respond to an operator's membership change or leadership transfer request.
     AnswerOperator(OperatorAnswer),
-    /// An internal invariant is broken: stop the node.
+    /// Stop the node, because the stated internal invariant is violated.
     Broken(&'static str),
     /// An event for observers. The executor may drop it.
     Note(E),
-    /// Ask the state machine, which has applied everything up to `index`, and answer the client by
+    /// Query the state machine, which has applied all entries up to `index`, and respond to the client with
     /// [`Outcome::Read`].
     Read {
-        /// The question.
+        /// The client's read request.
         request: ReadRequest,
         /// The read index, which is already applied.
         index: LogIndex,
-        /// The consistency of the answer.
+        /// The consistency of the read.
         how: ReadHow,
     },
 }

@@ -1,8 +1,7 @@
 //! Quorum sizes and vote counting.
 //!
-//! All quorum arithmetic of the project is here, by name. Raft takes its
-//! quorum system as a parameter, so that the hybrid can ask for Byzantine
-//! quorums without being a copy of Raft.
+//! All of the project's quorum arithmetic is in this module. Raft is generic over its quorum system, so that the hybrid
+//! protocol can use Byzantine quorums without duplicating Raft.
 
 use core::fmt::Debug;
 
@@ -12,29 +11,29 @@ use crate::few;
 use crate::membership::Membership;
 use crate::types::{LogIndex, NodeId, Term};
 
-/// Decides what enough means.
+/// Defines which sets of voters form a quorum.
 pub trait QuorumSystem: Clone + Debug {
-    /// The quorum system of these members. `weakened` is the laboratory's broken variant, one vote
-    /// short of safety; the native node never asks for it.
+    /// Creates the quorum system for `members`. If `weakened` is set, quorums are one vote too small. This is unsafe
+    /// and used only by the laboratory, never by the native node.
     fn of(members: &Membership, weakened: bool) -> Self;
 
-    /// How many voters make a quorum; while joint, of the incoming half.
+    /// The quorum size. In a joint configuration, the quorum size of the new voter set.
     fn needed(&self) -> u32;
 
-    /// Whether so many members can be enough at all: a look at a number, before voters are asked one by one.
+    /// Whether this many members could form a quorum. A cheap check to run before examining each voter.
     fn may_suffice(&self, members: usize) -> bool {
         members >= self.needed() as usize
     }
 
-    /// Whether these voters make a quorum.
+    /// Whether the voters for which `has` returns true form a quorum.
     fn is_quorum(&self, has: impl Fn(NodeId) -> bool) -> bool;
 
-    /// The highest index that a quorum holds, given what each voter holds.
+    /// Returns the highest index replicated on a quorum. `holds` returns each voter's match index.
     fn held_by_quorum(&self, holds: impl Fn(NodeId) -> LogIndex) -> LogIndex;
 }
 
-/// More than half of the voters (Raft paper §5.2): any two majorities share a voter. While a
-/// configuration is joint, more than half of each half (§6).
+/// Majority quorums (Raft paper §5.2): any two majorities share a voter. A joint configuration requires a majority of
+/// both the old and the new voters (§6).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Majority {
     incoming: Half,
@@ -47,13 +46,13 @@ struct Half {
     needed: u32,
 }
 
-/// ⌊n/2⌋ + 1.
+/// The size of a majority: ⌊n/2⌋ + 1.
 #[must_use]
 pub fn majority(voters: u32) -> u32 {
     voters / 2 + 1
 }
 
-/// Half of the voters, rounded up. They include an honest one.
+/// Half of the voters, rounded up. Any set of this size includes an honest voter.
 #[must_use]
 pub fn half(voters: u32) -> u32 {
     voters.div_ceil(2)
@@ -73,7 +72,7 @@ impl Half {
 
     #[inline]
     fn held(&self, holds: &impl Fn(NodeId) -> LogIndex) -> LogIndex {
-        // The usual clusters fit where they need no memory of their own, and nothing is moved.
+        // Use a stack buffer for up to eight voters, to avoid an allocation.
         let mut few = [LogIndex::ZERO; 8];
         let mut many = Vec::new();
         let held = if let Some(held) = few.get_mut(..self.voters.len()) {
@@ -110,26 +109,29 @@ impl QuorumSystem for Majority {
     }
 }
 
-/// How many of so many voters may lie: ⌊(n−1)/3⌋, the most for which quorums exist that share an honest voter and that
-/// the honest can make alone (PBFT §3).
+/// The number of Byzantine voters that can be tolerated: f = ⌊(n−1)/3⌋.
+///
+/// This is the largest f for which any two quorums share an honest voter and the honest voters alone form a quorum
+/// (PBFT §3).
 #[must_use]
 pub fn faulty(voters: u32) -> u32 {
     voters.saturating_sub(1) / 3
 }
 
-/// ⌊(n+f)/2⌋ + 1: any two such sets share f+1 voters, so an honest one. It is 2f+1 exactly at n = 3f+1.
+/// The size of a Byzantine quorum: ⌊(n+f)/2⌋ + 1, which is 2f+1 for n = 3f+1. Any two quorums share f+1 voters, so at
+/// least one honest voter.
 #[must_use]
 pub fn byzantine_quorum(voters: u32) -> u32 {
     (voters + faulty(voters)) / 2 + 1
 }
 
-/// f+1: at least one of so many is honest.
+/// The smallest number of voters that must include an honest one: f+1.
 #[must_use]
 pub fn one_honest(voters: u32) -> u32 {
     faulty(voters) + 1
 }
 
-/// What counts as enough where some voters lie.
+/// Byzantine quorums over a fixed set of voters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Byzantine {
     voters: SmallVec<[NodeId; 8]>,
@@ -137,7 +139,8 @@ pub struct Byzantine {
 }
 
 impl Byzantine {
-    /// The quorums of these voters. `weakened` is the laboratory's broken variant, one vote short of safety.
+    /// Creates the quorum system for `voters`. If `weakened` is set, quorums are one vote too small. This is unsafe and
+    /// used only by the laboratory.
     #[must_use]
     pub fn of(voters: &[NodeId], weakened: bool) -> Self {
         let mut sorted: SmallVec<[NodeId; 8]> = voters.into();
@@ -146,55 +149,55 @@ impl Byzantine {
         Self { voters: sorted, needed: if weakened { needed.saturating_sub(1).max(1) } else { needed } }
     }
 
-    /// Who votes, sorted.
+    /// The voters, sorted.
     #[must_use]
     pub fn voters(&self) -> &[NodeId] {
         &self.voters
     }
 
-    /// q: how many make a quorum.
+    /// The quorum size, q.
     #[must_use]
     pub fn needed(&self) -> u32 {
         self.needed
     }
 
-    /// f: how many may lie.
+    /// The number of Byzantine voters that can be tolerated, f.
     #[must_use]
     pub fn faulty(&self) -> u32 {
         faulty(count(&self.voters))
     }
 
-    /// f+1: at least one of so many is honest.
+    /// The smallest number of voters that must include an honest one: f+1.
     #[must_use]
     pub fn one_honest(&self) -> u32 {
         one_honest(count(&self.voters))
     }
 
-    /// Whether `node` votes.
+    /// Whether `node` is a voter.
     #[must_use]
     pub fn is_voter(&self, node: NodeId) -> bool {
         self.voters.binary_search(&node).is_ok()
     }
 
-    /// Whose turn it is in view `view`: the voters in order, one after the other (PBFT §4.1: p = v mod |R|).
+    /// Returns the primary of `view`, chosen round-robin (PBFT §4.1: p = v mod |R|), or `None` if there are no voters.
     #[must_use]
     pub fn in_turn(&self, view: Term) -> Option<NodeId> {
         let turn = view.0.checked_rem(self.voters.len() as u64)?;
         self.voters.get(usize::try_from(turn).ok()?).copied()
     }
 
-    /// The voter after `source`, `own` left out: whom to ask next where `source` does not answer.
+    /// Returns the next voter to try if `source` does not respond, skipping `own`.
     #[must_use]
     pub fn after(&self, source: NodeId, own: NodeId) -> NodeId {
         few::after(&self.voters, source, own)
     }
 
-    /// Whether these are enough distinct voters. A repeated name counts once, even if the repeats are not adjacent.
+    /// Whether `named` contains a quorum of voters. Duplicates count once, even if they are not adjacent.
     pub fn is_quorum(&self, named: impl Iterator<Item = NodeId>) -> bool {
         self.distinct(named) >= self.needed
     }
 
-    /// How many distinct voters are named.
+    /// Counts the distinct voters in `named`.
     pub fn distinct(&self, named: impl Iterator<Item = NodeId>) -> u32 {
         let mut seen: SmallVec<[bool; 8]> = SmallVec::from_elem(false, self.voters.len());
         for position in named.filter_map(|node| self.voters.binary_search(&node).ok()) {
@@ -219,7 +222,7 @@ mod tests {
         assert_eq!([1, 2, 3, 5, 6].map(of), [(0, 1, 1), (0, 2, 1), (0, 2, 1), (1, 4, 2), (1, 4, 2)]);
     }
 
-    /// By brute force over sizes: two quorums share an honest voter, and the honest alone are a quorum.
+    /// Checks every cluster size up to 300: two quorums share an honest voter, and the honest voters form a quorum.
     #[test]
     fn two_quorums_share_an_honest_voter_and_the_honest_make_one() {
         for n in 1..=300 {

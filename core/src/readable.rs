@@ -6,10 +6,10 @@
 use bytes::Bytes;
 use serde::{Deserialize as _, Deserializer, Serializer, de};
 
-/// Writes bytes: hexadecimal where people read, raw elsewhere.
+/// Serializes bytes as hexadecimal text in human-readable formats, and as raw bytes otherwise.
 ///
 /// # Errors
-/// Those of the serializer.
+/// Propagates the serializer's errors.
 pub fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
     if !serializer.is_human_readable() {
         return serializer.serialize_bytes(bytes);
@@ -20,10 +20,10 @@ pub fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S:
     serializer.serialize_str(&text)
 }
 
-/// Reads what [`serialize`] wrote.
+/// Deserializes bytes written by [`serialize`].
 ///
 /// # Errors
-/// Those of the deserializer, and text that is not hexadecimal.
+/// Fails if the deserializer fails or the text is not valid hexadecimal.
 pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Bytes, D::Error> {
     if !deserializer.is_human_readable() {
         return Bytes::deserialize(deserializer);

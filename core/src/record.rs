@@ -3,16 +3,17 @@
 //! A record holds an event, its node, its local and global time, and the record that caused it. Simulations, live
 //! clusters and trace files all produce the same records. Every view is computed from records alone.
 //!
-//! How a view is folded from records (the lab's `trace/view` does it):
-//! * a node's volatile log is the fold of `WriteBegan` (whose snapshots come
-//!   without their bytes), its durable log that of the writes up to the last `Written`; a crash keeps the durable one and the
-//!   prefix that `Crashed` names;
-//! * role, term, commit index, timers, votes and progress come with `Status`,
-//!   recorded after each step that changed one of them;
-//! * a message is on its way from `Departed` to `Delivered` or `Dropped`; before
-//!   that it waits at its sender for a write.
+//! A view is reconstructed from records as follows (see `trace/view` in the lab):
 //!
-//! Read `command` next for operator commands, `any` for the types that join all protocols.
+//! - A node's volatile log results from applying all `WriteBegan` records, whose snapshots omit their data. Its durable
+//!   log results from the writes up to the last `Written`. A crash keeps the durable log plus the prefix of pending
+//!   writes given by `Crashed`.
+//! - Role, term, commit index, timers, votes and progress come from `Status`, which is recorded after each step that
+//!   changes one of them.
+//! - A message is in flight from `Departed` until `Delivered` or `Dropped`. Before `Departed`, its sender holds it
+//!   until a write is durable.
+//!
+//! See `command` for operator commands and `any` for the enums that wrap each protocol's types.
 
 use std::sync::Arc;
 
@@ -34,20 +35,20 @@ pub use command::{Addressing, Command, CommandOf, Direction, Ids, Translate};
 
 pub use crate::protocol::{Progress, Role, Timer, TimerKind, Transfer};
 
-/// One thing that happened.
+/// One event in a trace.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// Its id, which increases within one origin.
+    /// The record's id, which increases within one origin.
     pub id: RecordId,
-    /// The record that caused it; `None` for external events.
+    /// The record that caused this one, or `None` for an external event.
     pub cause: Option<RecordId>,
     /// Global time.
     pub at: Time,
-    /// The node that it happened at; `None` for network, clients and the run itself.
+    /// The node on which the event occurred, or `None` for events of the network, the clients or the run itself.
     pub node: Option<NodeId>,
     /// That node's own monotonic clock.
     pub mono: Mono,
-    /// What happened.
+    /// The event.
     pub body: Body,
 }
 
@@ -57,52 +58,52 @@ pub type NodeStatus = Status<Detail>;
 /// A node's complete state, for resynchronization.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeState {
-    /// How often it has started.
+    /// The number of times that the node has started.
     pub incarnation: Incarnation,
-    /// Whether it runs.
+    /// Whether the node is running.
     pub up: bool,
-    /// Its status.
+    /// The node's status.
     pub status: NodeStatus,
     /// Hard state.
     pub hard: AnyHard,
-    /// Its volatile log, after `base`.
+    /// The node's volatile log, after `base`.
     pub log: Vec<Arc<crate::entry::Entry>>,
-    /// The last entry that was compacted away.
+    /// The last compacted entry.
     #[serde(default)]
     pub base: Base,
-    /// The metadata of its newest snapshot.
+    /// The metadata of the node's latest snapshot.
     #[serde(default)]
     pub snapshot: Option<SnapshotMeta>,
-    /// Whether its store was never formatted, or was lost.
+    /// Whether the node's store was never formatted or was lost.
     #[serde(default)]
     pub new_disk: bool,
 }
 
-/// What happened.
+/// The event that a record describes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Body {
     /// A run or a live stream begins.
     Began(Began),
     /// A node started from its store.
     Started {
-        /// How often it has started, this time included.
+        /// The number of times that the node has started, including this start.
         incarnation: Incarnation,
-        /// The offset of its clock: its `mono` was this at global time `at`.
+        /// The node's monotonic clock reading at global time `at`.
         mono: Mono,
-        /// Rate of its clock against global time, in parts per million (1,000,000 = equal).
+        /// The clock's rate relative to global time, in parts per million (1,000,000 means no drift).
         rate_ppm: u32,
-        /// Whether its store was never formatted, or was lost: then it has forgotten what it promised.
+        /// Whether the store was never formatted or was lost. If so, the node may have forgotten its votes.
         #[serde(default)]
         new_disk: bool,
     },
-    /// A node's clock was moved or given another rate.
+    /// A node's clock jumped or changed its rate.
     ClockChanged {
-        /// Its reading at global time `at`.
+        /// The clock's reading at global time `at`.
         mono: Mono,
-        /// Its rate from here on, in parts per million of global time.
+        /// The clock's new rate, in parts per million of global time.
         rate_ppm: u32,
     },
-    /// A message arrived; it is named by the record that sent it, and the step that follows handles it.
+    /// A message arrived. The next step handles it.
     Delivered {
         /// The `Sent` record.
         message: RecordId,
@@ -111,111 +112,111 @@ pub enum Body {
     DeadlineReached,
     /// Writes up to this ticket are durable.
     Written {
-        /// The last of them.
+        /// The last durable write.
         ticket: Ticket,
     },
     /// A client's request arrived at the node.
     Proposed {
-        /// Who asks.
+        /// The requesting client.
         client: ClientId,
-        /// Its number for it.
+        /// The client's request number.
         number: RequestNumber,
     },
     /// Entries were applied to the state machine.
     AppliedThrough {
         /// Last applied index.
         through: LogIndex,
-        /// Digest of the state after it.
+        /// The digest of the resulting state.
         state: Digest,
     },
 
-    /// A node sent a message. This record's id names the message from here on.
+    /// A node sent a message. Later records refer to the message by this record's id.
     Sent {
         /// The receiver.
         to: NodeId,
         /// The message.
         message: AnyMessage,
-        /// The write that it waits for.
+        /// The write that must be durable before the message is sent.
         after: Option<Ticket>,
     },
     /// A node began a write.
     WriteBegan(Write<AnyHard>),
-    /// A node answered a client. This record's id names the answer on its way.
+    /// A node responded to a client. Later records refer to the response by this record's id.
     Answered {
         /// The client.
         client: ClientId,
-        /// Which request.
+        /// The client's request number.
         number: RequestNumber,
-        /// The answer.
+        /// The response.
         outcome: Outcome,
     },
-    /// A node noted an event.
+    /// A node emitted a protocol event.
     Noted(Event),
     /// The node's status changed.
     Status(NodeStatus),
-    /// The node stopped: an invariant of its own does not hold.
+    /// The node stopped because an internal invariant was violated.
     Broke {
-        /// The fact.
+        /// The violated invariant.
         fact: String,
     },
-    /// The whole of a node, sent after telemetry was dropped, or to a late joiner.
+    /// A node's complete state, sent after telemetry was dropped or to an observer that joined late.
     NodeState(Box<NodeState>),
 
-    /// The network took a message up (`Sent`, `Asked` or `Answered`).
+    /// A message (`Sent`, `Asked` or `Answered`) entered the network.
     Departed {
         /// The message.
         message: RecordId,
-        /// When it will arrive, where that is decided already.
+        /// The arrival time, if it is already known.
         arrives: Option<Time>,
-        /// Whether this is a second copy of one that departed before.
+        /// Whether this is a duplicate of a message that departed earlier.
         duplicate: bool,
     },
     /// A message was lost.
     Dropped {
         /// The message.
         message: RecordId,
-        /// Why.
+        /// The reason for the loss.
         reason: DropReason,
     },
-    /// A message on its way was stopped by hand; it arrives only when released.
+    /// A user held a message in flight. It is delivered only when released.
     Held {
         /// The message.
         message: RecordId,
     },
 
-    /// A client sent a request. This record's id names the request on its way.
+    /// A client sent a request. Later records refer to the request by this record's id.
     Asked {
-        /// Who asks.
+        /// The requesting client.
         client: ClientId,
-        /// Its number for it.
+        /// The client's request number.
         number: RequestNumber,
-        /// Which node.
+        /// The receiving node.
         to: NodeId,
-        /// The operation, as people read it (`set x = 1`).
+        /// The operation in human-readable form, such as `set x = 1`.
         operation: String,
-        /// 1 for the first try.
+        /// The attempt number, starting at 1.
         attempt: u32,
     },
     /// A client accepted an outcome and finished the operation.
     Told {
         /// The client.
         client: ClientId,
-        /// Which request.
+        /// The client's request number.
         number: RequestNumber,
         /// The outcome.
         verdict: Verdict,
-        /// The result, as people read it.
+        /// The result in human-readable form.
         result: String,
     },
     /// A client received one replica's signed reply. It needs f+1 matching replies.
     Heard {
         /// The client.
         client: ClientId,
-        /// Which request.
+        /// The client's request number.
         number: RequestNumber,
         /// The replica.
         by: NodeId,
-        /// What it says, as people read it.
+        /// The reply's result in human-readable form.
         result: String,
         /// The number of matching replies so far, including this one.
         equal: u32,
@@ -223,84 +224,84 @@ pub enum Body {
         needed: u32,
     },
 
-    /// A node crashed: volatile state is gone, and so are unsynced writes but for a prefix.
+    /// A node crashed. It lost its volatile state and all but a prefix of its unsynced writes.
     Crashed {
-        /// The last write that survived, synced or lucky; `None` where no write was pending.
+        /// The last write that survived, whether synced or not. `None` if no write was pending.
         survived: Option<Ticket>,
     },
-    /// A node stopped reacting; its clock runs on.
+    /// A node was paused. Its clock keeps running.
     Paused,
-    /// A paused node goes on.
+    /// A paused node resumed.
     Resumed,
-    /// The cut links changed: these are all cut, each in one direction.
+    /// The set of cut links changed.
     LinksCut {
-        /// From, to; sorted.
+        /// All links that are now cut, as sorted (from, to) pairs. Each pair is one direction.
         cut: Vec<(Endpoint, Endpoint)>,
     },
-    /// A condition of the network or of a disk was changed, in words.
+    /// A network or disk condition changed.
     ConditionChanged {
-        /// What, as people read it.
+        /// A human-readable description of the change.
         text: String,
     },
-    /// An entry is committed, by the oracle's definition: a quorum has held it durably in its term.
+    /// The oracle considers an entry committed: a quorum stored it durably during the entry's term.
     Decided {
-        /// Its index.
+        /// The entry's index.
         index: LogIndex,
-        /// Its term.
+        /// The entry's term.
         term: Term,
     },
-    /// A property does not hold.
+    /// A checked property was violated.
     Violated {
-        /// Its name.
+        /// The property's name.
         property: String,
-        /// What contradicts it.
+        /// A description of the violation.
         detail: String,
     },
-    /// Records are missing here: the source dropped them.
+    /// The source dropped records at this point.
     Gap {
-        /// How many, where known.
+        /// The number of dropped records, if known.
         missing: Option<u64>,
     },
     /// The run reached its end.
     Ended,
-    /// A node's snapshot is made; the step that follows writes it.
+    /// A node finished taking a snapshot. The next step writes it to the store.
     SnapshotTaken {
-        /// The last entry applied to the state that it holds.
+        /// The last index included in the snapshot.
         index: LogIndex,
-        /// Its length in bytes.
+        /// The snapshot's size in bytes.
         bytes: u64,
     },
-    /// An operator asked the node for a snapshot.
+    /// An operator requested a snapshot.
     SnapshotAsked,
-    /// The outcome of a request that was answered early, by the oracle's count.
+    /// The oracle's verdict on a request that was acknowledged before it committed.
     EarlyJudged {
-        /// Whose request.
+        /// The requesting client.
         client: ClientId,
-        /// Which.
+        /// The client's request number.
         number: RequestNumber,
-        /// Where its leader put it.
+        /// The index at which the leader appended the request.
         index: LogIndex,
-        /// In that leader's term.
+        /// That leader's term.
         term: Term,
         /// The outcome.
         fate: Fate,
     },
     /// The node is Byzantine from now on. Checkers ignore its state.
     Lies {
-        /// The names of its tricks.
+        /// The names of its attacks.
         tricks: Vec<String>,
-        /// The victims.
+        /// The nodes and clients that the attacks target.
         against: Vec<Endpoint>,
     },
     /// A native node began a backup for an operator.
     BackupBegan {
-        /// The last entry applied to the state that it holds.
+        /// The last index included in the backup.
         index: LogIndex,
     },
 }
 
 impl Body {
-    /// Whether a record begins an event of its own; others follow from the one before.
+    /// Whether this record starts a new event, rather than being a consequence of the preceding record.
     #[must_use]
     pub fn begins_an_event(&self) -> bool {
         match self {
@@ -343,15 +344,15 @@ impl Body {
     }
 }
 
-/// The outcome of a request that was answered before a quorum had it.
+/// The outcome of a request that was acknowledged before a quorum stored it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Fate {
-    /// Not decided: it is not yet safe.
+    /// The request is not yet committed and may still be lost.
     Open,
-    /// It is committed.
+    /// The request is committed.
     Safe,
-    /// Another entry is committed at its index, and it was committed nowhere else. A late copy of the request may
-    /// still make it safe.
+    /// Another entry committed at the request's index, and the request did not commit at any other index. A delayed
+    /// duplicate may still commit.
     Lost,
 }
 
@@ -360,14 +361,14 @@ pub enum Fate {
 pub struct Began {
     /// The protocol's name, such as `raft`.
     pub protocol: String,
-    /// Scenario or cluster, as people call it.
+    /// The display name of the scenario or cluster.
     pub name: String,
-    /// Its nodes.
+    /// All nodes.
     pub nodes: Vec<NodeId>,
-    /// Those of them that vote at first.
+    /// The initial voters.
     #[serde(default)]
     pub voters: Vec<NodeId>,
-    /// Its clients.
+    /// All clients.
     pub clients: Vec<ClientId>,
     /// The seed of a simulated run.
     pub seed: Option<u64>,
@@ -391,7 +392,7 @@ impl core::fmt::Display for Endpoint {
     }
 }
 
-/// Why a message was lost.
+/// The reason why a message was dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum DropReason {
     /// Random loss.
@@ -400,21 +401,21 @@ pub enum DropReason {
     Cut,
     /// The receiver is down.
     ReceiverDown,
-    /// The sender crashed before the write that it waits for was durable.
+    /// The sender crashed before the write that the message depends on was durable.
     SenderCrashed,
-    /// By hand.
+    /// A user dropped the message.
     Hand,
 }
 
-/// What a client believes of its request.
+/// The outcome of a request, as the client sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Verdict {
-    /// It happened, with this result.
+    /// The request took effect.
     Ok,
-    /// It did not happen and will not.
+    /// The request did not take effect and never will.
     Failed,
-    /// It may have happened, or may still happen.
+    /// The request may have taken effect, or may still do so.
     Unknown,
-    /// One node has it durably, and it is not yet safe: it may still be lost with that node.
+    /// One node has stored the request durably. It is not yet committed and may be lost with that node.
     Early,
 }

@@ -9,12 +9,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::Span;
 
-/// A deterministic generator.
+/// A deterministic pseudorandom number generator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rng(Xoshiro256PlusPlus);
 
 impl Rng {
-    /// A generator for one concern of one run. Two different concerns of one seed are independent.
+    /// Creates a generator from `seed`. Different values of `concern` select independent streams for the same seed.
     #[must_use]
     pub fn new(seed: u64, concern: u64) -> Self {
         Self(Xoshiro256PlusPlus::seed_from_u64(seed ^ concern.wrapping_mul(0x9E37_79B9_7F4A_7C15).rotate_left(17)))
@@ -25,11 +25,11 @@ impl Rng {
         self.0.next_u64()
     }
 
-    /// A number in `0..bound`; 0 where the bound is 0. Its bias is below 2⁻³² for bounds below 2³².
+    /// Returns a number in `0..bound`, or 0 if `bound` is 0. The bias is below 2⁻³² for bounds below 2³².
     pub fn below(&mut self, bound: u64) -> u64 {
         let bits = self.bits();
         if bound <= u64::from(u32::MAX) {
-            // The same number from two short products: WebAssembly has no instruction for the long one.
+            // Compute the same result from two 64-bit products, because WebAssembly has no 128-bit multiplication.
             let (high, low) = (bits >> 32, bits & u64::from(u32::MAX));
             return (high * bound + ((low * bound) >> 32)) >> 32;
         }
@@ -38,13 +38,13 @@ impl Rng {
         upper
     }
 
-    /// A span between two values, both included.
+    /// Returns a uniformly distributed duration in the inclusive range `between`.
     pub fn span(&mut self, between: (Span, Span)) -> Span {
         let (low, high) = between;
         Span(low.0 + self.below(high.0.saturating_sub(low.0).saturating_add(1)))
     }
 
-    /// True with a chance given in parts per million.
+    /// Returns true with a probability of `ppm` parts per million.
     pub fn chance_ppm(&mut self, ppm: u32) -> bool {
         self.below(1_000_000) < u64::from(ppm)
     }

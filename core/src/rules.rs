@@ -1,24 +1,23 @@
 //! Protocol rules that the laboratory can switch off.
 //!
-//! Every guard is a named switch, on by default. One mechanism serves the page's
-//! break-it lab, the lessons, and the proof that the checkers work. The native
-//! node uses [`AllOn`], a type without switches: its checks are constants and
-//! cost nothing. Witnesses are in `tests/scenarios/witness/<rule>.toml`.
+//! Every rule is a named switch that is on by default. The web page and the lessons use the switches to break a
+//! protocol on purpose, and tests use them to show that the checkers detect the result. The native node uses [`AllOn`],
+//! whose checks are constants and cost nothing. Witness scenarios are in `tests/scenarios/witness/<rule>.toml`.
 
 use core::fmt::Debug;
 
 use serde::{Deserialize, Serialize};
 
-/// Whether a rule's absence breaks safety or only progress.
+/// The kind of property that a rule protects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RuleKind {
-    /// Something bad happens.
+    /// Without the rule, the protocol can produce incorrect results.
     Safety,
-    /// Nothing good happens any more.
+    /// Without the rule, the protocol can stop making progress.
     Liveness,
 }
 
-/// A guard that the laboratory can switch off.
+/// A protocol rule that the laboratory can switch off.
 ///
 /// Each protocol defines its rules as constants of this type, in its own `rules.rs`. [`Rule::ALL`] lists them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -27,7 +26,8 @@ pub struct Rule(pub(crate) u8);
 /// A rule with its name, its kind and the identifier of its constant.
 pub(crate) type Definition = (Rule, &'static str, RuleKind, &'static str);
 
-/// Defines rules: number, constant, name in scenario files, kind. A new rule takes the next number that no protocol uses.
+/// Defines rules, each with a number, a constant, a name for scenario files and a kind. A new rule takes the next
+/// number that no protocol uses.
 macro_rules! rules {
     ($($(#[$doc:meta])* $number:literal $rule:ident = $name:literal, $kind:ident;)*) => {
         #[allow(non_upper_case_globals, reason = "the constants are the variants of an open enum")]
@@ -42,7 +42,7 @@ macro_rules! rules {
 
 pub(crate) use rules;
 
-/// Which rules hold.
+/// The set of enabled rules.
 pub trait Rules: Clone + Debug {
     /// Whether `rule` is on.
     fn on(&self, rule: Rule) -> bool;
@@ -51,7 +51,7 @@ pub trait Rules: Clone + Debug {
     fn all_on(&self) -> bool;
 }
 
-/// All rules, always: the type of the native node.
+/// A rule set in which every rule is always on. Used by the native node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AllOn;
 
@@ -73,13 +73,13 @@ pub struct Switches {
 }
 
 impl Switches {
-    /// All rules on.
+    /// Creates a rule set with all rules on.
     #[must_use]
     pub fn all_on() -> Self {
         Self::default()
     }
 
-    /// The same with one rule switched off.
+    /// Returns this rule set with `rule` switched off.
     #[must_use]
     pub fn without(self, rule: Rule) -> Self {
         Self { off: self.off | 1 << rule.0 }

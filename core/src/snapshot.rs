@@ -13,17 +13,17 @@ use crate::crypto::Hash256;
 use crate::membership::Membership;
 use crate::types::{Digest, LogIndex, Term, Wall};
 
-/// The last entry that was compacted away: the log goes on after it. (0, 0) where nothing was.
+/// The last compacted entry, after which the log starts. Index and term are 0 if nothing has been compacted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Base {
-    /// Its index.
+    /// The entry's index.
     pub index: LogIndex,
-    /// Its term.
+    /// The entry's term.
     pub term: Term,
 }
 
 impl Base {
-    /// Nothing was compacted away.
+    /// The base of a log that has never been compacted.
     pub const NONE: Self = Self { index: LogIndex::ZERO, term: Term(0) };
 }
 
@@ -34,32 +34,32 @@ pub struct Taken {
     pub index: LogIndex,
     /// Digest of that state.
     pub digest: Digest,
-    /// State and sessions, as the machine writes them.
+    /// The serialized state, including sessions.
     pub data: Blob,
-    /// The SHA-256 of `data`, which a checkpoint names. With `None`, a Byzantine protocol computes it within its step.
+    /// The SHA-256 of `data`, used in checkpoints. If `None`, a Byzantine protocol computes it during its step.
     pub hash: Option<Hash256>,
 }
 
 /// A snapshot's metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SnapshotMeta {
-    /// The last entry that it holds (§7, "last included index").
+    /// The last entry that the snapshot covers (§7, "last included index").
     pub index: LogIndex,
     /// That entry's term (§7, "last included term").
     pub term: Term,
-    /// That entry's log time: later entries are stamped no earlier.
+    /// That entry's log time, a lower bound for the timestamps of later entries.
     pub log_time: Wall,
     /// The members at that index (§7: "the latest configuration in the log as of last included index").
     pub membership: Membership,
-    /// Digest of the state, sessions included; a restored machine has the same.
+    /// The digest of the state, including sessions. A restored state machine has the same digest.
     pub digest: Digest,
-    /// What the state is a part for, where it is not the whole: the subscription of an edge.
+    /// The edge subscription that a partial snapshot was made for, or `None` for a full snapshot.
     #[serde(default)]
     pub subscription: Option<Digest>,
 }
 
 impl SnapshotMeta {
-    /// The entry that a log goes on after once it starts from this snapshot.
+    /// The base of a log that starts from this snapshot.
     #[must_use]
     pub fn base(&self) -> Base {
         Base { index: self.index, term: self.term }
@@ -71,19 +71,19 @@ impl SnapshotMeta {
 pub struct Snapshot {
     /// The snapshot's metadata.
     pub meta: SnapshotMeta,
-    /// The machine with its sessions, as the machine writes them.
+    /// The serialized state, including sessions.
     pub data: Blob,
 }
 
-/// The bytes are not a state of this machine.
+/// The error for a snapshot that the state machine cannot decode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this state machine cannot read the snapshot: another version made it")]
 pub struct NotAState;
 
-/// An [`Assembly`] reserves at most so many times the bytes that have arrived.
+/// An [`Assembly`] reserves at most this multiple of the bytes received so far.
 const GROWTH: usize = 8;
 
-/// A snapshot that arrives in chunks.
+/// A snapshot that is being reassembled from chunks.
 #[derive(Clone, Debug)]
 pub struct Assembly {
     meta: SnapshotMeta,
@@ -92,32 +92,33 @@ pub struct Assembly {
 }
 
 impl Assembly {
-    /// Waits for the `total` bytes of this snapshot. `None` where they are more than `limit`. Memory is taken as
-    /// the bytes arrive, so a length that is only claimed costs nothing.
+    /// Starts to assemble a snapshot of `total` bytes. Returns `None` if `total` exceeds `limit`. Memory is allocated
+    /// as chunks arrive, so a peer cannot force a large allocation just by announcing a large size.
     #[must_use]
     pub fn new(meta: SnapshotMeta, total: u64, limit: u32) -> Option<Self> {
         (total <= u64::from(limit)).then_some(Self { meta, total, data: Vec::new() })
     }
 
-    /// What it will be.
+    /// The metadata of the snapshot being assembled.
     #[must_use]
     pub fn meta(&self) -> &SnapshotMeta {
         &self.meta
     }
 
-    /// Whether a chunk of this snapshot and length belongs to it.
+    /// Whether a chunk with this metadata and total size belongs to this snapshot.
     #[must_use]
     pub fn is_of(&self, meta: &SnapshotMeta, total: u64) -> bool {
         self.total == total && self.meta == *meta
     }
 
-    /// How many bytes from the start are here: where the sender goes on.
+    /// The number of contiguous bytes received, which is the offset at which the sender should continue.
     #[must_use]
     pub fn offset(&self) -> u64 {
         self.data.len() as u64
     }
 
-    /// Takes what is new of a chunk. One that would leave a gap, or reaches beyond the end, changes nothing.
+    /// Appends the part of `chunk` that has not been received yet. Ignores a chunk that would leave a gap or exceed the
+    /// total size.
     pub fn add(&mut self, offset: u64, chunk: &[u8]) {
         let end = offset.checked_add(chunk.len() as u64).filter(|end| *end <= self.total);
         if end.is_none() || offset > self.offset() {
@@ -125,7 +126,8 @@ impl Assembly {
         }
         let known = usize::try_from(self.offset() - offset).unwrap_or(usize::MAX);
         let new = chunk.get(known..).unwrap_or_default();
-        // Growing copies the bytes. The last step goes from an eighth to the whole, so it needs little memory.
+        // Reallocation copies the data. The last step grows from an eighth to the full size, which keeps peak memory
+        // low.
         let mut capacity = self.total as usize;
         while capacity / GROWTH >= (self.data.len() + new.len()).max(1) {
             capacity /= GROWTH;
@@ -134,13 +136,13 @@ impl Assembly {
         self.data.extend_from_slice(new);
     }
 
-    /// Whether all bytes are here.
+    /// Whether all bytes have been received.
     #[must_use]
     pub fn is_complete(&self) -> bool {
         self.offset() == self.total
     }
 
-    /// The snapshot, once all bytes are here.
+    /// Returns the snapshot, or `None` if it is incomplete.
     #[must_use]
     pub fn finish(self) -> Option<Snapshot> {
         self.is_complete().then(|| Snapshot { meta: self.meta, data: self.data.into() })
@@ -162,7 +164,8 @@ mod tests {
         Assembly::new(meta(9), total as u64, u32::MAX).expect("within the limit")
     }
 
-    /// Any bytes, any size of chunks, with loss, doubles and any order: the same bytes come out, or none.
+    /// With random data and chunk sizes, and with loss, duplication and reordering, the assembly either yields the
+    /// original bytes or stays incomplete.
     #[test]
     fn chunks_in_any_order_give_the_same_bytes_or_none() {
         let (mut whole, mut partial) = (0, 0);
@@ -172,7 +175,7 @@ mod tests {
             let size = 1 + rng.below(64) as usize;
             let mut assembly = assembly(data.len());
             for _ in 0..1 + rng.below(120) {
-                // Mostly where the receiver is, sometimes an old chunk, sometimes one that comes too early.
+                // Usually send the next expected chunk, and sometimes an old or a premature one.
                 let at = match rng.below(4) {
                     0 => rng.below(data.len() as u64 + 1) as usize,
                     _ => assembly.offset() as usize,

@@ -1,11 +1,9 @@
 //! Durable state: disk images and writes.
 //!
-//! A disk image is the formatted store of one node: hard state, snapshot and
-//! log as far as they were synced. Executors apply completed writes to it; a
-//! restart is `recover(config, image)`, with the state machine restored from the
-//! image's snapshot, and nothing else carries over. Bootstrap formats the store
-//! before the first step, with the members that the cluster begins with, so an
-//! empty store always means a lost one.
+//! A disk image is the synced content of one node's store: hard state, snapshot and log. Executors apply completed
+//! writes to it. A restart calls `recover(config, image)` and restores the state machine from the image's snapshot; no
+//! other state survives. Bootstrap formats the store with the initial membership before the first step, so an empty
+//! store always indicates data loss.
 
 use std::sync::Arc;
 
@@ -26,18 +24,19 @@ pub trait Hard: Clone + Default {
     }
 }
 
-/// One write to a node's store: hard state, snapshot, compaction, truncation, append, in this order, all or nothing.
+/// An atomic write to a node's store. Its parts apply in this order: hard state, snapshot, compaction, truncation,
+/// append.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Write<H> {
-    /// Completes in the order of tickets.
+    /// The write's id. Writes complete in ticket order.
     pub ticket: Ticket,
-    /// The protocol's hard state, where it changed.
+    /// The protocol's hard state, if it changed.
     pub hard: Option<H>,
     /// Remove all entries from this index on.
     pub truncate: Option<LogIndex>,
-    /// Then append these; they continue the log without a gap.
+    /// Entries to append after the truncation. They must continue the log without a gap.
     pub append: Entries,
-    /// A snapshot that takes the place of the one before it.
+    /// A snapshot that replaces the previous one.
     #[serde(default)]
     pub snapshot: Option<Arc<Snapshot>>,
     /// Remove all entries up to this one, or the whole log if it lacks this entry.
@@ -46,7 +45,7 @@ pub struct Write<H> {
 }
 
 impl<H: Clone> Write<H> {
-    /// The write for a record, without the snapshot's bytes.
+    /// Returns a copy of the write for a record, without the snapshot data.
     #[must_use]
     pub fn recorded<A>(&self) -> Write<A>
     where
@@ -64,12 +63,12 @@ impl<H: Clone> Write<H> {
     }
 }
 
-/// What bootstrap writes and syncs before the first step.
+/// The store's identity, which bootstrap writes and syncs before the first step.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Format {
-    /// Refuses to mix the stores of two clusters.
+    /// The cluster id, which prevents using a store in another cluster.
     pub cluster: u64,
-    /// Whose store it is.
+    /// The node that owns the store.
     pub node: NodeId,
     /// The initial members. They apply until a snapshot or a log entry replaces them. The store holds them so that
     /// changed settings cannot alter the membership after a restart.
@@ -79,15 +78,15 @@ pub struct Format {
 /// The synced content of one node's store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct DiskImage<H> {
-    /// `None`: never formatted, or lost. Such a node does not vote.
+    /// The store's identity, or `None` if it was never formatted or was lost. A node with such a store does not vote.
     pub format: Option<Arc<Format>>,
-    /// Starts counted; raised and synced before each start.
+    /// The number of starts. It is incremented and synced before each start.
     pub incarnation: Incarnation,
     /// The state that the protocol must not forget, such as term and vote.
     pub hard: H,
     /// The synced log, after `base`.
     pub log: Vec<Arc<Entry>>,
-    /// The last entry that was compacted away.
+    /// The last compacted entry.
     #[serde(default)]
     pub base: Base,
     /// The newest synced snapshot.
@@ -96,7 +95,7 @@ pub struct DiskImage<H> {
 }
 
 impl<H: Hard> DiskImage<H> {
-    /// A store that bootstrap has formatted for `node`, in a cluster that begins with these members.
+    /// Creates a freshly formatted store for `node`, with the cluster's initial `members`.
     #[must_use]
     pub fn formatted(cluster: u64, node: NodeId, members: Membership) -> Self {
         Self { format: Some(Arc::new(Format { cluster, node, members })), ..Self::empty() }
@@ -117,11 +116,11 @@ impl<H: Hard> DiskImage<H> {
 }
 
 impl<H> DiskImage<H> {
-    /// Refuses the store of another cluster or node. An unformatted or lost store has no owner: its node starts and
-    /// stays silent.
+    /// Checks that the store belongs to this cluster and node. An unformatted or lost store passes the check; its node
+    /// starts but stays silent.
     ///
     /// # Errors
-    /// Whose store it is, and whose was expected.
+    /// Returns the actual and the expected owner if they differ.
     pub fn belongs_to(&self, cluster: u64, node: NodeId) -> Result<(), Foreign> {
         match &self.format {
             Some(found) if (found.cluster, found.node) != (cluster, node) => {
@@ -131,14 +130,14 @@ impl<H> DiskImage<H> {
         }
     }
 
-    /// Who belonged to the cluster when it began; `None` where the store was never formatted, or was lost.
+    /// The cluster's initial members, or `None` if the store was never formatted or was lost.
     #[must_use]
     pub fn first_members(&self) -> Option<&Membership> {
         self.format.as_ref().map(|format| &format.members)
     }
 }
 
-/// A store of another cluster, or of another node.
+/// The error for a store that belongs to another cluster or node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the store belongs to {} of cluster {}, and {} of cluster {} was started on it",
@@ -148,9 +147,9 @@ impl<H> DiskImage<H> {
     expected.0
 )]
 pub struct Foreign {
-    /// Whose it is: of which cluster, and which node.
+    /// The cluster and node that the store belongs to.
     pub found: (u64, NodeId),
-    /// Whose was expected.
+    /// The expected cluster and node.
     pub expected: (u64, NodeId),
 }
 
@@ -158,7 +157,7 @@ impl<H: Hard> DiskImage<H> {
     /// Applies one completed write.
     ///
     /// # Errors
-    /// A write that would leave a gap in the log is refused and changes nothing.
+    /// Rejects a write that would leave a gap in the log. The image is then unchanged.
     pub fn apply(&mut self, write: &Write<H>) -> Result<(), Gap> {
         change_log(&mut self.base, &mut self.log, write)?;
         if let Some(hard) = &write.hard {
@@ -170,13 +169,13 @@ impl<H: Hard> DiskImage<H> {
         Ok(())
     }
 
-    /// Index of the last synced entry, or of the last one that was compacted away.
+    /// The index of the last synced entry, or of the base if the log is empty.
     #[must_use]
     pub fn last_index(&self) -> LogIndex {
         LogIndex(self.base.index.0 + self.log.len() as u64)
     }
 
-    /// The synced entries from `from` to `through`, both included; none where the log does not hold them all.
+    /// Returns the synced entries in `from..=through`, or an empty slice unless the log contains all of them.
     #[must_use]
     pub fn entries(&self, from: LogIndex, through: LogIndex) -> &[Arc<Entry>] {
         let position = |index: LogIndex| usize::try_from(index.0.checked_sub(self.base.index.0)?).ok();
@@ -185,17 +184,17 @@ impl<H: Hard> DiskImage<H> {
     }
 }
 
-/// Does to a log after `base` what a write says: compacts, truncates, appends.
+/// Applies a write's compaction, truncation and append to a log that starts after `base`.
 ///
 /// # Errors
-/// A write that would leave a gap is refused and changes nothing.
+/// Rejects a write that would leave a gap. The log is then unchanged.
 pub fn change_log<H>(base: &mut Base, log: &mut Vec<Arc<Entry>>, write: &Write<H>) -> Result<(), Gap> {
     cut_log(base, log, write)?;
     log.extend(write.append.shared());
     Ok(())
 }
 
-/// Compacts and truncates, so that what a write appends continues the log.
+/// Checks that the write's entries continue the log, and then applies its compaction and truncation.
 fn cut_log<H>(base: &mut Base, log: &mut Vec<Arc<Entry>>, write: &Write<H>) -> Result<(), Gap> {
     let last = LogIndex(base.index.0 + log.len() as u64);
     if let Some(compact) = write.compact.filter(|compact| compact.index >= LogIndex::MAX) {
@@ -217,8 +216,8 @@ fn cut_log<H>(base: &mut Base, log: &mut Vec<Arc<Entry>>, write: &Write<H>) -> R
     Ok(())
 }
 
-/// How many entries a compaction removes: those up to `compact`, and all of them where the log does not hold it
-/// (Raft paper §7: what follows the snapshot's last entry stays only where that entry is there).
+/// Returns the number of entries that a compaction removes: those up to `compact`, or all of them if the log does not
+/// contain that entry (Raft paper §7).
 fn covered(base: Base, log: &[Arc<Entry>], compact: Base) -> usize {
     if compact == base {
         return 0;
@@ -230,13 +229,13 @@ fn covered(base: Base, log: &[Arc<Entry>], compact: Base) -> usize {
     }
 }
 
-/// A write that does not continue the log.
+/// The error for a write that would leave a gap in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the write starts at index {found}, the log continues at {expected}")]
 pub struct Gap {
-    /// Where the log continues.
+    /// The next index of the log.
     pub expected: LogIndex,
-    /// Where the write starts.
+    /// The index that the write has instead.
     pub found: LogIndex,
 }
 
@@ -271,7 +270,7 @@ mod tests {
         image.log.iter().map(|entry| entry.index.0).collect()
     }
 
-    /// A node with another's memory would break that one's promises.
+    /// A node that starts from another node's store could violate that node's promises.
     #[test]
     fn the_store_of_another_cluster_or_node_is_refused() {
         let store = DiskImage::<u64>::formatted(7, NodeId(1), Membership::of(vec![NodeId(1)]));
@@ -289,7 +288,7 @@ mod tests {
         assert_eq!((image.base, held(&image), image.last_index()), (base(3, 2), vec![4], LogIndex(4)));
     }
 
-    /// Raft paper §7: a log without the snapshot's last entry is superseded as a whole.
+    /// Raft paper §7: a log that lacks the snapshot's last entry is discarded entirely.
     #[test]
     fn a_compaction_through_an_entry_that_is_not_there_removes_the_log() {
         for compact in [base(3, 9), base(7, 2)] {

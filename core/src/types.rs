@@ -1,8 +1,7 @@
 //! Identifiers, counters and time types.
 //!
-//! Newtypes without aliases: a term passed where an index is expected does not
-//! compile. No `usize` is in anything that is hashed, serialized or drawn.
-//! Read `protocol` next.
+//! These are newtypes rather than aliases, so passing a term as an index does not compile. Nothing that is hashed,
+//! serialized or randomly generated contains a `usize`. Read `protocol` next.
 
 mod span;
 
@@ -30,7 +29,7 @@ macro_rules! number {
 }
 
 number!(
-    /// A member of the cluster, written `n1`, `n2`, …; in record ids, 0 means the world itself.
+    /// A node id, written `n1`, `n2`, … In record ids, 0 denotes the simulator.
     NodeId(u32), "n"
 );
 /// A client, written `c1`, `c2`, …; 0 means no client (no-ops and configurations). Ids from [`ClientId::NODES`] on are
@@ -40,7 +39,8 @@ number!(
 pub struct ClientId(pub u64);
 
 impl ClientId {
-    /// A number that JavaScript holds exactly, and that no client has.
+    /// The first client id that denotes a node. It is above all real client ids and exactly representable in
+    /// JavaScript.
     pub const NODES: u64 = 1 << 52;
 
     /// The client that reconfigures a Byzantine cluster.
@@ -58,11 +58,11 @@ impl fmt::Display for ClientId {
 }
 
 number!(
-    /// A client's own number for a request: rises by one a request, starts at 1 (thesis §6.3).
+    /// A client's request number. It starts at 1 and increases by one per request (thesis §6.3).
     RequestNumber(u64), "#"
 );
-/// A Raft term (Raft paper §5.1), or the view of another protocol. 0 before the first election. Where a cluster goes
-/// from one instance of a protocol to the next, terms of a later instance are higher: [`Term::in_instance`].
+/// A Raft term (Raft paper §5.1), or the view of another protocol. It is 0 before the first election. If a cluster
+/// moves to a new protocol instance, the new instance has higher terms: see [`Term::in_instance`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Term(pub u64);
@@ -81,37 +81,39 @@ const TERM_BITS: u32 = 32;
 const TERM_MASK: u64 = (1 << TERM_BITS) - 1;
 
 number!(
-    /// A position in the log; the first entry is at 1, 0 means "before all".
+    /// A position in the log. The first entry has index 1, and 0 precedes all entries.
     LogIndex(u64), ""
 );
 number!(
-    /// PBFT's sequence number: the place of a batch in the order of all batches (PBFT §4.2). The first one is 1.
+    /// A PBFT sequence number: the position of a batch in the total order, starting at 1 (PBFT §4.2).
     Sequence(u64), "s"
 );
 number!(
-    /// How often a node has started from its store. A ticket of an older incarnation means nothing.
+    /// The number of times that a node has started from its store. Tickets from older incarnations are ignored.
     Incarnation(u32), "i"
 );
 number!(
-    /// A span of time in microseconds.
+    /// A duration in microseconds.
     Span(u64), ""
 );
 number!(
-    /// The run's global time in microseconds since its start. Only the world and records know it.
+    /// Global time, in microseconds since the start of a run. Used by the simulator and in records, never by protocols.
     Time(u64), ""
 );
 number!(
-    /// A node's monotonic clock in microseconds: only rises, counts suspend; drives every deadline.
+    /// A reading of a node's monotonic clock, in microseconds. The clock includes suspended time and drives all
+    /// deadlines.
     Mono(u64), ""
 );
 number!(
-    /// A node's wall clock in microseconds: stamps log time only, may jump either way.
+    /// A reading of a node's wall clock, in microseconds. The clock may jump in either direction and is used only for
+    /// log time.
     Wall(u64), ""
 );
 
 impl Term {
-    /// No honest node gets this far: a peer that claims a higher term is not believed, so that `next` never
-    /// overflows. It is also the last whole number that JavaScript holds exactly.
+    /// The upper bound on terms accepted from a peer, so that `next` never overflows. No honest node reaches it. It
+    /// equals JavaScript's `Number.MAX_SAFE_INTEGER`.
     pub const MAX: Self = Self((1 << 53) - 1);
 
     /// The term after this one.
@@ -120,20 +122,20 @@ impl Term {
         Self(self.0 + 1)
     }
 
-    /// A term of this instance as the whole cluster counts it: by instance first, then by term. Within an instance no
-    /// honest node gets beyond 2³² terms, each of which takes a timeout.
+    /// Converts a term of `instance` to a cluster-wide term, ordered by instance first. No honest node exceeds 2³²
+    /// terms within an instance, because each term takes a timeout.
     #[must_use]
     pub fn in_instance(self, instance: u64) -> Self {
         Self((instance.min(u64::from(u32::MAX) >> 11) << TERM_BITS) | self.0.min(TERM_MASK))
     }
 
-    /// The instance that it is of.
+    /// The protocol instance that this term belongs to.
     #[must_use]
     pub fn instance(self) -> u64 {
         self.0 >> TERM_BITS
     }
 
-    /// The same within its instance.
+    /// The term relative to its instance.
     #[must_use]
     pub fn within_instance(self) -> Self {
         Self(self.0 & TERM_MASK)
@@ -141,10 +143,11 @@ impl Term {
 }
 
 impl LogIndex {
-    /// Before all entries.
+    /// The index that precedes all entries.
     pub const ZERO: Self = Self(0);
 
-    /// No honest log gets this far: what claims to is not believed, so that `next` never overflows.
+    /// The exclusive upper bound on indexes accepted from a peer, so that `next` never overflows. No honest log reaches
+    /// it.
     pub const MAX: Self = Self((1 << 53) - 1);
 
     /// The index after this one.
@@ -153,7 +156,7 @@ impl LogIndex {
         Self(self.0 + 1)
     }
 
-    /// The index before this one; stays at 0.
+    /// The previous index, saturating at 0.
     #[must_use]
     pub fn previous(self) -> Self {
         Self(self.0.saturating_sub(1))
@@ -161,10 +164,11 @@ impl LogIndex {
 }
 
 impl Sequence {
-    /// No honest replica gets this far: what claims to is not believed, so that `next` never overflows.
+    /// The exclusive upper bound on sequence numbers accepted from a peer, so that `next` never overflows. No honest
+    /// replica reaches it.
     pub const MAX: Self = Self((1 << 53) - 1);
 
-    /// The one after this one.
+    /// The next sequence number.
     #[must_use]
     pub fn next(self) -> Self {
         Self(self.0 + 1)
@@ -172,20 +176,20 @@ impl Sequence {
 }
 
 impl Span {
-    /// A span given in milliseconds.
+    /// Creates a duration from milliseconds.
     #[must_use]
     pub const fn from_millis(millis: u64) -> Self {
         Self(millis * 1_000)
     }
 
-    /// A span given in seconds.
+    /// Creates a duration from seconds.
     #[must_use]
     pub const fn from_secs(secs: u64) -> Self {
         Self(secs * 1_000_000)
     }
 }
 
-/// Gives a clock type addition of spans and the span between two readings.
+/// Implements `instant + duration` and `instant - instant` for a clock type. Both saturate.
 macro_rules! clock {
     ($name:ident) => {
         impl Add<Span> for $name {
@@ -197,7 +201,7 @@ macro_rules! clock {
 
         impl Sub for $name {
             type Output = Span;
-            /// The span from `earlier` to `self`; zero where `earlier` is later.
+            /// Returns the duration since `earlier`, or zero if `earlier` is later than `self`.
             fn sub(self, earlier: Self) -> Span {
                 Span(self.0.saturating_sub(earlier.0))
             }
@@ -212,27 +216,28 @@ clock!(Wall);
 /// Two readings of a node's own clocks, taken for one step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Now {
-    /// Drives deadlines.
+    /// The monotonic clock, used for deadlines.
     pub mono: Mono,
-    /// Stamps log time. A protocol gets the time that a majority confirms ([`clocks`](crate::clocks)).
+    /// The wall clock, used for log time. Protocols receive the time that a majority confirms
+    /// ([`clocks`](crate::clocks)).
     pub wall: Wall,
 }
 
-/// Names one write to a node's store. Writes complete in the order of their tickets.
+/// Identifies a write to a node's store. Writes complete in ticket order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Ticket {
-    /// The incarnation that issued it.
+    /// The incarnation that issued the write.
     pub incarnation: Incarnation,
-    /// Counts the writes of that incarnation from 1.
+    /// The write's number within that incarnation, starting at 1.
     pub sequence: u64,
 }
 
-/// Names one record of a run: who recorded it (`NodeId(0)` is the world) and its number there.
+/// Identifies a record within a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RecordId {
-    /// The recording node, or `NodeId(0)` for a simulated world, which numbers for all its nodes.
+    /// The recording node, or `NodeId(0)` for the simulator, which numbers the records of all its nodes.
     pub origin: NodeId,
-    /// Rises by at least one a record within one origin.
+    /// A number that strictly increases within one origin.
     pub sequence: u64,
 }
 
@@ -256,7 +261,7 @@ impl fmt::Display for Digest {
 impl core::str::FromStr for NodeId {
     type Err = NotANode;
 
-    /// Reads `n1`, `n2`, …
+    /// Parses `n1`, `n2`, …
     fn from_str(text: &str) -> Result<Self, NotANode> {
         match text.strip_prefix('n').map(str::parse) {
             Some(Ok(number)) if number > 0 => Ok(Self(number)),
@@ -265,7 +270,7 @@ impl core::str::FromStr for NodeId {
     }
 }
 
-/// A text that does not name a node.
+/// The error for a string that is not a node id.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("\"{0}\" is not a node: nodes are written n1, n2, …")]
 pub struct NotANode(pub String);

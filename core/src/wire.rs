@@ -4,14 +4,16 @@
 //! [`MAX_EXPANSION`] bounds its memory relative to the input size. The relay and the node implement sending, rooms and
 //! queues.
 //!
-//! The order of one connection, seen from the joining side:
-//! 1. it sends [`Frame::Hello`], and the relay answers [`Frame::Welcome`] and, as soon as it is
-//!    known, [`Frame::Cluster`]; or [`Frame::Problem`], and closes;
-//! 2. observers and controllers receive [`Frame::Records`] from then on, 20 times a second at
-//!    most. The stream starts with `Began` and the state of all nodes; where records had to be
-//!    dropped it holds a `Gap` and starts over with the state of all nodes. Records come in
-//!    causal order, and `at` steps back only where the clocks of machines differ by a second or more;
-//! 3. a controller sends [`Frame::Command`]; each is answered by one [`Frame::Done`].
+//! A connection proceeds as follows:
+//!
+//! 1. The connecting side sends [`Frame::Hello`]. The relay responds with [`Frame::Welcome`], followed by
+//!    [`Frame::Cluster`] as soon as the cluster is known. Otherwise it sends [`Frame::Problem`] and closes the
+//!    connection.
+//! 2. Observers and controllers then receive [`Frame::Records`], at most 20 times per second. The stream starts with
+//!    `Began` and the state of all nodes. If records are dropped, the stream contains a `Gap` and restarts with the
+//!    state of all nodes. Records arrive in causal order, and `at` decreases only if the machines' clocks differ by a
+//!    second or more.
+//! 3. A controller may send [`Frame::Command`] and receives one [`Frame::Done`] for each.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -21,152 +23,153 @@ use crate::protocol::{Outcome, ReadRequest};
 use crate::record::{Command, DropReason, Endpoint, Record};
 use crate::types::{ClientId, NodeId, RecordId, RequestNumber, Time};
 
-/// The first byte of every frame. It rises when a type on the wire gains a variant or a field.
+/// The wire format version, sent as the first byte of every frame. Increment it when a wire type gains a variant or a
+/// field.
 pub const VERSION: u8 = 2;
 
 /// The largest frame that a receiver accepts. It fits the state of a node with a full log.
 pub const MAX_FRAME_BYTES: usize = 4 << 20;
 
-/// Largest frame that an observer or a controller may send: commands are small.
+/// The maximum size of a frame from an observer or a controller. Commands are small.
 pub const MAX_REQUEST_BYTES: usize = 64 << 10;
 
-/// Largest encoded operation of one proposal; an append of 64 of them stays far below a frame.
+/// The maximum size of one encoded operation. An append of 64 such operations stays well below the frame limit.
 pub const MAX_OPERATION_BYTES: usize = 4 << 10;
 
-/// Largest name, token or room, in bytes.
+/// The maximum length of a name, token or room name, in bytes.
 pub const MAX_NAME_BYTES: usize = 128;
 
-/// Longest sentence in a problem, in bytes.
+/// The maximum length of `Problem::text`, in bytes.
 pub const MAX_TEXT_BYTES: usize = 1_024;
 
-/// Most nodes or clients that one cluster describes, and most groups of a partition.
+/// The maximum number of nodes or clients in a cluster description, and of groups in a partition.
 pub const MAX_MEMBERS: usize = 64;
 
-/// Most links that one frame cuts: both directions between all members, and their clients.
+/// The maximum number of cut links in one frame: both directions between all members and their clients.
 pub const MAX_LINKS: usize = MAX_MEMBERS * MAX_MEMBERS * 2;
 
-/// A decoded frame takes at most this many times the memory of its bytes (a list may hold twice what it needs
-/// while it grows, and the smallest record is seven bytes).
+/// The maximum ratio of a decoded frame's memory to its encoded size. A growing vector may have twice the capacity that
+/// it needs, and the smallest encoded record is seven bytes.
 pub const MAX_EXPANSION: usize = 160;
 
-/// The relay's own name as the origin of a record: it records gaps, and nothing else.
+/// The origin of the relay's own records. The relay records only gaps.
 pub const RELAY: NodeId = NodeId(u32::MAX);
 
-/// Number of batches a second that the relay sends to one observer at most.
+/// The maximum number of batches per second that the relay sends to one observer.
 pub const BATCHES_PER_SECOND: u32 = 20;
 
-/// One message of a connection.
+/// One WebSocket message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Frame {
-    /// The first frame of every connection: who asks to join what.
+    /// A request to join a room. The first frame of every connection.
     Hello(Hello),
-    /// The relay lets the connection in, with this role.
+    /// The relay admits the connection with this role.
     Welcome(Role),
-    /// What the room shows: from the host to the relay, and from there to all.
+    /// The description of the room's cluster. The host sends it to the relay, which forwards it to all connections.
     Cluster(Cluster),
     /// A message between nodes.
     Peer(Envelope),
-    /// A client's request on its way to a node.
+    /// A client's request to a node.
     Request(Request),
-    /// A node's answer on its way to the client.
+    /// A node's response to a client.
     Answer(Answer),
-    /// The relay could not, or was told not to, carry this message; its sender records the loss.
+    /// The relay could not deliver a message, or dropped it on a cut link. The sender records the loss.
     Returned {
-        /// The record that sent it.
+        /// The id of the record that sent the message.
         message: RecordId,
-        /// Why.
+        /// The reason for the loss.
         reason: DropReason,
     },
-    /// What happened: from nodes and the host to the relay, in batches from there to observers.
+    /// A batch of records. Nodes and the host send these to the relay, which forwards them to observers.
     Records(Records),
-    /// Send the state of all that you own as records, and name this round in the batch. An
-    /// observer asks the relay the same, with round 0, where it wants to start over.
+    /// Requests the full state of the receiver's nodes as records, in a batch that echoes `round`. An observer sends
+    /// this to the relay with round 0 to restart its stream.
     Resync {
-        /// Which request this is.
+        /// The id of this request.
         round: u64,
     },
-    /// A controller's wish, to the relay, and from there to the host.
+    /// A controller's command, which the relay forwards to the host.
     Command {
-        /// Chosen by the sender; the answer names it.
+        /// An id chosen by the sender and echoed in `Done`.
         number: u64,
-        /// What to do.
+        /// The command to execute.
         command: Command,
     },
-    /// A command was carried out, or why not.
+    /// The response to a `Command`.
     Done {
-        /// Which.
+        /// The id of the command.
         number: u64,
-        /// Why it was not carried out; `None` where it was.
+        /// The error, or `None` if the command was executed.
         problem: Option<Problem>,
     },
-    /// From the host to the relay: carry nothing over these links, each in one direction. Replaces all cuts.
+    /// From the host to the relay: drop all traffic on these links. Replaces all earlier cuts.
     Links {
-        /// From, to; sorted.
+        /// Sorted (from, to) pairs. Each pair is one direction.
         cut: Vec<(Endpoint, Endpoint)>,
     },
     /// From the relay to the host: a node joined the room.
     Joined(NodeId),
-    /// From the relay to the host: a node's connection is over, and all that it published is in the stream.
+    /// From the relay to the host: a node disconnected, and all of its records are in the stream.
     Left(NodeId),
-    /// Something is wrong; the relay closes the connection after it.
+    /// A fatal error. The relay closes the connection after sending it.
     Problem(Problem),
-    /// A client's question beside the log, on its way to a node.
+    /// A client's read request that bypasses the log.
     Read(Question),
 }
 
-/// What a connection may do.
+/// A connection's role, which determines its permissions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Role {
-    /// Takes part in the protocol and publishes records. One connection a node.
+    /// Takes part in the protocol and publishes records. Each node has one connection.
     Node(NodeId),
     /// Reads records.
     Observer,
     /// Reads records and sends commands.
     Controller,
-    /// Owns the cluster: carries out commands, speaks for clients. One connection a room.
+    /// Owns the cluster, executes commands and acts on behalf of clients. Each room has one host.
     Host,
 }
 
-/// Who asks to join what.
+/// A request to join a room.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
-    /// As what.
+    /// The requested role.
     pub role: Role,
     /// The room's name.
     pub room: String,
-    /// The secret of that role in that room.
+    /// The room's secret for that role.
     pub token: String,
-    /// The cluster that the sender belongs to; `None` for those who only look or command.
+    /// The id of the sender's cluster, or `None` for observers and controllers.
     pub cluster: Option<u64>,
 }
 
-/// What a room shows.
+/// The description of a room's cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cluster {
-    /// Refuses to mix two clusters.
+    /// The cluster id, which keeps nodes of other clusters out of the room.
     pub id: u64,
-    /// As people call it.
+    /// The display name.
     pub name: String,
-    /// `raft`.
+    /// The protocol's name, such as `raft`.
     pub protocol: String,
-    /// Its nodes, sorted.
+    /// All nodes, sorted.
     pub nodes: Vec<NodeId>,
-    /// Who of them voted when the cluster began, sorted; the others wait to be added.
+    /// The initial voters, sorted. The other nodes wait to be added.
     pub voters: Vec<NodeId>,
-    /// Clients that the host speaks for, sorted.
+    /// The clients that the host acts for, sorted.
     pub clients: Vec<ClientId>,
-    /// Where global time starts: microseconds of unix time.
+    /// The start of global time, in microseconds since the Unix epoch.
     pub epoch_unix_us: u64,
-    /// Which commands can be carried out, sorted.
+    /// The supported kinds of commands, sorted.
     pub abilities: Vec<Ability>,
-    /// What its nodes remember.
+    /// The kind of storage that the nodes use.
     pub store: StoreKind,
 }
 
-/// A family of commands that a source may be able to carry out.
+/// A group of commands that a cluster may support.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Ability {
-    /// Propose.
+    /// Propose operations.
     Propose,
     /// Crash and restart.
     Crash,
@@ -174,22 +177,23 @@ pub enum Ability {
     Pause,
     /// Fire a timer.
     Timeout,
-    /// Cut, mend, partition and heal links.
+    /// Cut and restore links, and create and heal partitions.
     Links,
-    /// Make a snapshot.
+    /// Take a snapshot.
     Snapshot,
-    /// Hand leadership over.
+    /// Transfer leadership.
     Transfer,
-    /// Change members.
+    /// Change the membership.
     Members,
-    /// Read beside the log.
+    /// Read without a log entry.
     Read,
 }
 
-/// What a cluster's nodes remember.
+/// The kind of storage that a cluster's nodes use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum StoreKind {
-    /// In the memory of the process that serves them: it outlives a node's crash and restart, and ends with the process.
+    /// In the memory of the hosting process. The data survives a node's crash and restart, but not the end of the
+    /// process.
     Memory,
     /// On disk.
     Disk,
@@ -198,110 +202,111 @@ pub enum StoreKind {
 /// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Envelope {
-    /// From.
+    /// The sender.
     pub from: NodeId,
-    /// To.
+    /// The receiver.
     pub to: NodeId,
-    /// The record that sent it: the message's name.
+    /// The id of the record that sent the message, which also identifies the message.
     pub id: RecordId,
-    /// What brought it about at the sender.
+    /// The record that caused the sender to send the message.
     pub cause: Option<RecordId>,
-    /// An encoded [`AnyMessage`](crate::record::AnyMessage); the relay does not look into it.
+    /// An encoded [`AnyMessage`](crate::record::AnyMessage), which is opaque to the relay.
     pub message: Bytes,
 }
 
-/// A client's request on its way to a node.
+/// A client's request to a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {
-    /// To whom.
+    /// The receiving node.
     pub to: NodeId,
-    /// The record that asked: the request's name.
+    /// The id of the record that sent the request, which also identifies the request.
     pub id: RecordId,
-    /// What; client and number are in it.
+    /// The proposal, including the client id and request number.
     pub proposal: Proposal,
 }
 
-/// A client's question beside the log, on its way to a node.
+/// A client's read request that bypasses the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Question {
-    /// To whom.
+    /// The receiving node.
     pub to: NodeId,
-    /// The record that asked: the question's name.
+    /// The id of the record that sent the request, which also identifies the request.
     pub id: RecordId,
-    /// What; client and number are in it.
+    /// The query, including the client id and request number.
     pub request: ReadRequest,
 }
 
-/// A node's answer on its way to a client.
+/// A node's response to a client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Answer {
-    /// From.
+    /// The responding node.
     pub from: NodeId,
-    /// To whom.
+    /// The receiving client.
     pub client: ClientId,
-    /// To which of its requests.
+    /// The client's request number.
     pub number: RequestNumber,
-    /// The record that answered: the answer's name.
+    /// The id of the record that sent the response, which also identifies the response.
     pub id: RecordId,
-    /// What.
+    /// The outcome of the request.
     pub outcome: Outcome,
 }
 
-/// A batch of records, in causal order. The list is the last field, so that a relay may join encoded records.
+/// A batch of records, in causal order. The list must be the last field, so that a relay can concatenate encoded
+/// records.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Records {
-    /// The round of [`Frame::Resync`] that the sender has answered with the end of this batch.
+    /// The [`Frame::Resync`] round that this batch completes, if any.
     pub round: Option<u64>,
-    /// When the sender made it, on its own estimate of the cluster's time.
+    /// The time at which the batch was created, by the sender's estimate of the cluster's time.
     pub at: Time,
-    /// What happened.
+    /// The records.
     pub records: Vec<Record>,
 }
 
-/// What is wrong, for programs and for people.
+/// An error with a machine-readable code and a human-readable message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{text}")]
 pub struct Problem {
-    /// For programs.
+    /// The machine-readable error code.
     pub code: Code,
-    /// One sentence for people that says what to do.
+    /// A one-sentence message that tells the user what to do.
     pub text: String,
 }
 
-/// Every way in which a frame or a command can be refused.
+/// The reason why a frame or a command was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Code {
     /// The bytes are not a frame.
     Malformed,
-    /// The frame is of another version of the wire format.
+    /// The frame uses another version of the wire format.
     WrongVersion,
     /// The frame, or a part of it, is longer than allowed.
     TooLarge,
-    /// Frames come faster than allowed.
+    /// The sender exceeded the rate limit.
     TooFast,
-    /// The connection does not read what it is sent.
+    /// The connection does not read its frames fast enough.
     TooSlow,
-    /// The first frame must be a hello, and must come soon.
+    /// The first frame was not a `Hello`, or did not arrive in time.
     HelloExpected,
-    /// Room and token do not fit.
+    /// The token is not valid for the room.
     NotAdmitted,
-    /// The node belongs to another cluster than the room.
+    /// The node belongs to a different cluster than the room.
     WrongCluster,
-    /// A node of this name, or a host, is in the room already.
+    /// The room already has a node with this id, or already has a host.
     Taken,
-    /// The relay or the room has as many connections as it takes.
+    /// The relay or the room has reached its connection limit.
     Full,
     /// This role may not send this frame.
     NotAllowed,
     /// The room has no host that can execute the command.
     NoHost,
-    /// This source cannot carry out this kind of command.
+    /// The cluster does not support this kind of command.
     NotSupported,
     /// The command names a node that is not in the cluster.
     UnknownNode,
-    /// The command does not fit the node's state: it is down, runs already, or is not paused.
+    /// The command is invalid in the node's state: the node is down, already running, or not paused.
     WrongState,
-    /// Too much is waiting already.
+    /// Too many requests are pending.
     Busy,
     /// The relay is stopping.
     ShuttingDown,
@@ -332,40 +337,40 @@ impl Code {
         }
     }
 
-    /// The problem with this code and a sentence for people.
+    /// Creates a problem with this code and a human-readable message.
     #[must_use]
     pub fn with(self, text: impl Into<String>) -> Problem {
         Problem { code: self, text: text.into() }
     }
 }
 
-/// Why bytes are not a frame.
+/// An error in decoding a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
-    /// Nothing was sent.
+    /// The message is empty.
     #[error("an empty message is not a frame")]
     Empty,
-    /// The first byte names another version.
+    /// The version byte does not match `VERSION`.
     #[error("frame of wire version {found}, this side speaks {VERSION}: load the page that the relay serves")]
     Version {
-        /// What it names.
+        /// The version that was received.
         found: u8,
     },
-    /// The bytes are too many.
+    /// The frame exceeds the size limit.
     #[error("a frame may hold {limit} bytes and holds {found}")]
     TooLarge {
-        /// The limit.
+        /// The limit in bytes.
         limit: u64,
-        /// How many there are.
+        /// The frame's size in bytes.
         found: u64,
     },
     /// A part of the frame is longer than allowed.
     #[error("{part} is longer than allowed")]
     PartTooLarge {
-        /// Which part.
+        /// A description of the oversized part.
         part: &'static str,
     },
-    /// The bytes end early, or mean nothing.
+    /// The frame is truncated or invalid.
     #[error("the bytes are not a frame")]
     Malformed,
     /// The frame is followed by bytes that do not belong to it.
@@ -374,7 +379,7 @@ pub enum WireError {
 }
 
 impl WireError {
-    /// The code that answers it.
+    /// The error code to report to the sender.
     #[must_use]
     pub fn code(self) -> Code {
         match self {

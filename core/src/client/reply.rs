@@ -1,8 +1,7 @@
-//! Signed replies, and how a client counts them.
+//! Signed replies and the client's reply quorum.
 //!
-//! Each replica answers for itself and signs. Fewer than f+1 equal answers may
-//! all come from liars; of f+1 one is honest (PBFT §4.1). Equal means: the same
-//! place in the log, in the same batch, with the same result.
+//! Each replica signs its own reply. A client waits for f+1 matching replies, because at least one of them then comes
+//! from an honest replica (PBFT §4.1). Replies match if they have the same log index, batch and result.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -11,28 +10,28 @@ use super::session;
 use crate::crypto::{Claim, Hash256, Identity, Signature, Signer, Statement};
 use crate::types::{ClientId, LogIndex, NodeId, RequestNumber, Term};
 
-/// What the statement of a reply is, among those of the session domain.
+/// The statement tag of a reply in the session domain.
 const REPLY: u8 = 2;
 
-/// A replica's answer to one request.
+/// A replica's signed reply to one request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Reply {
-    /// Who answers.
+    /// The replica that sent the reply.
     pub by: NodeId,
-    /// The view that it is in: the client learns whom to ask next.
+    /// The replica's current view, from which the client learns the leader.
     pub view: Term,
-    /// Whose request.
+    /// The client that sent the request.
     pub client: ClientId,
-    /// Which.
+    /// The client's request number.
     pub number: RequestNumber,
-    /// Where it was executed.
+    /// The log index at which the request was executed.
     pub index: LogIndex,
-    /// In which batch or block.
+    /// The hash of the batch or block that contains the request.
     pub batch: Hash256,
-    /// What the state machine answered.
+    /// The state machine's encoded result.
     #[serde(with = "crate::readable")]
     pub result: Bytes,
-    /// Over all of it.
+    /// The replica's signature over all other fields.
     pub signature: Signature,
 }
 
@@ -48,20 +47,20 @@ impl Reply {
             .hash(&Hash256::of(&self.result))
     }
 
-    /// The same, signed.
+    /// Signs the reply with the replica's key.
     #[must_use]
     pub fn signed(self, cluster: u64, replica: &dyn Signer) -> Self {
         let signature = replica.sign(&self.statement(cluster));
         Self { signature, ..self }
     }
 
-    /// What the client has to verify.
+    /// Returns the signature check that the client must perform.
     #[must_use]
     pub fn claim(&self, cluster: u64) -> Claim {
         Claim { by: Identity::Node(self.by), statement: self.statement(cluster), signature: self.signature }
     }
 
-    /// Whether both tell the same of the same request.
+    /// Whether both replies report the same index, batch and result for the same request.
     #[must_use]
     pub fn agrees_with(&self, other: &Self) -> bool {
         let of = |reply: &Self| (reply.client, reply.number, reply.index, reply.batch);
@@ -69,19 +68,19 @@ impl Reply {
     }
 }
 
-/// The replies to one request so far: one of each replica, the newest.
+/// The replies received for one request. Only the latest reply from each replica is kept.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Replies(Vec<Reply>);
 
 impl Replies {
-    /// Takes a verified reply. Returns it once `needed` distinct replicas agree with it.
+    /// Adds a verified reply. Returns it if at least `needed` distinct replicas have sent a matching reply.
     pub fn take(&mut self, reply: Reply, needed: u32) -> Option<&Reply> {
         self.0.retain(|known| known.by != reply.by);
         self.0.push(reply);
         (self.equal() >= needed).then_some(self.0.last()?)
     }
 
-    /// How many distinct replicas tell what the newest reply does.
+    /// The number of distinct replicas whose reply matches the latest reply.
     #[must_use]
     pub fn equal(&self) -> u32 {
         let agree = |newest| self.0.iter().filter(|known: &&Reply| known.agrees_with(newest)).count();

@@ -1,9 +1,8 @@
 //! Signed client requests.
 //!
-//! Requests travel in bundles: one client, one signature over all of them. A
-//! bundle of one is a request signed by itself; larger ones spare signatures
-//! where a client asks for much at once. The client's own numbers make a
-//! repeated request known to the session layer (PBFT §4.1's timestamps).
+//! A client sends requests in bundles, with one signature for each bundle. A bundle may hold a single request; larger
+//! bundles amortize the cost of the signature. The session layer detects duplicates by request number (the timestamps
+//! of PBFT §4.1).
 
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
@@ -13,25 +12,26 @@ use crate::crypto::{Claim, Hash256, Hasher256, Identity, Signature, Signer, Stat
 use crate::entry::{Class, Proposal};
 use crate::types::{ClientId, NodeId};
 
-/// Most requests in a bundle.
+/// The maximum number of requests in a bundle.
 pub const MAX_REQUESTS: usize = 4_096;
 
-/// What the statement of a bundle is, among those of the session domain.
+/// The statement tag of a bundle in the session domain.
 const REQUESTS: u8 = 1;
 
-/// Clients from this number on are nodes: what a cluster decides about itself is asked for by its members.
+/// Client ids from this value up denote nodes, which submit requests about the cluster itself.
 const NODES: u64 = ClientId::NODES;
 
-/// The client that asks for changes of members ([`epoch`](crate::replica::epoch)): the last number before the nodes'.
+/// The client that requests membership changes ([`epoch`](crate::replica::epoch)). Its id is just below those of the
+/// nodes.
 pub const OPERATOR: ClientId = ClientId::OPERATOR;
 
-/// A node as a client.
+/// Returns the client id under which `node` submits requests.
 #[must_use]
 pub fn client_of(node: NodeId) -> ClientId {
     ClientId(NODES | u64::from(node.0))
 }
 
-/// Who signs for this client.
+/// Returns the identity whose key signs this client's requests.
 #[must_use]
 pub fn identity(client: ClientId) -> Identity {
     let node = client.0.checked_sub(NODES).and_then(|number| u32::try_from(number).ok());
@@ -44,7 +44,7 @@ pub fn is_node(client: ClientId) -> bool {
     matches!(identity(client), Identity::Node(_))
 }
 
-/// Requests of one client under one signature.
+/// A batch of requests from one client, with a single signature.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "Parts", into = "Parts")]
 pub struct Bundle {
@@ -53,7 +53,7 @@ pub struct Bundle {
     hash: Hash256,
 }
 
-/// A bundle as it travels: the receiver computes its hash.
+/// The wire form of a bundle. The receiver recomputes the hash.
 #[derive(Clone, Serialize, Deserialize)]
 struct Parts {
     proposals: SmallVec<[Proposal; 1]>,
@@ -96,7 +96,7 @@ fn statement(cluster: u64, hash: &Hash256) -> Statement {
 }
 
 impl Bundle {
-    /// Requests of one client, signed by it.
+    /// Creates a bundle and signs it with the client's key.
     #[must_use]
     pub fn signed(cluster: u64, proposals: SmallVec<[Proposal; 1]>, client: &dyn Signer) -> Self {
         let hash = hash(&proposals);
@@ -104,7 +104,7 @@ impl Bundle {
         Self { proposals, signature, hash }
     }
 
-    /// Whose requests these are.
+    /// The client that sent the requests, or `ClientId(0)` if the bundle is empty.
     #[must_use]
     pub fn client(&self) -> ClientId {
         self.proposals.first().map_or(ClientId(0), |proposal| proposal.client)
@@ -116,19 +116,20 @@ impl Bundle {
         &self.proposals
     }
 
-    /// The hash of all requests, without the signature: two bundles of the same requests have the same.
+    /// The hash of all requests. It does not cover the signature.
     #[must_use]
     pub fn hash(&self) -> Hash256 {
         self.hash
     }
 
-    /// Bytes of payload.
+    /// The total payload size in bytes.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.proposals.iter().map(|proposal| proposal.payload.len() as u64).sum()
     }
 
-    /// Whether it is what an honest client sends: some requests, all of one client, with rising numbers.
+    /// Whether the bundle has 1 to `MAX_REQUESTS` requests, all from the same non-zero client id and with strictly
+    /// increasing request numbers.
     #[must_use]
     pub fn is_well_formed(&self) -> bool {
         let rising = |pair: &[Proposal]| pair[0].client == pair[1].client && pair[0].number < pair[1].number;
@@ -137,7 +138,7 @@ impl Bundle {
             && self.proposals.windows(2).all(rising)
     }
 
-    /// What has to be verified before it is believed.
+    /// Returns the signature check that must pass before the bundle is trusted.
     #[must_use]
     pub fn claim(&self, cluster: u64) -> Claim {
         let (by, statement) = (identity(self.client()), statement(cluster, &self.hash));

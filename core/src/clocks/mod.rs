@@ -1,21 +1,23 @@
-//! Which time does a node stamp on entries, if its own wall clock may be wrong?
+//! Majority agreement on wall-clock time, so that one faulty clock cannot distort the timestamps of log entries.
 //!
-//! Nodes attach a [`Reading`] to what they send each other. [`Clocks`] keeps the last reading of each peer, and finds
-//! the time that a majority of the voters has reached. The owner passes that time to the protocol as [`Now::wall`], so
-//! every protocol stamps, checks and ticks by it.
+//! Nodes attach a [`Reading`] to their messages. [`Clocks`] keeps the latest reading from each peer and computes the
+//! time that a majority of the voters has reached. The caller passes that time to the protocol as [`Now::wall`], so
+//! every protocol uses it to create and validate timestamps and to schedule ticks.
 //!
-//! - **One wrong clock is outvoted.** A node uses its own clock only within half the [`TOLERANCE`] of that time.
-//! - **A majority's jump ahead looks like downtime.** The time follows at once.
-//! - **A majority's jump back does not stop expiry.** Each node keeps a *floor*: the highest time so far, which runs on
-//!   at nine tenths of the true pace until the clocks catch up. A node votes with its clock or its floor, whichever is
-//!   later.
-//! - **A silent voter votes for no jump**: it counts with the last agreed time, carried on by the monotonic clock.
+//! - **A single faulty clock is outvoted.** A node uses its own clock only if it is within half the [`TOLERANCE`] of
+//!   the agreed time.
+//! - **A forward jump by a majority looks like downtime.** The agreed time follows immediately.
+//! - **A backward jump by a majority does not stop expiry.** Each node keeps a *floor*: the highest agreed time so far,
+//!   which advances at 90% of real time until the clocks catch up. A node votes with the later of its clock and its
+//!   floor.
+//! - **A silent voter never votes for a jump.** Its vote is the last agreed time, extrapolated with the monotonic
+//!   clock.
 //!
-//! Caveats: the monotonic clock is trusted, as it is for leases. A reading is late by its message's delay, so the time
-//! errs towards the past. A node that starts while one voter is down and another's clock is behind takes the earlier
-//! of the two clocks.
+//! Caveats: the monotonic clock is trusted, as it is for leases. A reading lags by the message delay, so the agreed
+//! time errs towards the past. A node that starts while one voter is down and another's clock is behind takes the
+//! earlier of the two clocks.
 //!
-//! Read `survey` next: it names the clocks that are off.
+//! See `survey` for clock skew diagnostics.
 
 pub(crate) mod rules;
 mod survey;
@@ -34,55 +36,56 @@ use crate::types::{Mono, NodeId, Now, Span, Wall};
 /// One wrong clock among three or more voters shifts an expiry by this much at most.
 pub const TOLERANCE: Span = Span::from_secs(1);
 
-/// A node's own clock counts if it is this close to the agreed time. One clock may stamp a value and end it, at opposite
-/// edges.
+/// A node uses its own clock if it is this close to the agreed time. This is half the tolerance, because one clock may
+/// be at one extreme when it timestamps a value and at the other when it expires the value.
 const SLACK: Span = Span(TOLERANCE.0 / 2);
 
-/// A peer is silent after this long without a reading.
+/// A peer counts as silent if its latest reading is older than this.
 const FRESH: Span = Span::from_secs(3);
 
-/// Peers must contradict a node's clock for this long before it goes back. Late readings go stale sooner.
+/// Peers must contradict a node's clock for this long before its agreed time moves back. This exceeds `FRESH`, so
+/// delayed readings expire first.
 const PATIENCE: Span = Span::from_secs(4);
 
-/// The time is reviewed this often while no clock jumps.
+/// The interval at which the agreed time is recomputed while no clock jumps.
 const REVIEW_EVERY: Span = Span::from_millis(100);
 
-/// What a node tells its peers about the time.
+/// The clock readings that a node sends to its peers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reading {
-    /// Its wall clock.
+    /// The sender's wall clock.
     pub wall: Wall,
-    /// The latest time that it knows a majority has confirmed.
+    /// The latest time that the sender knows to be confirmed by a majority.
     pub floor: Wall,
 }
 
-/// The result of a review. The default trusts the node's own clock.
+/// The agreed time, as computed by `Clocks::review`. The default uses the node's own clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Agreed(Option<(Mono, Wall)>);
 
-/// One node's knowledge of the cluster's clocks. It lasts for one incarnation.
+/// One node's view of the cluster's clocks. It is not persisted across restarts.
 ///
-/// The owner calls [`hear`](Self::hear) for each reading that arrives, and [`review`](Self::review) before a step if
-/// one [`is_due`](Self::is_due). It passes its clocks to the protocol through [`Agreed::read`].
+/// Call [`hear`](Self::hear) for each reading that arrives. Before a step, call [`review`](Self::review) if
+/// [`is_due`](Self::is_due) returns true, and pass the local clock readings to the protocol through [`Agreed::read`].
 #[derive(Clone, Debug)]
 pub struct Clocks {
     node: NodeId,
-    /// Whether the protocol's replicas refuse a stamp that is far from their own time.
+    /// Whether the protocol's replicas reject a timestamp that is far from their own time.
     stamps_are_checked: bool,
     rule_holds: bool,
     /// The last reading of each peer, and when it arrived.
     peers: Vec<(NodeId, Mono, Reading)>,
-    /// `None` until it has heard a majority.
+    /// The agreed time and when it was computed. `None` until readings from a majority have arrived.
     confirmed: Option<(Mono, Wall)>,
     floor: (Mono, Wall),
-    /// Since when the majority has been behind both the agreed time and this node's clock.
+    /// The time since which the majority has been behind both the agreed time and this node's clock.
     contradicted: Option<Mono>,
     reviewed: Now,
     has_news: bool,
 }
 
 impl Reading {
-    /// The same clocks, `age` later.
+    /// Extrapolates the reading by `age`.
     fn after(self, age: Span) -> Self {
         Self { wall: self.wall + age, floor: self.floor + slowed(age) }
     }
@@ -93,7 +96,8 @@ impl Reading {
 }
 
 impl Agreed {
-    /// The clocks for a step of the protocol, from the node's own.
+    /// Returns the clock readings for a protocol step: `now`, with the wall clock replaced by the agreed time if the
+    /// two differ by more than half the tolerance.
     #[inline]
     #[must_use]
     pub fn read(self, now: Now) -> Now {
@@ -105,7 +109,7 @@ impl Agreed {
 }
 
 impl Clocks {
-    /// A node that has heard no peer. `stamps_are_checked` holds for the Byzantine protocols.
+    /// Creates the state of a node that has no peer readings yet. Set `stamps_are_checked` for Byzantine protocols.
     #[must_use]
     pub fn new(node: NodeId, stamps_are_checked: bool, rules: &impl Rules, now: Now) -> Self {
         Self {
@@ -121,20 +125,21 @@ impl Clocks {
         }
     }
 
-    /// Takes the last log time in the node's store, once, at its start. A Byzantine leader could raise the floor with
-    /// each entry otherwise.
+    /// Raises the floor to the last log time in the node's store. Call this only once, at startup; otherwise a
+    /// Byzantine leader could raise the floor with each entry.
     pub fn resume(&mut self, now: Mono, log_time: Wall) {
         self.floor = (now, self.floor_at(now).max(log_time));
     }
 
-    /// The reading for a message that leaves now.
+    /// Returns the reading to attach to an outgoing message.
     #[inline]
     #[must_use]
     pub fn reading(&self, now: Now) -> Reading {
         Reading { wall: now.wall, floor: self.floor_at(now.mono) }
     }
 
-    /// A peer's reading has arrived. The owner has authenticated the peer, which bounds their number.
+    /// Records a peer's reading. The caller must have authenticated the peer, which bounds the number of stored
+    /// readings.
     #[inline]
     pub fn hear(&mut self, now: Mono, from: NodeId, reading: Reading) {
         self.has_news |= self.confirmed.is_none_or(|anchor| apart(carried(anchor, now), reading.vote()) > SLACK);
@@ -144,27 +149,27 @@ impl Clocks {
         }
     }
 
-    /// Whether a review may change the time.
+    /// Whether the agreed time should be recomputed with `review`.
     #[inline]
     #[must_use]
     pub fn is_due(&self, now: Now) -> bool {
         self.has_news || now.mono - self.reviewed.mono >= REVIEW_EVERY || self.jump_us(now).unsigned_abs() > SLACK.0
     }
 
-    /// How far the node's own wall clock has jumped since the last review, in microseconds. Negative is back.
+    /// How far the node's wall clock has jumped since the last review, in microseconds. Negative for a backward jump.
     #[inline]
     #[must_use]
     pub fn jump_us(&self, now: Now) -> i64 {
         ahead_us(now.wall, carried((self.reviewed.mono, self.reviewed.wall), now.mono))
     }
 
-    /// Finds the time that a majority of `voters` has reached. Without voters, the node's own clock decides.
+    /// Recomputes the time that a majority of `voters` has reached. If `voters` is empty, uses the node's own clock.
     pub fn review(&mut self, now: Now, voters: &[NodeId]) {
         (self.reviewed, self.has_news) = (now, false);
         let steady = self.confirmed.map(|anchor| carried(anchor, now.mono));
         let Some(reached) = self.reached(now, voters, steady) else { return };
-        // After a stall, all waiting readings are late and look like a jump back. The node's own clock shows that
-        // there was none.
+        // After a stall, all queued readings are old and look like a backward jump. Distrust them if the node's own
+        // clock has not jumped.
         let doubted = steady.filter(|steady| *steady - reached > SLACK && *steady - now.wall <= SLACK);
         self.contradicted = doubted.map(|_| self.contradicted.unwrap_or(now.mono));
         let waits = self.contradicted.is_some_and(|since| now.mono - since < PATIENCE);
@@ -175,10 +180,10 @@ impl Clocks {
         }
     }
 
-    /// The time as of the last review.
+    /// Returns the agreed time as of the last review.
     ///
-    /// Until a majority is heard, a leader stays at its floor. A Byzantine replica uses its own clock instead, because a
-    /// quorum checks each stamp.
+    /// Until readings from a majority have arrived, a leader uses its floor. A replica of a Byzantine protocol uses its
+    /// own clock instead, because a quorum validates each timestamp.
     #[inline]
     #[must_use]
     pub fn agreed(&self) -> Agreed {
@@ -200,7 +205,7 @@ impl Clocks {
         Some(latest(half(count), readings().flatten().map(|it| it.floor)).map_or(voted, |known| known.max(voted)))
     }
 
-    /// What a node's clocks show now, unless its last reading is older than `oldest`.
+    /// Returns a node's latest reading, extrapolated to `now`, or `None` if it is older than `oldest`.
     fn reading_of(&self, node: NodeId, now: Now, oldest: Span) -> Option<Reading> {
         if node == self.node {
             return Some(self.reading(now));
@@ -214,19 +219,19 @@ impl Clocks {
     }
 }
 
-/// The latest time that `count` of these have reached. `None` if they are fewer.
+/// Returns the `count`-th latest of `times`, or `None` if there are fewer than `count`.
 fn latest(count: u32, times: impl Iterator<Item = Wall>) -> Option<Wall> {
     let mut times: smallvec::SmallVec<[Wall; 8]> = times.collect();
     few::sort(&mut times, |a, b| a > b);
     times.get((count as usize).checked_sub(1)?).copied()
 }
 
-/// A time that was read at one moment, carried on by the monotonic clock.
+/// Extrapolates a past wall-clock reading to `now` with the monotonic clock.
 fn carried((at, time): (Mono, Wall), now: Mono) -> Wall {
     time + (now - at)
 }
 
-/// A floor's pace. It is below that of any clock, so the clocks catch up.
+/// Scales `span` to the floor's rate of 90%. This is slower than any clock, so the clocks catch up.
 fn slowed(span: Span) -> Span {
     Span(span.0 - span.0 / 10)
 }

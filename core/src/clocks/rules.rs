@@ -1,4 +1,4 @@
-//! Which guard of log time can the laboratory switch off?
+//! The rule that protects log time, which the laboratory can switch off.
 
 crate::rules::rules! {
     /// Log time moves only as far as the wall clocks of a majority confirm.

@@ -1,6 +1,6 @@
-//! Which clocks are off, and does that stop progress?
+//! Clock skew diagnostics for operators.
 //!
-//! Operators read the answer. No step of a protocol depends on it.
+//! A survey reports each clock's skew and whether the skew prevents progress. No protocol decision depends on it.
 
 use super::{Clocks, FRESH, TOLERANCE, ahead_us, latest};
 use crate::quorum::{faulty, majority};
@@ -9,20 +9,21 @@ use crate::types::{NodeId, Now, Span, Wall};
 /// The clocks of a cluster, as one node sees them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Survey {
-    /// The time of day by the majority's wall clocks.
+    /// The time according to the majority's wall clocks.
     pub wall: Wall,
-    /// How far each clock is ahead of that, in microseconds; negative if it is behind. This node comes first. Silent
-    /// peers are left out.
+    /// Each clock's offset from `wall` in microseconds, negative if it is behind. This node comes first. Silent peers
+    /// are omitted.
     pub skews_us: Vec<(NodeId, i64)>,
-    /// How far the agreed time is ahead of that, after a majority has jumped back.
+    /// How far the agreed time is ahead of `wall` after a majority of the clocks has jumped back.
     pub lead: Span,
-    /// The voters that agreed on a later time, if they are so many that no quorum accepts this node's stamps. An earlier
-    /// time proves nothing, because the reading may be late.
+    /// The voters that agreed on a later time, if there are so many that no quorum accepts this node's timestamps.
+    /// Voters with an earlier time do not count, because their readings may be delayed.
     pub opposed_by: Vec<NodeId>,
 }
 
 impl Clocks {
-    /// Compares all clocks with those of a majority of `voters`. `None` while no majority is heard.
+    /// Compares all clocks with those of a majority of `voters`. Returns `None` without recent readings from a
+    /// majority.
     #[must_use]
     pub fn survey(&self, now: Now, voters: &[NodeId]) -> Option<Survey> {
         let alone = [self.node];
@@ -30,7 +31,7 @@ impl Clocks {
         let heard = |node: &NodeId| Some((*node, self.reading_of(*node, now, FRESH)?));
         let walls = || voters.iter().filter_map(heard).map(|(_, reading)| reading.wall);
         let (needed, time) = (majority(voters.len() as u32), self.agreed().read(now).wall);
-        // If the clocks are split evenly, the side that stayed with the agreed time is right.
+        // If the clocks are split evenly, trust the half that is closer to the agreed time.
         let earliest = latest(needed, walls())?;
         let wall = time.min(latest(walls().count() as u32 + 1 - needed, walls())?).max(earliest);
 

@@ -1,4 +1,4 @@
-//! Does the agreed time follow the majority, and only the majority?
+//! Tests that the agreed time follows a majority of the clocks and ignores a minority.
 
 use proptest::prelude::*;
 
@@ -9,7 +9,7 @@ const SECOND: i64 = 1_000_000;
 const HOUR: i64 = 3_600 * SECOND;
 const START: u64 = 1_000 * HOUR as u64;
 
-/// Nodes that all hear each other ten times a second.
+/// A fully connected cluster whose nodes exchange clock readings ten times per second.
 struct Room {
     mono: Mono,
     offsets: Vec<i64>,

@@ -1,7 +1,7 @@
-//! What do messages and writes carry?
+//! The list of entries that messages and writes carry.
 //!
-//! A list of entries, held as runs. Its equality, hash and encoding are those of the plain list, so nobody can tell how
-//! it is divided. Read `log` next.
+//! The list is stored as runs. It compares, hashes and serializes like a plain list of entries, so the run boundaries
+//! do not affect the result.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -13,14 +13,15 @@ use smallvec::SmallVec;
 
 use super::{Entry, EntryRef, Run};
 
-/// A list of entries. A clone costs one count for each run, and a list of one run needs no allocation of its own.
+/// A list of entries. Cloning increments one reference count per run. A list with a single run is stored inline.
 ///
-/// Collecting [`Entry`] values packs them into runs, and so does decoding. Collecting `Arc<Entry>` copies nothing.
+/// Collecting [`Entry`] values packs them into runs, as does deserializing. Collecting `Arc<Entry>` values copies
+/// nothing.
 #[derive(Clone, Default)]
 pub struct Entries(SmallVec<[Run; 1]>);
 
 impl Entries {
-    /// No entries.
+    /// Creates an empty list.
     #[inline]
     #[must_use]
     pub fn new() -> Self {
@@ -34,7 +35,7 @@ impl Entries {
         self.0.iter().map(Run::count).sum()
     }
 
-    /// Whether there are none.
+    /// Whether the list is empty.
     #[inline]
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -66,7 +67,7 @@ impl Entries {
         self.0.iter().flat_map(|run| (0..run.count()).map(|position| run.entry(position)))
     }
 
-    /// The entries, each to keep for itself. That copies the packed ones.
+    /// Iterates over the entries as owned values. Packed entries are copied.
     pub fn shared(&self) -> impl Iterator<Item = Arc<Entry>> {
         self.0.iter().flat_map(|run| (0..run.count()).map(|position| run.shared(position)))
     }

@@ -1,7 +1,7 @@
-//! How do many entries share one count of references?
+//! Runs: consecutive entries that share one reference count.
 //!
-//! A run packs small commands that follow each other. It stores what they have in common once, and their payloads end
-//! to end. Every other entry is a run of its own, and its payload is never copied. Read `entries` next.
+//! A run packs consecutive small commands. It stores their common fields once and their payloads contiguously. Any
+//! other entry forms a run of its own, and its payload is never copied. See `entries` for lists of runs.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -9,13 +9,14 @@ use std::sync::Arc;
 use super::{Class, Entry, EntryKind, EntryRef};
 use crate::types::{ClientId, LogIndex, RequestNumber, Term, Wall};
 
-/// A run has at most this many entries, and this many bytes of payload. That bounds what one entry keeps alive.
+/// Limits on a run's entry count and payload size. They bound the memory that one entry can keep alive.
 const MAX_ENTRIES: usize = 1_024;
 const MAX_BYTES: usize = 64 << 10;
-/// A larger payload costs more to copy than to count.
+/// Above this size in bytes, copying a payload costs more than reference-counting it.
 const MAX_PACKED_PAYLOAD: usize = 1_024;
 
-/// One or more consecutive entries with one term, kind, log time and class. A clone or a part of it costs one count.
+/// One or more consecutive entries with the same term, kind, log time and class. Cloning or slicing a run only
+/// increments a reference count.
 ///
 /// Only commands share a run, so a configuration is always the [first](Self::first) of its run.
 #[derive(Clone, Debug)]
@@ -24,7 +25,7 @@ pub struct Run(Form);
 #[derive(Clone, Debug)]
 enum Form {
     Alone(Arc<Entry>),
-    /// The commands from `start` up to `end`. There is at least one.
+    /// The commands `start..end` of `pack`. The range is never empty.
     Part {
         start: u16,
         end: u16,
@@ -32,7 +33,7 @@ enum Form {
     },
 }
 
-/// Commands without tags.
+/// Consecutive untagged commands whose payloads share one buffer.
 #[derive(Debug)]
 struct Pack {
     first: LogIndex,
@@ -47,7 +48,7 @@ struct Pack {
 struct Command {
     client: ClientId,
     number: RequestNumber,
-    /// Its bytes in `payloads`.
+    /// The command's byte range in `Pack::payloads`.
     payload: Range<u32>,
 }
 
@@ -96,7 +97,7 @@ impl Run {
         }
     }
 
-    /// The entry at `position`, which is below [`Self::count`].
+    /// Returns the entry at `position`, which must be less than [`Self::count`].
     #[inline]
     pub(crate) fn entry(&self, position: usize) -> EntryRef<'_> {
         match &self.0 {
@@ -105,7 +106,8 @@ impl Run {
         }
     }
 
-    /// The entry at `position`, to keep. A packed entry is copied, so that it keeps no others alive.
+    /// Returns the entry at `position` as an owned value. A packed entry is copied, so that it does not keep its pack
+    /// alive.
     pub(crate) fn shared(&self, position: usize) -> Arc<Entry> {
         match &self.0 {
             Form::Alone(entry) => Arc::clone(entry),
@@ -113,7 +115,7 @@ impl Run {
         }
     }
 
-    /// Bytes of payload in all entries.
+    /// The total payload size in bytes.
     #[inline]
     pub(crate) fn all_bytes(&self) -> u64 {
         match &self.0 {
@@ -122,7 +124,7 @@ impl Run {
         }
     }
 
-    /// Passes on the entries at these positions. It looks at the run's form only once.
+    /// Calls `visit` for each entry in `positions`. Matches on the run's form once instead of once per entry.
     #[inline]
     pub(crate) fn visit(&self, positions: Range<usize>, mut visit: impl FnMut(EntryRef<'_>)) {
         match &self.0 {
@@ -131,7 +133,7 @@ impl Run {
         }
     }
 
-    /// Bytes of payload in the entries at these positions.
+    /// The total payload size of the entries in `positions`, in bytes.
     #[inline]
     pub(crate) fn bytes(&self, positions: Range<usize>) -> u64 {
         match &self.0 {
@@ -144,7 +146,7 @@ impl Run {
         }
     }
 
-    /// Keeps the entries at these positions. They are at least one.
+    /// Shrinks the run to `positions`, which must not be empty.
     #[inline]
     pub(crate) fn keep(&mut self, positions: Range<usize>) {
         if let Form::Part { start, end, .. } = &mut self.0 {
@@ -152,7 +154,7 @@ impl Run {
         }
     }
 
-    /// Grows by `next`, if that is the next part of the same pack. Returns whether it was.
+    /// Extends the run with `next` if that is the adjacent slice of the same pack. Returns whether it did.
     #[inline]
     pub(crate) fn join(&mut self, next: &Self) -> bool {
         match (&mut self.0, &next.0) {
@@ -166,7 +168,7 @@ impl Run {
         }
     }
 
-    /// Copies the entries out of their pack, if they are less than half of it. The rest can then be freed.
+    /// Copies the entries out of their pack if they use less than half of it, so that the pack can be freed.
     #[inline]
     pub(crate) fn trim(&mut self) {
         if let Form::Part { start, end, pack } = &self.0
@@ -176,7 +178,8 @@ impl Run {
         }
     }
 
-    /// The run that begins with `first` and goes on with `second` and `rest`, and the entry that did not fit into it.
+    /// Packs `first`, `second` and as much of `rest` as possible into a run. Also returns the first entry that did not
+    /// fit.
     #[inline]
     pub(crate) fn pack(
         first: Entry,
@@ -195,7 +198,7 @@ impl Run {
         (pack.close(), next)
     }
 
-    /// Bytes of payload that the run keeps alive.
+    /// The payload memory that the run keeps alive, in bytes.
     #[cfg(test)]
     pub(crate) fn held_bytes(&self) -> usize {
         match &self.0 {
@@ -206,13 +209,13 @@ impl Run {
 }
 
 impl Pack {
-    /// An empty pack for `first` and those that follow it, with this much room.
+    /// Creates an empty pack with the given capacity and the index and common fields of the given entry.
     fn like(EntryRef { index, term, log_time, class, .. }: EntryRef<'_>, entries: usize, bytes: usize) -> Self {
         let (commands, payloads) = (Vec::with_capacity(entries), Vec::with_capacity(bytes));
         Self { first: index, term, log_time, class, commands, payloads }
     }
 
-    /// Adds the entry if it can follow the last one. Returns whether it could.
+    /// Appends the entry if it fits and can follow the last one. Returns whether it was appended.
     #[inline]
     fn take(&mut self, entry: EntryRef<'_>) -> bool {
         let has_room = self.commands.len() < MAX_ENTRIES && self.payloads.len() + entry.payload.len() <= MAX_BYTES;
@@ -261,7 +264,7 @@ fn is_packable(entry: EntryRef<'_>) -> bool {
     entry.kind == EntryKind::Command && entry.tags.is_empty() && entry.payload.len() <= MAX_PACKED_PAYLOAD
 }
 
-/// Whether `next` can stand after `last` in a pack.
+/// Whether `next` can follow `last` in a pack.
 #[inline]
 fn follows(last: EntryRef<'_>, next: EntryRef<'_>) -> bool {
     is_packable(next)
@@ -269,7 +272,7 @@ fn follows(last: EntryRef<'_>, next: EntryRef<'_>) -> bool {
         && (last.term, last.log_time, last.class) == (next.term, next.log_time, next.class)
 }
 
-/// A position within a pack. The limits of a pack keep it small.
+/// Converts an offset within a pack to a smaller integer type. The size limits of a pack guarantee that it fits.
 #[inline]
 fn narrow<T: TryFrom<usize> + Default>(position: usize) -> T {
     T::try_from(position).unwrap_or_default()

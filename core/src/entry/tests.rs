@@ -22,7 +22,7 @@ fn counts(entries: &Entries) -> Vec<usize> {
     entries.runs().iter().map(Run::count).collect()
 }
 
-/// Commands that follow each other, except that some differ from the others in one field.
+/// Generates consecutive commands, some of which differ from the others in one field.
 fn lists() -> impl Strategy<Value = Vec<Entry>> {
     let one = |((bytes, oddity), index): ((usize, u8), u64)| {
         let usual = command(index, 1, bytes);
@@ -83,7 +83,7 @@ fn a_single_command_and_a_large_one_are_not_copied() {
     }
 }
 
-/// Each new leader keeps one entry of its predecessor's batch.
+/// Each new leader keeps one entry of its predecessor's batch and truncates the rest.
 #[test]
 fn truncated_runs_do_not_keep_their_lost_entries_alive() {
     let mut log = Log::default();

@@ -1,4 +1,4 @@
-//! Which part of the state does an edge hold?
+//! Edge nodes and their key range subscriptions.
 //!
 //! The membership lists each edge with its ranges. [`crate::edge`] explains what an edge receives.
 
@@ -9,26 +9,26 @@ use serde::{Deserialize, Serialize};
 use crate::digest::Chain;
 use crate::types::{Digest, NodeId};
 
-/// Most ranges that one node subscribes to: they travel in each configuration.
+/// The maximum number of ranges per edge. The limit exists because every configuration lists all ranges.
 pub const MAX_RANGES: usize = 256;
 
 /// A node with a subscription.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Edge {
-    /// Who.
+    /// The edge's node id.
     pub node: NodeId,
-    /// What of the state it holds, as [`range_of`](crate::machine::range_of) names it; sorted, each once.
+    /// The subscribed ranges, as computed by [`range_of`](crate::machine::range_of). Sorted and free of duplicates.
     pub ranges: Vec<u64>,
 }
 
 impl Edge {
-    /// A node that holds these ranges.
+    /// Creates an edge that subscribes to `ranges`, which are sorted and deduplicated.
     #[must_use]
     pub fn new(node: NodeId, ranges: impl IntoIterator<Item = u64>) -> Self {
         Self { node, ranges: crate::few::distinct(ranges) }
     }
 
-    /// Names the subscription: nodes with the same ranges have the same one.
+    /// A digest that identifies the subscription. It depends only on the ranges.
     #[must_use]
     pub fn subscription(&self) -> Digest {
         let mut chain = Chain::new();
@@ -36,7 +36,7 @@ impl Edge {
         Digest(chain.finish())
     }
 
-    /// Whether there are ranges, and not too many, sorted and each once.
+    /// Whether there are 1 to `MAX_RANGES` ranges, sorted and free of duplicates.
     #[must_use]
     pub fn is_well_formed(&self) -> bool {
         !self.ranges.is_empty() && self.ranges.len() <= MAX_RANGES && self.ranges.is_sorted_by(|a, b| a < b)

@@ -10,7 +10,7 @@ use crate::membership::Edge;
 use crate::storage::Write;
 use crate::types::{ClientId, LogIndex, NodeId, RequestNumber, Ticket};
 
-/// A reused buffer of effects.
+/// A reusable buffer of effects.
 #[derive(Clone, Debug)]
 pub struct Effects<M, H, E> {
     list: Vec<Effect<M, H, E>>,
@@ -25,54 +25,55 @@ impl<M, H, E> Default for Effects<M, H, E> {
 }
 
 impl<M, H, E> Effects<M, H, E> {
-    /// An empty buffer that drops notes.
+    /// Creates an empty buffer that discards events (`Effect::Note`).
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// An empty buffer that keeps notes.
+    /// Creates an empty buffer that keeps events (`Effect::Note`).
     #[must_use]
     pub fn listening() -> Self {
         Self { listening: true, ..Self::default() }
     }
 
-    /// An empty buffer for an executor that carries out what a step writes, applies and restores at once: before it
-    /// sends, answers, or steps again. All of that counts as done when the step ends and is not reported, save for the
-    /// results that clients wait for, by [`Input::Applied`](super::Input::Applied).
+    /// Creates an empty buffer for a synchronous executor.
+    ///
+    /// Such an executor completes a step's writes, applies and restores before it sends a message, responds to a client
+    /// or steps again. The protocol treats them as complete when the step ends. The executor reports only the results
+    /// that clients are waiting for, with [`Input::Applied`](super::Input::Applied).
     #[must_use]
     pub fn immediate() -> Self {
         Self { immediate: true, ..Self::default() }
     }
 
-    /// An empty buffer for the same executor, for a protocol that runs inside of another one.
+    /// Creates an empty buffer with the same settings, for a protocol that is nested in another.
     #[must_use]
     pub fn alike<N, I, F>(&self) -> Effects<N, I, F> {
         Effects { list: Vec::new(), listening: self.listening, immediate: self.immediate }
     }
 
-    /// Whether what a step asks for counts as done when the step ends.
+    /// Whether a step's effects count as complete when the step ends.
     #[inline]
     #[must_use]
     pub fn is_immediate(&self) -> bool {
         self.immediate
     }
 
-    /// Room is made first, so that the effect is put together where it stays: pushed as a value it would be copied,
-    /// and the copy would wait for stores that have just been made. For what each commit needs; the rest is pushed
-    /// as usual, which is less code.
+    /// Reserves capacity first, so that the effect is constructed in place. `Vec::push` would copy it, and the copy
+    /// would stall on the stores that built it. Used only on the commit path, because a plain push generates less code.
     #[inline(always)]
     fn push(&mut self, effect: impl FnOnce() -> Effect<M, H, E>) {
         self.list.extend(core::iter::once_with(effect));
     }
 
-    /// Queues a message that promises nothing that is not durable yet, or names the write that it waits for.
+    /// Queues a message. If the message depends on state that is not yet durable, `after` must identify that write.
     #[inline]
     pub fn send(&mut self, to: NodeId, message: M, after: Option<Ticket>) {
         self.push(|| Effect::Send { to, message, after });
     }
 
-    /// Queues a write, which is put together where it stays.
+    /// Queues a write. The closure lets it be constructed in place.
     #[inline]
     pub fn write(&mut self, write: impl FnOnce() -> Write<H>) {
         self.push(|| Effect::Write(write()));
@@ -84,27 +85,27 @@ impl<M, H, E> Effects<M, H, E> {
         self.push(|| Effect::Apply { from, through });
     }
 
-    /// Asks for a snapshot of the state as it is now.
+    /// Requests a snapshot of the current state.
     #[inline]
     pub fn snapshot(&mut self, index: LogIndex) {
         self.list.push(Effect::Snapshot { index });
     }
 
-    /// Replaces the state with the durable snapshot.
+    /// Requests that the state be replaced with the durable snapshot.
     #[inline]
     pub fn restore(&mut self, index: LogIndex) {
         self.list.push(Effect::Restore { index });
     }
 
-    /// Asks for a snapshot of a part of the state as it is now.
+    /// Requests a snapshot of the key ranges that `edge` subscribes to.
     pub fn project(&mut self, index: LogIndex, edge: Arc<Edge>) {
         self.list.push(Effect::Project { index, edge });
     }
 
-    /// Queues an answer to a client.
+    /// Queues a response to a client.
     #[inline]
     pub fn answer(&mut self, client: ClientId, number: RequestNumber, outcome: Outcome) {
-        // Replicas that ask like clients see by themselves what comes of it.
+        // A replica that submits a request sees the outcome in its own log, so it needs no response.
         if !request::is_node(client) {
             self.push(|| Effect::Answer { client, number, outcome });
         }
@@ -116,7 +117,7 @@ impl<M, H, E> Effects<M, H, E> {
         self.list.push(Effect::Read { request, index, how });
     }
 
-    /// Notes an event; the closure runs only if the buffer keeps notes.
+    /// Queues an event. The closure runs only if the buffer keeps events.
     #[inline]
     pub fn note(&mut self, event: impl FnOnce() -> E) {
         if self.listening {
@@ -124,12 +125,12 @@ impl<M, H, E> Effects<M, H, E> {
         }
     }
 
-    /// Queues an answer to an operator.
+    /// Queues a response to an operator.
     pub fn answer_operator(&mut self, answer: OperatorAnswer) {
         self.list.push(Effect::AnswerOperator(answer));
     }
 
-    /// Halts the node where one fact of ours does not hold. Returns whether it holds.
+    /// Checks an invariant, and halts the node with the message `fact` if `holds` is false. Returns `holds`.
     #[inline]
     pub fn check(&mut self, holds: bool, fact: &'static str) -> bool {
         if !holds {
@@ -138,7 +139,7 @@ impl<M, H, E> Effects<M, H, E> {
         holds
     }
 
-    /// Takes the effects in order and leaves the buffer empty with its memory.
+    /// Removes the effects in order. The buffer keeps its capacity.
     pub fn drain(&mut self) -> std::vec::Drain<'_, Effect<M, H, E>> {
         self.list.drain(..)
     }

@@ -1,48 +1,49 @@
-//! Answers to operator requests.
+//! Responses to operator requests.
 //!
-//! A reconfiguration or leadership transfer gets two answers: whether the node accepts it, and later its outcome.
+//! A membership change or leadership transfer gets two responses: first whether the node accepts it, and later its
+//! outcome.
 
 use serde::{Deserialize, Serialize};
 
 use crate::membership::InvalidChange;
 use crate::types::{LogIndex, NodeId, Term};
 
-/// The answer to [`Input::Reconfigure`](super::Input::Reconfigure) and
+/// The response to [`Input::Reconfigure`](super::Input::Reconfigure) and
 /// [`Input::TransferLeadership`](super::Input::TransferLeadership).
 ///
-/// The node accepts or refuses a request in the same step. A Paxos leader with a full window answers when an instance
-/// opens. An accepted request gets a second answer when it ends, unless the node crashes first. In that case, check the
-/// current configuration.
+/// The node accepts or rejects a request in the same step. A Paxos leader with a full window responds when an instance
+/// opens. An accepted request gets a second response when it completes, unless the node crashes first. In that case,
+/// check the current configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum OperatorAnswer {
-    /// The change is in the leader's log and acts from there on. It is not committed yet.
+    /// The leader has appended the membership change, which takes effect from that index. It is not yet committed.
     ChangeAccepted {
-        /// Its position.
+        /// The log index of the configuration entry.
         index: LogIndex,
         /// The leader's term.
         term: Term,
     },
-    /// Nothing was appended.
+    /// The membership change was rejected. Nothing was appended.
     ChangeRefused(ChangeRefusal),
-    /// The outcome of the change that was accepted at this index.
+    /// A previously accepted membership change has finished.
     ChangeOver {
-        /// Its former position.
+        /// The log index at which the change was accepted.
         index: LogIndex,
         /// The outcome.
         fate: ChangeFate,
     },
-    /// The leader takes no more proposals until the other one leads.
+    /// The leadership transfer has started. The leader accepts no proposals while it is in progress.
     TransferBegan {
-        /// Who is to lead.
+        /// The transfer target.
         to: NodeId,
     },
-    /// Nothing has changed.
+    /// The leadership transfer was rejected.
     TransferRefused(TransferRefusal),
-    /// A leader is known. The transfer failed if it is not the target.
+    /// The leadership transfer has finished. It failed if `leader` differs from `to`.
     TransferOver {
-        /// Who was to lead.
+        /// The transfer target.
         to: NodeId,
-        /// Who leads.
+        /// The current leader.
         leader: NodeId,
     },
 }
@@ -50,45 +51,45 @@ pub enum OperatorAnswer {
 /// The outcome of an accepted membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ChangeFate {
-    /// It is committed and stays.
+    /// The change is committed.
     Committed,
-    /// Another leader overwrote it here. It can return only if a node that still holds it is elected.
+    /// Another leader overwrote the entry on this node. It can still commit if a node that holds it is elected.
     RolledBack,
     /// A snapshot replaced the entry. Check the snapshot's membership.
     Unknown,
 }
 
-/// Why a change of members was refused.
+/// The reason why a membership change was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ChangeRefusal {
-    /// Only the leader changes members.
+    /// The node is not the leader.
     NotLeader {
         /// The leader, if known.
         leader: Option<NodeId>,
     },
-    /// One change at a time: that at `index` is not committed, or joint.
+    /// Another change is in progress: the configuration at `index` is uncommitted or joint.
     Pending {
-        /// Its position.
+        /// The log index of the pending change.
         index: LogIndex,
     },
     /// The leader has not committed in its term, so it may not know of an earlier leader's change.
     NothingCommittedInTerm,
-    /// A learner that lags would hold up every commit (thesis §4.2.1).
+    /// This learner has not caught up, so promoting it could stall commits (thesis §4.2.1).
     NotCaughtUp(NodeId),
     /// The change is invalid for the current configuration.
     #[serde(rename = "Nonsense")]
     Invalid(InvalidChange),
 }
 
-/// Why leadership is not handed over.
+/// The reason why a leadership transfer was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum TransferRefusal {
-    /// The node asked does not lead.
+    /// The node that received the request is not the leader.
     NotLeader,
-    /// The target leads already.
+    /// The target is already the leader.
     LeadsAlready,
-    /// The target has no vote.
+    /// The target is not a voter.
     NotAVoter,
-    /// Leadership is being handed over to this node already.
+    /// A transfer to this node is already in progress.
     UnderWay(NodeId),
 }

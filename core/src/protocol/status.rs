@@ -6,21 +6,21 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{LogIndex, Mono, NodeId, Term};
 
-/// What a node does in the protocol.
+/// A node's role in the protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Role {
-    /// Answers, and waits for a leader.
+    /// Responds to requests from leaders and candidates.
     #[default]
     Follower,
-    /// Asks whether it could win.
+    /// Runs a PreVote round to find out whether it could win an election.
     PreCandidate,
-    /// Asks for votes.
+    /// Requests votes to become the leader.
     Candidate,
-    /// Leads.
+    /// Accepts proposals and replicates them.
     Leader,
-    /// Follows without a vote.
+    /// Replicates the log but does not vote.
     Learner,
-    /// Gets what is committed and answers reads; never votes.
+    /// Receives committed entries and serves reads, but never votes.
     Observer,
     /// Receives committed entries, with payloads only for its subscribed ranges.
     Edge,
@@ -45,25 +45,25 @@ impl Role {
 /// A node's observable state, apart from its log and hard state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Status<D> {
-    /// What it does.
+    /// The node's role.
     pub role: Role,
-    /// Its term or view.
+    /// The current term or view.
     pub term: Term,
-    /// Whom it voted for in that term.
+    /// The candidate that the node voted for in the current term.
     pub voted_for: Option<NodeId>,
-    /// The leader that it knows of.
+    /// The current leader, if known.
     pub leader: Option<NodeId>,
     /// Commit index.
     pub commit: LogIndex,
     /// Last applied index.
     pub applied: LogIndex,
-    /// Last durable index of its own log.
+    /// Last durable index of the node's log.
     pub durable: LogIndex,
-    /// The timer that shows on the node.
+    /// The timer to display for this node.
     pub timer: Option<Timer>,
-    /// A candidate's votes so far, itself included; sorted by node.
+    /// The votes that a candidate has received, including its own, sorted by node.
     pub votes: Vec<(NodeId, bool)>,
-    /// A leader's knowledge of its followers; sorted by node.
+    /// A leader's replication progress for each follower, sorted by node.
     pub progress: Vec<Progress>,
     /// Protocol-specific state.
     #[serde(default = "Option::default")]
@@ -89,7 +89,7 @@ impl<D> Default for Status<D> {
 }
 
 impl<D> Status<D> {
-    /// The same status with its detail converted.
+    /// Converts the protocol-specific `detail` with `convert`.
     pub fn map<T>(self, convert: impl FnOnce(D) -> T) -> Status<T> {
         let Self { role, term, voted_for, leader, commit, applied, durable, timer, votes, progress, detail } = self;
         let detail = detail.map(|detail| Box::new(convert(*detail)));
@@ -100,18 +100,18 @@ impl<D> Status<D> {
 /// A running timer on the node's own clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Timer {
-    /// What it is for.
+    /// The timer's purpose.
     pub kind: TimerKind,
-    /// When it was set.
+    /// The time at which the timer was started.
     pub armed: Mono,
-    /// When it ends.
+    /// The time at which the timer expires.
     pub deadline: Mono,
 }
 
-/// What a timer is for.
+/// The purpose of a timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum TimerKind {
-    /// Waits for a leader.
+    /// Starts an election if the node does not hear from a leader.
     Election,
     /// Triggers the leader's next heartbeat.
     Heartbeat,
@@ -121,29 +121,29 @@ pub enum TimerKind {
     Request,
 }
 
-/// What a leader knows of one follower.
+/// A leader's replication progress for one follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Progress {
-    /// Which follower.
+    /// The follower.
     pub node: NodeId,
-    /// Next index to send.
+    /// The index of the next entry to send (`nextIndex`).
     pub next: LogIndex,
-    /// Highest index known to match.
+    /// The highest index known to be replicated on the follower (`matchIndex`).
     pub matched: LogIndex,
-    /// Whether the leader still looks for the point where the logs agree.
+    /// Whether the leader is still probing for the last index at which the logs match.
     pub probing: bool,
-    /// The snapshot on its way to the follower, where it needs one.
+    /// The snapshot transfer in progress, if any.
     #[serde(default)]
     pub snapshot: Option<Transfer>,
 }
 
-/// A snapshot on its way.
+/// The progress of a snapshot transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Transfer {
     /// The snapshot's index.
     pub index: LogIndex,
-    /// How many bytes the follower has, as far as the leader knows.
+    /// The number of bytes that the follower is known to have received.
     pub offset: u64,
-    /// Length of the whole, in bytes.
+    /// The snapshot's total size in bytes.
     pub total: u64,
 }

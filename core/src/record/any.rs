@@ -1,7 +1,7 @@
-//! How does a record hold the types of any protocol?
+//! Enums that let a record hold the message, hard state or status of any protocol.
 //!
-//! In enums that the registry generates. Raft differs in two ways: its hard state is too small to box, and its status
-//! has no detail.
+//! The enums are generated from the protocol registry. Raft is a special case: its hard state is too small to box, and
+//! its status has no detail.
 
 use core::convert::Infallible;
 use core::hash::{Hash, Hasher};
@@ -16,11 +16,11 @@ use crate::replica::epoch::{self, Kept as _};
 use crate::replica::evidence::Conviction;
 use crate::storage::Hard;
 
-/// A protocol whose types fit into records. Every protocol of the registry is one.
+/// A protocol whose types can be stored in records. Implemented by every registered protocol.
 pub trait Recordable:
     Protocol<Message: Into<AnyMessage>, Hard: Into<AnyHard>, Event: Into<Event>, Detail: Into<Detail>>
 {
-    /// The node's status, as a record holds it.
+    /// The node's status in its protocol-independent form.
     fn node_status(&self) -> NodeStatus {
         self.status().map(Into::into)
     }
@@ -78,7 +78,7 @@ macro_rules! any_hard {
         }
 
         impl Hard for AnyHard {
-            /// A write of Raft, or of a different protocol than before, replaces the whole state.
+            /// A Raft write, or a write from a different protocol than before, replaces the whole state.
             fn absorb(&mut self, later: Self) {
                 match (self, later) {
                     $((Self::$variant(hard), Self::$variant(later)) => hard.absorb(*later),)+
@@ -97,7 +97,7 @@ macro_rules! any_hard {
 
 macro_rules! any_detail {
     (Raft raft, $($variant:ident $module:ident,)+) => {
-        /// The part of a status that only one protocol has.
+        /// The protocol-specific part of a node's status.
         #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
         pub enum Detail {
             $(#[doc = concat!("A replica of ", stringify!($variant), ".")] $variant(protocols::$module::Replica),)+
@@ -116,7 +116,7 @@ crate::with_protocols!(any_hard);
 crate::with_protocols!(any_detail);
 
 impl AnyHard {
-    /// Its part about epochs; `None` where voters change without any.
+    /// The epoch state, or `None` for protocols that change membership without epochs.
     #[must_use]
     pub fn epoch(&self) -> Option<&epoch::HardState> {
         match self {
@@ -129,7 +129,7 @@ impl AnyHard {
 }
 
 impl Default for AnyHard {
-    /// Nothing was written yet, in whichever protocol: the first write takes its place.
+    /// A placeholder for any protocol. The first write replaces it.
     fn default() -> Self {
         Self::Raft(raft::HardState::default())
     }
@@ -142,7 +142,7 @@ impl From<raft::HardState> for AnyHard {
 }
 
 impl Detail {
-    /// Whom the cluster has convicted of lies, as far as this node has applied that.
+    /// The convictions that this node has applied.
     #[must_use]
     pub fn convictions(&self) -> &[Conviction] {
         match self {

@@ -1,8 +1,8 @@
-//! What can a person or a scenario ask for?
+//! Commands with which a user or a scenario controls a cluster.
 //!
-//! The one way back from what is shown to what runs: each command is recorded
-//! like everything else. The simulated world carries out all of them; a native
-//! host those that a real machine can, and refuses the others by name.
+//! Commands are the only path from a viewer back to the running cluster, and each one is recorded like any other event.
+//! The simulator supports all of them. A native host supports those that are possible on a real machine and explicitly
+//! rejects the rest.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -13,7 +13,7 @@ use crate::membership::MembershipChange;
 use crate::protocol::ReadHow;
 use crate::types::{ClientId, NodeId, RecordId, Span};
 
-/// How a command names its targets: by id, or by the selectors of a scenario.
+/// The way in which a command identifies its targets: by id, or by scenario selectors.
 pub trait Addressing {
     /// One node.
     type Node;
@@ -29,11 +29,11 @@ pub trait Addressing {
     type Groups;
     /// A message in flight, or several that each get the command.
     type Message;
-    /// A change of members.
+    /// A membership change.
     type Change;
 }
 
-/// Targets by id.
+/// Addressing by concrete ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Ids;
 
@@ -60,14 +60,14 @@ pub struct Direction {
 /// A command that is ready to run.
 pub type Command = CommandOf<Ids>;
 
-/// What a person or a scenario asks the world, or a live cluster, to do.
+/// A command from a user or a scenario to a simulation or a live cluster.
 ///
-/// Digests and wire frames depend on the order of the variants, so a new one goes last.
+/// Digests and wire frames depend on the order of the variants, so add new variants at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum CommandOf<A: Addressing> {
-    /// A client proposes an operation, at this node or where it believes the leader to be.
+    /// A client proposes an operation.
     Propose {
-        /// Where; `None` leaves it to the client.
+        /// The node to contact, or `None` for the node that the client believes to be the leader.
         to: Option<A::Node>,
         /// The operation, encoded for the state machine.
         #[serde(with = "crate::readable")]
@@ -77,172 +77,173 @@ pub enum CommandOf<A: Addressing> {
     Crash(A::Each),
     /// Start a crashed node from its store.
     Restart(A::Each),
-    /// Stop a node from reacting.
+    /// Pause a node.
     Pause(A::Each),
-    /// Let a paused node go on.
+    /// Resume a paused node.
     Resume(A::Each),
     /// Fire a node's timer now.
     Timeout(A::Each),
     /// Cut one direction of a link.
     Cut(A::Link),
-    /// Mend one direction of a link.
+    /// Restore one direction of a link.
     Mend(A::Link),
-    /// Only nodes of one group hear each other; clients hear all. Replaces all cuts.
+    /// Partition the nodes into isolated groups. Clients can still reach all nodes. Replaces all earlier cuts.
     Partition(A::Groups),
-    /// Mend all links.
+    /// Restore all links.
     Heal,
-    /// Stop a message on its way.
+    /// Hold a message in flight.
     Hold(A::Message),
-    /// Lose a message on its way.
+    /// Drop a message in flight.
     Drop(A::Message),
     /// Deliver a message now.
     Deliver(A::Message),
-    /// Send a second copy of a message on its way.
+    /// Duplicate a message in flight.
     Duplicate(A::Message),
     /// Move a node's clocks forward.
     Skew {
-        /// Which node.
+        /// The target node.
         node: A::Each,
-        /// By how much.
+        /// The amount to advance the clocks by.
         by: Span,
     },
     /// Set a node's clock rate, in parts per million of global time.
     Drift {
-        /// Which node.
+        /// The target node.
         node: A::Each,
-        /// The rate.
+        /// The clock rate; 1,000,000 means no drift.
         rate_ppm: u32,
     },
     /// Set the write latency of a node's disk, uniform between two values.
     Disk {
-        /// Which node.
+        /// The target node.
         node: A::Each,
-        /// Shortest and longest.
+        /// The minimum and maximum latency.
         latency: (Span, Span),
     },
     /// Set the loss rate of all links, in parts per million.
     Loss {
-        /// The rate.
+        /// The probability that a message is lost, in parts per million.
         ppm: u32,
     },
     /// Set the duplication rate of all links, in parts per million.
     Duplication {
-        /// The rate.
+        /// The probability that a message is duplicated, in parts per million.
         ppm: u32,
     },
     /// Set the one-way latency of all links, uniform between two values.
     Latency {
-        /// Shortest and longest.
+        /// The minimum and maximum latency.
         between: (Span, Span),
     },
-    /// A node's store is gone; it must be down.
+    /// Erase a node's store. The node must be down.
     LoseDisk(A::Each),
-    /// An operator asks a node for other members.
+    /// Request a membership change.
     Reconfigure {
-        /// Which node; only the leader changes anything.
+        /// The node that receives the request. Only the leader accepts it.
         node: A::Node,
-        /// What.
+        /// The requested change.
         change: A::Change,
     },
     /// Nodes join as edges.
     Subscribe {
-        /// Which node is asked: it refuses where it does not lead.
+        /// The node that receives the request. Only the leader accepts it.
         node: A::Node,
-        /// Who joins.
+        /// The nodes to add as edges.
         edges: A::Nodes,
-        /// What they hold: the ranges of these names.
+        /// The keys whose ranges the edges subscribe to.
         keys: Vec<String>,
     },
-    /// A node makes a snapshot of its state now.
+    /// Make a node take a snapshot now.
     Snapshot(A::Each),
-    /// A leader hands its leadership over.
+    /// Request a leadership transfer.
     Transfer {
-        /// Which node is asked: it refuses where it does not lead.
+        /// The node that receives the request. Only the leader accepts it.
         from: A::Node,
         /// The next leader.
         to: A::Node,
     },
-    /// A client reads beside the log, at this node or where it believes the leader to be.
+    /// A client reads without a log entry.
     Read {
-        /// Where; `None` leaves it to the client.
+        /// The node to contact, or `None` for the node that the client believes to be the leader.
         to: Option<A::Node>,
-        /// What the answer must rest on.
+        /// The required consistency.
         how: ReadHow,
-        /// The question, encoded for the state machine.
+        /// The query, encoded for the state machine.
         #[serde(with = "crate::readable")]
         query: Bytes,
     },
-    /// A client proposes an operation of another class than its own.
+    /// A client proposes an operation with an explicit durability class instead of its default.
     ProposeAs {
-        /// Where; `None` leaves it to the client.
+        /// The node to contact, or `None` to let the client choose.
         to: Option<A::Node>,
         /// The operation, encoded for the state machine.
         #[serde(with = "crate::readable")]
         operation: Bytes,
-        /// Its class.
+        /// The durability class.
         class: Class,
     },
-    /// Nodes lie from now on; several of them do it together.
+    /// Make nodes Byzantine from now on. Multiple nodes collude.
     Byzantine {
-        /// Who lies.
+        /// The nodes that become Byzantine.
         nodes: A::Nodes,
-        /// How, by name, in the order in which what they send passes through it.
+        /// The names of the attacks, in the order in which they are applied to outgoing messages.
         tricks: Vec<String>,
         /// The target nodes and clients. If empty, the run's seed decides.
         against: A::Ends,
     },
     /// A request from this client instead of the default one.
     Ask {
-        /// Which client.
+        /// The requesting client.
         client: ClientId,
-        /// Where; `None` leaves it to the client.
+        /// The node to contact, or `None` to let the client choose.
         to: Option<A::Node>,
-        /// The operation or question, encoded for the state machine.
+        /// The operation or query, encoded for the state machine.
         #[serde(with = "crate::readable")]
         operation: Bytes,
-        /// Its class; `None` for the client's own.
+        /// The durability class, or `None` for the client's default.
         class: Option<Class>,
-        /// How it reads beside the log; `None` where it asks through the log.
+        /// The consistency of a read that bypasses the log, or `None` to go through the log.
         how: Option<ReadHow>,
     },
-    /// A node sends each answer to a client twice, until the next `Heal`.
+    /// Make a node send each client response twice, until the next `Heal`.
     AnswerTwice(A::Each),
-    /// Set a node's wall clock ahead or back. Its monotonic clock stays.
+    /// Step a node's wall clock forward or back. Its monotonic clock is unaffected.
     Jump {
-        /// Which node.
+        /// The target node.
         node: A::Each,
-        /// By how much.
+        /// The size of the jump.
         by: Span,
         /// Whether the clock goes back.
         back: bool,
     },
 }
 
-/// Translates targets from one addressing to another. An error says in one line why a target has no translation.
+/// Translates command targets from addressing `A` to `B`. Errors are one-line messages that explain why a target cannot
+/// be translated.
 pub trait Translate<A: Addressing, B: Addressing> {
-    /// One node; `purpose` starts the error if there are several.
+    /// Translates a single node. If the target matches several nodes, the error message starts with `purpose`.
     fn node(&self, node: &A::Node, purpose: &str) -> Result<B::Node, String>;
-    /// The nodes that each get the command.
+    /// Translates the nodes that each get the command.
     fn each(&self, nodes: &A::Each) -> Result<Vec<B::Each>, String>;
-    /// A set of nodes.
+    /// Translates a set of nodes.
     fn nodes(&self, nodes: &A::Nodes) -> Result<B::Nodes, String>;
-    /// Nodes and clients, in a command that also names `others`.
+    /// Translates a set of nodes and clients, in a command that also refers to the nodes `others`.
     fn ends(&self, ends: &A::Ends, others: &A::Nodes) -> Result<B::Ends, String>;
-    /// The links that each get the command.
+    /// Translates the links that each get the command.
     fn links(&self, links: &A::Link) -> Result<Vec<B::Link>, String>;
-    /// The groups of a partition.
+    /// Translates the groups of a partition.
     fn groups(&self, groups: &A::Groups) -> Result<B::Groups, String>;
-    /// The messages that each get the command.
+    /// Translates the messages that each get the command.
     fn messages(&self, messages: &A::Message) -> Result<Vec<B::Message>, String>;
-    /// A change of members.
+    /// Translates a membership change.
     fn change(&self, change: &A::Change) -> Result<B::Change, String>;
 }
 
 impl<A: Addressing> CommandOf<A> {
-    /// The commands that mean the same in another addressing.
+    /// Translates this command into the equivalent commands in addressing `B`.
     ///
     /// # Errors
-    /// The first target that has no translation.
+    /// Fails at the first target that cannot be translated.
     pub fn translate<B: Addressing>(&self, with: &impl Translate<A, B>) -> Result<Vec<CommandOf<B>>, String> {
         use CommandOf as To;
         let each = |nodes, make: &dyn Fn(B::Each) -> To<B>| Ok(with.each(nodes)?.into_iter().map(make).collect());

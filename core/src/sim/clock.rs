@@ -1,8 +1,7 @@
 //! Simulated clocks with skew and drift.
 //!
-//! A node never sees global time. Its monotonic clock runs at its own rate from
-//! its last setting; its wall clock runs with it. Integer arithmetic only, so
-//! that every machine gets the same readings.
+//! A node never sees global time. Its monotonic and wall clocks advance together at the node's own rate. All arithmetic
+//! uses integers, so that readings are identical on every platform.
 
 use crate::types::{Mono, Now, Span, Time, Wall};
 
@@ -12,24 +11,24 @@ pub const TRUE_RATE_PPM: u32 = 1_000_000;
 /// A node's clocks.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
-    /// Global time of the last setting.
+    /// The global time of the last adjustment.
     pub at: Time,
     /// The monotonic clock's reading at that time.
     pub mono: Mono,
     wall: Wall,
-    /// Parts per million of global time.
+    /// The clock rate, in parts per million of global time.
     pub rate_ppm: u32,
 }
 
 impl Default for Clock {
-    /// A true clock at the start of a run.
+    /// A clock without skew or drift, at the start of a run.
     fn default() -> Self {
         Self { at: Time(0), mono: Mono(0), wall: Wall(0), rate_ppm: TRUE_RATE_PPM }
     }
 }
 
 impl Clock {
-    /// A clock that starts ahead by `skew`, and runs at its own rate.
+    /// Creates a clock that starts `skew` ahead of global time and runs at `rate_ppm`.
     pub fn of(skew: Span, rate_ppm: u32) -> Self {
         Self { mono: Mono(skew.0), wall: Wall(skew.0), rate_ppm, ..Self::default() }
     }
@@ -40,7 +39,7 @@ impl Clock {
         if self.rate_ppm == TRUE_RATE_PPM {
             return Span(span);
         }
-        // span * rate / truth, without the long products that WebAssembly has no instruction for.
+        // Computes `span * rate / truth` without 128-bit multiplication, which WebAssembly lacks.
         let (rate, truth) = (u64::from(self.rate_ppm), u64::from(TRUE_RATE_PPM));
         Span((span / truth).saturating_mul(rate).saturating_add(span % truth * rate / truth))
     }
@@ -63,7 +62,7 @@ impl Clock {
         self.at + Span((span / rate).saturating_mul(truth).saturating_add((span % rate * truth).div_ceil(rate)))
     }
 
-    /// Sets the clock to what it reads now, so that it may go on in another way.
+    /// Rebases the clock on `now`, so that a later adjustment does not affect time that has already elapsed.
     fn settle(&mut self, now: Time) {
         let read = self.read(now);
         *self = Self { at: now, mono: read.mono, wall: read.wall, ..*self };
@@ -82,7 +81,7 @@ impl Clock {
         self.mono = self.mono.max(mono);
     }
 
-    /// Lets the clock go on at another rate.
+    /// Changes the clock's rate from `now` on.
     pub fn drift(&mut self, now: Time, rate_ppm: u32) {
         self.settle(now);
         self.rate_ppm = rate_ppm;

@@ -1,8 +1,7 @@
-//! When is a write durable, and what is left after a crash?
+//! A simulated disk with sync latency and crashes.
 //!
-//! A sync covers all writes that were queued when it began (group commit);
-//! writes become durable in the order of their tickets. A crash keeps a prefix
-//! of what was not synced, of a length that chance decides.
+//! A sync covers all writes that were queued when it began (group commit). Writes become durable in ticket order. A
+//! crash keeps a random prefix of the unsynced writes.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,24 +18,24 @@ pub const HANGS: Span = Span::from_secs(3_600);
 pub struct Pending<H> {
     /// The write.
     pub write: Write<H>,
-    /// Its record.
+    /// The write's `WriteBegan` record.
     pub began: RecordId,
 }
 
 /// One node's disk.
 #[derive(Clone, Debug)]
 pub struct Disk<H> {
-    /// The durable content. Forked worlds share it until it changes.
+    /// The durable content. Forked simulations share it copy-on-write.
     pub image: Arc<DiskImage<H>>,
-    /// Writes to come, in the order of their tickets.
+    /// The writes that are not yet durable, in ticket order.
     pub pending: VecDeque<Pending<H>>,
-    /// How many of them the sync under way covers; 0 while the disk is idle.
+    /// The number of pending writes that the current sync covers; 0 while the disk is idle.
     syncing: usize,
-    /// When that sync began.
+    /// The start time of the current sync.
     since: Time,
-    /// When it ends.
+    /// The completion time of the current sync.
     due: Time,
-    /// How long a sync takes.
+    /// The minimum and maximum duration of a sync.
     pub latency: (Span, Span),
     /// The last durable ticket of this incarnation.
     pub durable: Option<Ticket>,
@@ -49,11 +48,11 @@ pub struct Disk<H> {
 /// The result of a completed sync.
 #[derive(Debug)]
 pub struct Completed {
-    /// The last of its tickets.
+    /// The last write that the sync covered.
     pub ticket: Ticket,
     /// The record that began that write.
     pub began: RecordId,
-    /// The lowest index after the log's base that it changed, where it changed the log.
+    /// The lowest index after the log's base that the sync changed, or `None` if the log is unchanged.
     pub from: Option<LogIndex>,
 }
 
@@ -80,7 +79,7 @@ impl<H: Hard> Disk<H> {
         self.pending.push_back(Pending { write, began });
     }
 
-    /// Begins a sync where the disk is idle and writes wait; returns when it ends.
+    /// Starts a sync if the disk is idle and writes are pending. Returns its completion time.
     pub fn begin_sync(&mut self, now: Time, rng: &mut Rng) -> Option<Time> {
         if self.syncing > 0 || self.pending.is_empty() {
             return None;
@@ -91,12 +90,13 @@ impl<H: Hard> Disk<H> {
         Some(self.due)
     }
 
-    /// Since when writes wait for it; `None` where none does.
+    /// The start time of the latest sync, or `None` if no write is pending.
     pub fn waits_since(&self) -> Option<Time> {
         (!self.pending.is_empty()).then_some(self.since)
     }
 
-    /// From here on a sync takes so long. Returns the new end of the one under way, where that would take longer.
+    /// Sets the sync latency. If the current sync would take longer than the new maximum from now, shortens it and
+    /// returns its new completion time.
     pub fn set_latency(&mut self, now: Time, latency: (Span, Span)) -> Option<Time> {
         self.latency = latency;
         let latest = now + latency.1;
@@ -107,7 +107,7 @@ impl<H: Hard> Disk<H> {
         })
     }
 
-    /// Makes durable what the sync under way covers. `None` where none ends now.
+    /// Completes the current sync and makes its writes durable. Returns `None` if no sync is due at `now`.
     pub fn complete(&mut self, now: Time) -> Option<Result<Completed, Gap>> {
         if now < self.due {
             return None;
@@ -139,8 +139,8 @@ impl<H: Hard> Disk<H> {
         last.map(Ok)
     }
 
-    /// The power is gone: a prefix of the pending writes reaches the disk, the rest is lost. Returns the last
-    /// ticket that survived, where writes were pending, and how many were lost.
+    /// Simulates a power failure: a random prefix of the pending writes becomes durable and the rest is lost. Returns
+    /// the last surviving ticket (`None` if no write was pending) and the number of lost writes.
     pub fn crash(&mut self, rng: &mut Rng) -> Result<(Option<Ticket>, u64), Gap> {
         self.syncing = 0;
         if self.pending.is_empty() {
@@ -172,7 +172,7 @@ mod tests {
     use crate::membership::Membership;
     use crate::types::{Incarnation, NodeId};
 
-    /// The number of the last write.
+    /// A hard state that holds the sequence number of the last write.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
     struct Last(u64);
 

@@ -1,7 +1,7 @@
-//! What do all simulators share?
+//! Building blocks shared by all simulators.
 //!
-//! A [`Clock`] and a [`Disk`] for each node, and a [`Queue`] of events, all in virtual time. Each simulator has a
-//! network of its own, because the order of its random draws is part of its runs.
+//! This module provides a [`Clock`] and a [`Disk`] for each node and an event [`Queue`], all in virtual time. Each
+//! simulator implements its own network, because its runs depend on the order in which it consumes random numbers.
 
 mod clock;
 mod disk;

@@ -1,14 +1,15 @@
-//! Which event comes next?
+//! The event queue of a discrete-event simulation.
 
 use core::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use crate::types::Time;
 
-/// A heap of events. The events of one instant leave in the order of their arrival, and urgent ones leave first.
+/// A priority queue of events, ordered by time. At equal times, urgent events come first, and ties are broken by
+/// insertion order.
 #[derive(Clone, Debug)]
 pub struct Queue<E> {
-    /// Time, rank, and place in `slots`. The events stay in their slots, because they may be large.
+    /// Time, rank and index into `slots`. Events are stored outside the heap, because they may be large.
     heap: BinaryHeap<Reverse<(Time, u64, usize)>>,
     slots: Vec<Option<E>>,
     free_slots: Vec<usize>,
@@ -37,7 +38,7 @@ impl<E> Queue<E> {
         self.heap.peek().map(|Reverse((time, ..))| *time)
     }
 
-    /// Takes the next event.
+    /// Removes and returns the next event.
     pub fn pop(&mut self) -> Option<(Time, E)> {
         let Reverse((time, _, slot)) = self.heap.pop()?;
         self.free_slots.push(slot);

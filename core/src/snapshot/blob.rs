@@ -1,7 +1,7 @@
-//! Where are the bytes of a snapshot?
+//! Snapshot data, held in memory or in external storage.
 //!
-//! In the simulators and in a tab, they are in memory. A native node keeps a large snapshot only in its file, and gives
-//! the protocol a [`Source`] that reads it. A step of a protocol asks for [`Blob::part`], which never waits.
+//! The simulators and the browser keep the data in memory. A native node keeps a large snapshot only in its file and
+//! gives the protocol a [`Source`] that reads it. Protocol steps use [`Blob::part`], which never blocks.
 
 use core::fmt;
 use core::hash::{Hash, Hasher};
@@ -13,19 +13,19 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::NotAState;
 use crate::crypto::{Hash256, Hasher256};
 
-/// Takes bytes piece by piece.
+/// A callback that consumes bytes in chunks.
 pub type Sink<'a> = &'a mut dyn FnMut(&[u8]);
 
-/// The bytes of a snapshot outside memory. Each answer begins at `offset` and has at least one byte.
+/// A reader for snapshot data that is not in memory. A successful read returns at least one byte, starting at `offset`.
 pub trait Source: Send + Sync {
-    /// Waits for the bytes. `None`: they cannot be read.
+    /// Reads a chunk, blocking if necessary. Returns `None` if the read fails.
     fn read(&self, offset: usize) -> Option<Bytes>;
 
-    /// Does not wait. `None`: the bytes are not at hand, and a later call may find them.
+    /// Reads a chunk without blocking. Returns `None` if the data is not available yet; a later call may succeed.
     fn try_read(self: Arc<Self>, offset: usize) -> Option<Bytes>;
 }
 
-/// The bytes of a snapshot. They never change, and clones share them.
+/// Immutable snapshot data, shared between clones.
 ///
 /// Comparing, hashing and serializing read all bytes.
 #[derive(Clone)]
@@ -37,7 +37,7 @@ pub struct Blob {
 
 #[derive(Clone)]
 enum Place {
-    /// `is_released`: a source replaces the memory as soon as there is one.
+    /// The data is in memory. If `is_released` is set, it is dropped as soon as a `source` is available.
     Memory {
         bytes: Bytes,
         source: Option<Arc<dyn Source>>,
@@ -47,7 +47,7 @@ enum Place {
 }
 
 impl Blob {
-    /// The `length` bytes of a source.
+    /// Creates a blob of `length` bytes that is backed by `source`.
     #[must_use]
     pub fn of(length: usize, source: Arc<dyn Source>) -> Self {
         Self { length, place: Arc::new(Place::Stored(source).into()) }
@@ -59,14 +59,15 @@ impl Blob {
         self.length
     }
 
-    /// Whether it has no bytes.
+    /// Whether the blob is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.length == 0
     }
 
-    /// Up to `limit` bytes from `offset` on, and none at the end. `None`: they are not at hand. A protocol then sends
-    /// nothing, as if the message were lost.
+    /// Returns up to `limit` bytes starting at `offset`, without blocking. The result is empty at the end of the data.
+    ///
+    /// Returns `None` if the data is not available yet. The protocol then sends nothing, as if the message were lost.
     #[must_use]
     pub fn part(&self, offset: u64, limit: u32) -> Option<Bytes> {
         let Some(start) = usize::try_from(offset).ok().filter(|start| *start < self.length) else {
@@ -89,7 +90,7 @@ impl Blob {
         }
     }
 
-    /// Waits for the bytes and passes them on. It stops at the first that cannot be read.
+    /// Writes all data to `out`, blocking if necessary. Stops at the first failed read.
     pub fn write_to(&self, out: Sink<'_>) {
         match self.place() {
             Place::Memory { bytes, .. } => out(&bytes),
@@ -105,10 +106,10 @@ impl Blob {
         }
     }
 
-    /// Waits for all bytes.
+    /// Reads all data into memory, blocking if necessary.
     ///
     /// # Errors
-    /// Some of them cannot be read.
+    /// Fails if any part cannot be read.
     pub fn load(&self) -> Result<Bytes, NotAState> {
         let read = || {
             let mut all = Vec::with_capacity(self.length);
@@ -118,7 +119,8 @@ impl Blob {
         self.in_memory().or_else(read).ok_or(NotAState)
     }
 
-    /// Waits for the bytes, and returns the SHA-256 of those that can be read.
+    /// Returns the SHA-256 of the data, blocking if necessary. If a read fails, the hash covers only the preceding
+    /// data.
     #[must_use]
     pub fn sha256(&self) -> Hash256 {
         let mut hasher = Hasher256::new();
@@ -126,12 +128,14 @@ impl Blob {
         hasher.finish()
     }
 
-    /// A store tells that `kept` has the same bytes. The memory is freed once it is also [released](Self::release).
+    /// Registers `kept` as a stored copy of the data. The memory is freed once the blob is also
+    /// [released](Self::release).
     pub fn keep_in(&self, kept: Arc<dyn Source>) {
         self.change(|source, _| *source = Some(kept));
     }
 
-    /// An executor tells that it has restored the state. The memory of all clones is freed once a store has the bytes.
+    /// Marks the in-memory data as no longer needed, after the executor has restored the state from it. The memory is
+    /// freed for all clones once a stored copy exists.
     pub fn release(&self) {
         self.change(|_, is_released| *is_released = true);
     }
@@ -212,7 +216,7 @@ impl<'de> Deserialize<'de> for Blob {
 mod tests {
     use super::*;
 
-    /// Hands out three bytes at once, and has none at hand.
+    /// A source whose blocking reads return three bytes at a time and whose non-blocking reads always fail.
     struct Slow(&'static [u8]);
 
     impl Source for Slow {

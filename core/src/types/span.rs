@@ -1,15 +1,16 @@
-//! How is a span written? The parser reads digit by digit, so no float takes part.
+//! Parsing of durations, with integer arithmetic only.
 
 use super::Span;
 
-/// Each unit with its microseconds.
+/// Each unit's suffix and its length in microseconds.
 const UNITS: [(&str, u64); 6] =
     [("us", 1), ("ms", 1_000), ("s", 1_000_000), ("m", 60_000_000), ("h", 3_600_000_000), ("d", 86_400_000_000)];
 
 impl core::str::FromStr for Span {
     type Err = NotASpan;
 
-    /// Reads a decimal and a unit, as `40us`, `150ms`, `1.5s`, `30m`, `24h` or `90d`. The caller bounds the result.
+    /// Parses a decimal number and a unit, such as `40us`, `150ms`, `1.5s`, `30m`, `24h` or `90d`. The caller must
+    /// check the range.
     fn from_str(text: &str) -> Result<Self, NotASpan> {
         let (number, unit) = text.split_at(text.bytes().take_while(|byte| matches!(byte, b'0'..=b'9' | b'.')).count());
         let unit = UNITS.iter().find(|(name, _)| *name == unit.trim());
@@ -17,12 +18,13 @@ impl core::str::FromStr for Span {
     }
 }
 
-/// A text that does not name a span of whole microseconds.
+/// The error for a string that is not a duration in whole microseconds.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("\"{0}\" is not a duration; write a number and a unit (us, ms, s, m, h, d), as in 150ms; the finest is 1us")]
 pub struct NotASpan(pub String);
 
-/// A decimal such as `1.5`, times `scale`. Returns `None` unless the product is whole and fits.
+/// Parses a decimal such as `1.5` and multiplies it by `scale`. Returns `None` unless the product is an integer that
+/// fits in a `u64`.
 #[must_use]
 pub fn scaled_decimal(text: &str, scale: u64) -> Option<u64> {
     let (whole, decimals) = text.split_once('.').unwrap_or((text, ""));

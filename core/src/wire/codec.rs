@@ -1,8 +1,8 @@
-//! How does a frame become bytes, and how do any bytes become a frame or an error?
+//! Encoding and decoding of frames.
 //!
-//! postcard reads strings and byte strings as slices of the input, gives no
-//! length hint beyond the bytes that are left, and no type here nests in itself:
-//! memory is bounded by the input. What a length may be is checked after that.
+//! Decoding untrusted input uses memory proportional to its size: postcard reads strings and byte strings as slices of
+//! the input, its length hints never exceed the remaining bytes, and no wire type is recursive. Length limits are
+//! checked after decoding.
 
 use bytes::Bytes;
 
@@ -15,16 +15,16 @@ use crate::record::{AnyMessage, Command, Record};
 use crate::types::Time;
 
 impl Frame {
-    /// The frame as one binary message.
+    /// Encodes the frame as one binary message.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         postcard::to_extend(self, vec![VERSION]).expect("a growing list takes any frame").into()
     }
 
-    /// Reads a frame of this version, of at most [`MAX_FRAME_BYTES`].
+    /// Decodes a frame of the current version and of at most [`MAX_FRAME_BYTES`].
     ///
     /// # Errors
-    /// The reason why the bytes are not such a frame.
+    /// Fails if the frame is malformed, has another version, or exceeds a length limit.
     pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
         within_bytes(bytes, MAX_FRAME_BYTES)?;
         match bytes.split_first() {
@@ -34,10 +34,10 @@ impl Frame {
         }
     }
 
-    /// Like [`Frame::decode`], with a lower limit on the bytes.
+    /// Like [`Frame::decode`], with a lower size limit in bytes.
     ///
     /// # Errors
-    /// The reason why the bytes are not such a frame.
+    /// Fails if the frame exceeds `limit` or cannot be decoded.
     pub fn decode_within(bytes: &[u8], limit: usize) -> Result<Self, WireError> {
         within_bytes(bytes, limit)?;
         Self::decode(bytes)
@@ -55,7 +55,7 @@ impl Frame {
             }
             Self::Cluster(cluster) => check_cluster(cluster),
             Self::Request(request) => {
-                // The session's own envelope around an operation takes a few bytes.
+                // Allow for the session header around the operation.
                 within("a proposal", request.proposal.payload.len(), MAX_OPERATION_BYTES + 64)?;
                 within("a list of tags", request.proposal.tags.len(), MAX_MEMBERS)
             }
@@ -136,21 +136,21 @@ fn decode_all<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, WireErr
     }
 }
 
-/// A protocol's message as the bytes of an envelope.
+/// Encodes a protocol message for an `Envelope`.
 #[must_use]
 pub fn encode_message(message: &AnyMessage) -> Bytes {
     postcard::to_allocvec(message).expect("a growing list takes any message").into()
 }
 
-/// Reads the message of an envelope.
+/// Decodes the protocol message of an `Envelope`.
 ///
 /// # Errors
-/// The bytes are not one message.
+/// Fails unless `bytes` holds exactly one message.
 pub fn decode_message(bytes: &[u8]) -> Result<AnyMessage, WireError> {
     decode_all(bytes)
 }
 
-/// Joins records that are encoded already into one frame, so that a relay encodes each once for all observers.
+/// Builds a frame from already encoded records, so that a relay encodes each record only once for all observers.
 #[derive(Clone, Debug, Default)]
 pub struct Batch {
     count: u64,
@@ -158,13 +158,13 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// One record as the bytes that [`Batch::push`] takes.
+    /// Encodes a record for [`Batch::push`].
     #[must_use]
     pub fn encode(record: &Record) -> Bytes {
         postcard::to_allocvec(record).expect("a growing list takes any record").into()
     }
 
-    /// Records as frames, in order: one, or as many as their size asks for.
+    /// Encodes records in order, split into as many frames as the size limit requires.
     #[must_use]
     pub fn frames(records: impl IntoIterator<Item = Record>, at: Time) -> Vec<Bytes> {
         let (mut frames, mut batch) = (Vec::new(), Self::default());
@@ -181,7 +181,7 @@ impl Batch {
         frames
     }
 
-    /// Adds an encoded record. Returns false, and does nothing, where the frame would become too large.
+    /// Adds an encoded record. Returns false and leaves the batch unchanged if the frame would become too large.
     pub fn push(&mut self, encoded: &[u8]) -> bool {
         // Version, kind, round, time and count take less than 64 bytes.
         let fits = self.bytes.len() + encoded.len() + 64 <= MAX_FRAME_BYTES;
@@ -198,7 +198,7 @@ impl Batch {
         self.count == 0
     }
 
-    /// The whole as a [`Frame::Records`], as bytes.
+    /// Encodes the batch as a [`Frame::Records`].
     #[must_use]
     pub fn finish(self, at: Time) -> Bytes {
         let mut frame = Frame::Records(Records { round: None, at, records: Vec::new() }).encode().to_vec();

@@ -1,4 +1,4 @@
-//! Any bytes give a frame or an error, in bounded memory.
+//! Tests that decoding arbitrary bytes yields a frame or an error, with bounded memory.
 
 use std::sync::Arc;
 
@@ -189,7 +189,7 @@ fn frames_with_flipped_bytes_give_a_frame_or_an_error() {
             let mut bytes = whole.to_vec();
             for _ in 0..=rng.below(3) {
                 let position = rng.below(bytes.len() as u64) as usize;
-                // Large varints are where lengths lie.
+                // 0xFF produces large varints, which corrupt length prefixes.
                 bytes[position] = if rng.below(2) == 0 { 0xFF } else { rng.bits() as u8 };
             }
             if let Ok(frame) = Frame::decode(&bytes) {
@@ -244,7 +244,7 @@ fn memory_is_bounded_by_the_bytes_of_a_frame() {
     assert!(size_of::<Record>() * 2 <= smallest * MAX_EXPANSION);
     // An empty group of a partition is one byte.
     assert!(size_of::<Vec<NodeId>>() * 2 <= MAX_EXPANSION);
-    // An entry behind its reference: two counters and the entry; ten fields of at least a byte each.
+    // An `Arc<Entry>` allocates two reference counts and the entry. Each encoded field takes at least one byte.
     assert!(size_of::<Entry>() + 16 + 2 * size_of::<Arc<Entry>>() <= 9 * MAX_EXPANSION);
 }
 
