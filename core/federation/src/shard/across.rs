@@ -1,11 +1,11 @@
-//! How do a list and a watch span all groups?
+//! List and watch operations that span all shard groups.
 //!
-//! A prefix has keys in every group. One node has a replica of each, and these functions read them. The replicas lag
-//! behind their logs by different amounts, so a list is no snapshot, and changes are ordered for each key only.
+//! Keys with a given prefix can be in any group. These functions read one node's replicas of all groups. The replicas
+//! lag by different amounts, so a list is not a consistent snapshot, and changes are ordered only per key.
 //!
-//! A watcher's cursor holds one revision for each group. The target of a move notes in its history how far the source had
-//! come. A watcher passes that note only after it has heard the source that far. So it hears each key's changes once and
-//! in order, at any node.
+//! A watch cursor holds one revision per group. The target of a move records the source's revision in its history as a
+//! barrier. A watcher passes the barrier only after it has read the source up to that revision. It therefore sees each
+//! key's changes exactly once and in order, on any node.
 
 use quorumscope_core::machine::kv::{
     Changes, Cursor, List, MAX_PAGE_KEYS, NoteKind, PAGE_BYTES, Page, RUN_BYTES, WatchError,
@@ -13,12 +13,12 @@ use quorumscope_core::machine::kv::{
 
 use super::{SLOTS, Slot, Store};
 
-/// One node's replicas of the groups that hold one kind of keys: g1, g2 and so on, or the global or local group alone.
+/// One node's replicas for one class of keys: either all shard groups in order, or just the global or local group.
 #[derive(Clone, Debug)]
 pub struct Across<'a>(pub Vec<&'a Store>);
 
 impl Across<'_> {
-    /// One page of keys. `None`: a range is on its way between two of these replicas; ask again.
+    /// Returns one page of keys, or `None` if a range is in transit between two replicas and the caller should retry.
     #[must_use]
     pub fn list(&self, list: &List) -> Option<Page> {
         let mut ranges: Vec<_> = self.0.iter().flat_map(|store| store.served()).collect();
@@ -29,14 +29,14 @@ impl Across<'_> {
         }
         let most = list.limit.clamp(1, MAX_PAGE_KEYS) as usize + 1;
         let mut items: Vec<_> = self.0.iter().flat_map(|store| store.sorted(list).take(most)).collect();
-        // A source that lags still serves what its target has. The later value counts.
+        // A lagging source may still serve keys that have moved to the target. Keep the newer revision.
         items.sort_unstable_by(|(a, first), (b, second)| a.cmp(b).then(second.revision.cmp(&first.revision)));
         items.dedup_by_key(|(key, _)| *key);
         Some(list.fill(items.into_iter(), PAGE_BYTES))
     }
 
-    /// The cursor after all changes that these replicas have. `None`: a source lags behind its target, so that its older
-    /// changes would follow the target's newer ones; ask again.
+    /// Returns the cursor after all changes applied by these replicas. Returns `None` if a move's source lags behind
+    /// its target, because older changes would then follow newer ones; the caller should retry.
     #[must_use]
     pub fn cursor(&self) -> Option<Cursor> {
         let cursor = Cursor(self.0.iter().map(|store| store.revision).collect());
@@ -44,10 +44,10 @@ impl Across<'_> {
         sources.all(|(from, through)| has_heard(&cursor, *from, *through)).then_some(cursor)
     }
 
-    /// The next changes of the keys with this prefix. Each group gets its turn. Ask again until the cursor stays.
+    /// Returns the next changes to keys with `prefix`, from each group in turn. Repeat until the cursor stops moving.
     ///
     /// # Errors
-    /// The cursor precedes a group's history, or is none of these groups.
+    /// Returns `Gone` if the cursor predates a group's history, and `Foreign` if it has the wrong number of groups.
     pub fn changes(&self, prefix: &str, after: &Cursor) -> Result<Changes, WatchError> {
         if after.0.len() != self.0.len() {
             return Err(WatchError::Foreign);
@@ -65,13 +65,13 @@ impl Across<'_> {
     }
 }
 
-/// Adds one group's changes to a run, until its share is used or it must wait for another group.
+/// Appends one group's changes to the batch, until the group's byte budget is used or it must wait for another group.
 fn read(store: &Store, place: usize, prefix: &str, Changes { changes, next }: &mut Changes) {
     let (heard, mut bytes) = (next.0[place], 0);
     for note in store.history().into_iter().flat_map(|history| history.since(heard)) {
         let waits = matches!(note.kind, NoteKind::Arrived { from, through } if !has_heard(next, from, through));
         if waits || bytes >= RUN_BYTES / next.0.len() {
-            // A source's revision may lie between two notes, and another group may wait for it.
+            // Advance to just before this note: another group may be waiting for a revision between two notes.
             next.0[place] = note.revision - 1;
             return;
         }

@@ -1,4 +1,4 @@
-//! Conditions, deadlines, lists and watches while ranges move and replicas lag.
+//! Tests of conditions, TTLs, lists and watches while ranges move and replicas lag.
 
 use std::collections::BTreeMap;
 
@@ -50,7 +50,7 @@ impl Node {
         }
     }
 
-    /// Takes one step of the move, if there is one.
+    /// Runs one step of the current move. Returns false if there is none.
     fn step(&mut self) -> bool {
         let Some(mut mover) = self.mover.take() else { return false };
         let Some((_, id, question)) = mover.question(Mono(0)) else { return false };
@@ -66,7 +66,7 @@ impl Node {
         true
     }
 
-    /// Applies up to `most` further entries of another node's group.
+    /// Applies up to `most` more entries from the leader's log of group `place`.
     fn follow(&mut self, leader: &Self, place: usize, most: usize) {
         for entry in leader.logs[place].iter().skip(self.logs[place].len()).take(most) {
             self.groups[place].apply(entry.borrowed());
@@ -87,7 +87,7 @@ impl Node {
         Across(self.groups[1..].iter().map(|group| &group.store).collect())
     }
 
-    /// All keys, from pages of two.
+    /// Lists all keys with their revisions, two per page.
     fn keys(&self) -> Option<Vec<(String, u64)>> {
         let mut keys: Vec<(String, u64)> = Vec::new();
         loop {
@@ -114,7 +114,7 @@ fn revision(answer: Answer) -> u64 {
     revision
 }
 
-/// The watcher changes between two nodes whose groups lag, and often stops in the middle of a run.
+/// The watcher switches between two lagging nodes, and often stops in the middle of a batch.
 #[test]
 fn a_watcher_hears_each_change_of_a_key_once_and_in_order_across_moves() {
     for seed in 0..12 {

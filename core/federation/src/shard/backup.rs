@@ -1,31 +1,32 @@
-//! How do copies of the groups become one state, although ranges move?
+//! Reconciles the groups' snapshots in a backup taken while ranges were moving.
 //!
-//! A backup copies the global group first and the shard groups afterwards, each after a linearizable read. So each copy
-//! has every write that its group had acknowledged before the backup began. The copies are not of one moment: a range
-//! may be frozen in one and half received in another.
+//! A backup copies the global group first and then the shard groups, each after a linearizable read. Each copy
+//! therefore contains every write that its group acknowledged before the backup began. The copies are taken at
+//! different times, so a range may be frozen in one and partially received in another.
 //!
-//! [`join`] ends each move of the copied map, with the steps of a [`Mover`](super::Mover). The target's copy decides, as
-//! the target's log does in a running cluster. If the copies do not fit together, the caller takes new ones.
+//! [`join`] completes or aborts each move in the copied map, using the same steps as a [`Mover`](super::Mover). The
+//! target's copy determines the outcome, as the target's log does in a running cluster. If the copies are inconsistent,
+//! the caller must take new ones.
 
 use quorumscope_core::types::LogIndex;
 
 use super::{Answer, Group, GroupId, Move, Range, Verdict};
 
-/// Why copies do not make one state.
+/// The error returned if the groups' snapshots are inconsistent with each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a range has moved while the groups were copied")]
 pub struct Torn;
 
-/// Leaves each key in exactly one of `groups`, and no move under way.
+/// Resolves all moves in progress, so that each key is in exactly one of `groups`.
 ///
-/// `groups` are the global group, copied at `index` of its log, and then the shard groups in the order of their numbers.
+/// `groups` must contain the global group, copied at log index `index`, followed by the shard groups in order.
 ///
 /// # Errors
-/// A move began after the copy of the global group, or a source dropped its range after the copy of the target.
+/// Fails if a move began after the global group was copied, or a source dropped its range after the target was copied.
 pub fn join(index: LogIndex, groups: &mut [Group]) -> Result<(), Torn> {
     let (global, shards) = groups.split_first_mut().ok_or(Torn)?;
     let map = global.map.as_mut().ok_or(Torn)?;
-    // A range that went away and came back leaves no other trace.
+    // This check is the only way to detect a range that moved away and back again.
     if shards.iter().any(|shard| shard.store.latest.0 > index.0) {
         return Err(Torn);
     }

@@ -1,4 +1,4 @@
-//! The state machine of every group: a store, and in the global group the map.
+//! The state machine run by every group: a store, plus the shard map in the global group.
 
 use bytes::Bytes;
 use quorumscope_core::entry::{EntryKind, EntryRef};
@@ -19,13 +19,13 @@ use crate::types::{decode, digest, encode};
 pub struct Group {
     id: GroupId,
     settings: Settings,
-    /// Its keys and sessions.
+    /// The group's keys and sessions.
     pub store: Store,
     pub(super) map: Option<Map>,
 }
 
 impl Group {
-    /// The state before the first entry.
+    /// Creates the initial state machine, with no entries applied.
     #[must_use]
     pub fn new(id: GroupId, settings: Settings) -> Self {
         let map = Map::new(settings.shards);
@@ -36,19 +36,19 @@ impl Group {
         Self { id, settings, store, map: (id == GroupId::Global).then_some(map) }
     }
 
-    /// The map, in the global group.
+    /// Returns the shard map, or `None` if this is not the global group.
     #[must_use]
     pub fn map(&self) -> Option<&Map> {
         self.map.as_ref()
     }
 
-    /// What the group holds.
+    /// Returns the group's key count and size.
     #[must_use]
     pub fn usage(&self) -> Usage {
         self.store.usage()
     }
 
-    /// Equal states have equal digests.
+    /// Returns a digest of the state, for comparing replicas.
     #[must_use]
     pub fn digest(&self) -> Digest {
         digest(&(&self.store, &self.map))
@@ -96,7 +96,7 @@ impl Group {
         }
     }
 
-    /// Answers a read.
+    /// Executes a read query.
     #[must_use]
     pub fn query(&self, query: Query) -> Answer {
         match query {
@@ -117,7 +117,7 @@ impl Machine for Group {
         self.store.advance(entry.log_time, &self.settings);
         (entry.kind == EntryKind::Command).then(|| {
             let answer = decode(entry.payload).map_or(Answer::Malformed, |command| self.execute(entry.index, command));
-            // A range that it has just begun to serve may hold keys that are overdue.
+            // Expire keys again, because a range that the command activated may contain expired keys.
             self.store.advance(entry.log_time, &self.settings);
             Applied { index: entry.index, client: entry.client, number: entry.number, result: encode(&answer) }
         })

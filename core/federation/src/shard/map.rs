@@ -1,6 +1,6 @@
-//! Which group should serve a slot?
+//! The shard map, which assigns each slot to a group.
 //!
-//! The global log decides the map. It orders each move, and later records the verdict of the move's target.
+//! The map is replicated in the global group, whose log starts each move and later records the target's verdict.
 
 use std::collections::BTreeMap;
 
@@ -8,47 +8,47 @@ use serde::{Deserialize, Serialize};
 
 use super::{Answer, GroupId, MoveId, Range, SLOTS, Slot, Verdict};
 
-/// The most ranges. Clients read the whole map.
+/// The maximum number of ranges. Limited because clients read the whole map.
 pub const MAX_RANGES: usize = 1_024;
 
-/// The ranges with their groups, and the moves that are under way.
+/// The assignment of ranges to groups, and the moves in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Map {
     shards: u16,
     /// The first slot of each range, with the number of its group.
     starts: BTreeMap<Slot, u16>,
-    /// Each group takes part in one at most.
+    /// The moves in progress. Each group is involved in at most one.
     moves: Vec<Move>,
 }
 
-/// A range on its way.
+/// The migration of a range from one shard group to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Move {
-    /// Its name.
+    /// The move's ID.
     pub id: MoveId,
-    /// The range.
+    /// The range being moved.
     pub range: Range,
-    /// The number of the source.
+    /// The number of the source group.
     pub from: u16,
-    /// The number of the target.
+    /// The number of the target group.
     pub to: u16,
-    /// The target's verdict, once the map has it.
+    /// The target's verdict, once it is recorded in the map.
     pub verdict: Option<Verdict>,
 }
 
-/// Why the map refuses a split or a move.
+/// The reason a split or move was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    /// The slot is too high.
+    /// The slot is out of range.
     #[error("there is no such slot; choose one from 0 to {}", SLOTS - 1)]
     NoSlot,
-    /// The target does not exist. The number is that of the last group.
+    /// The target group does not exist. Contains the highest group number.
     #[error("there is no such group; choose one from g1 to g{0}")]
     NoGroup(u16),
-    /// The range is at the target.
+    /// The target group already owns the range.
     #[error("this group has the range already")]
     AlreadyThere,
-    /// Another move is in the way.
+    /// Another move involves the same range or one of the groups.
     #[error("{0} still uses this range or one of these groups; try again when it has ended")]
     Busy(MoveId),
     /// The map is full.
@@ -57,7 +57,7 @@ pub enum Refusal {
 }
 
 impl Map {
-    /// One range of equal size for each of `shards` groups.
+    /// Creates a map with one equally sized range for each of `shards` groups.
     #[must_use]
     pub fn new(shards: u16) -> Self {
         let start = |number: u16| Slot(u32::from(number - 1) * SLOTS / u32::from(shards));
@@ -70,19 +70,19 @@ impl Map {
         self.starts.iter().zip(ends).map(|((&start, &number), end)| (Range { start, end }, GroupId::Shard(number)))
     }
 
-    /// The group to ask for a slot.
+    /// Returns the group that requests for `slot` should be routed to.
     #[must_use]
     pub fn group_of(&self, slot: Slot) -> GroupId {
         GroupId::Shard(self.find(slot).map_or(1, |(_, number)| number))
     }
 
-    /// The moves that are under way.
+    /// Returns the moves in progress.
     #[must_use]
     pub fn moves(&self) -> &[Move] {
         &self.moves
     }
 
-    /// Both parts stay with their group, which need not hear of it. A repeated split changes nothing.
+    /// Splits a range at `at`. Both parts stay in the same group, which need not be notified. Idempotent.
     pub(super) fn split(&mut self, at: Slot) -> Result<(), Refusal> {
         let (range, number) = self.find(at).ok_or(Refusal::NoSlot)?;
         if range.start == at {
@@ -98,7 +98,7 @@ impl Map {
         Ok(())
     }
 
-    /// A repeated order finds its move.
+    /// Starts a move. If the same move is already in progress, returns its ID.
     pub(super) fn order(&mut self, id: MoveId, slot: Slot, to: u16) -> Result<MoveId, Refusal> {
         let (range, from) = self.find(slot).ok_or(Refusal::NoSlot)?;
         if !(1..=self.shards).contains(&to) {

@@ -1,10 +1,10 @@
-//! How do all groups come to have the same nodes?
+//! Membership changes across all groups of a sharded cluster.
 //!
-//! An operator changes the members of the global group, and that entry is the whole decision. The leader of the global
-//! group then sends its members to all nodes until its own replica of each group has them as voters. The leader of each
-//! group takes the [`next_changes`] towards them. No node keeps anything beside the logs, so any node may die at any step.
+//! An operator changes the membership of the global group, and that entry alone decides the change. The global leader
+//! then broadcasts its members until they are voters in its own replica of every group. The leader of each group
+//! converges on them using [`next_changes`]. All state is in the logs, so any node may fail at any step.
 //!
-//! A new node is a learner first, and gets its vote in each group once it has caught up there (Ongaro's thesis, §4.2.1).
+//! A new node joins as a learner, and becomes a voter in each group once it has caught up (Ongaro's thesis, §4.2.1).
 
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::membership::{InvalidChange, Membership, MembershipChange};
@@ -14,22 +14,22 @@ use quorumscope_core::types::NodeId;
 
 use super::GroupId;
 
-/// Nodes up to this number take part in the spreading of the leaders. Later ones lead only when they win an election.
+/// The highest node ID that takes part in leader balancing. Nodes with higher IDs lead only by winning an election.
 const LAST_PREFERRED: u32 = 128;
 
-/// The members of a group, as one replica has them.
+/// A group's membership, as seen by one replica.
 #[derive(Clone, Copy, Debug)]
 pub struct Seen<'a> {
     /// The group.
     pub group: GroupId,
-    /// The latest members in the replica's log.
+    /// The latest configuration in the replica's log.
     pub members: &'a Membership,
-    /// Whether they are committed and not joint.
+    /// Whether the configuration is committed and not joint.
     pub is_settled: bool,
 }
 
 impl<'a> Seen<'a> {
-    /// Reads a replica.
+    /// Reads the membership from a replica.
     #[must_use]
     pub fn of(group: GroupId, raft: &'a Raft) -> Self {
         let (members, mut open) =
@@ -42,38 +42,38 @@ impl<'a> Seen<'a> {
     }
 }
 
-/// An operator's request. It may be repeated. Each node that joins gets a vote.
+/// An operator's membership change request, which is safe to retry. Every added node eventually becomes a voter.
 #[derive(Clone, Debug, Default)]
 pub struct Change {
-    /// The nodes that join.
+    /// The nodes to add.
     pub add: Vec<NodeId>,
-    /// Nodes that have been added. The request only waits for their votes.
+    /// Nodes that were already added. The request only waits for them to become voters.
     pub promote: Vec<NodeId>,
-    /// The nodes that leave.
+    /// The nodes to remove.
     pub remove: Vec<NodeId>,
 }
 
-/// What the leader of the global group does about a [`Change`].
+/// The global leader's next action for a [`Change`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// It waits, because the global group's members are changing.
+    /// Wait, because a membership change is in progress in the global group.
     Wait,
-    /// It passes this to the global group.
+    /// Propose this change to the global group.
     Propose(Box<MembershipChange>),
-    /// Nothing: the change is decided, and goes on by itself in these groups.
+    /// No action is needed. The change is committed, and the listed groups have yet to complete it.
     Pending(Vec<GroupId>),
 }
 
-/// Why a [`Change`] is not made.
+/// The reason a [`Change`] was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
-    /// It can never be made.
+    /// The change is invalid.
     #[error(transparent)]
     Invalid(#[from] InvalidChange),
-    /// The new node has no link to the leader.
+    /// The new node is not connected to the leader.
     #[error("{0} is not connected; start it, and try again")]
     NotConnected(NodeId),
-    /// The node was removed, and this group still has it.
+    /// The node was removed earlier and is still a member of this group.
     #[error("{0} is still leaving {1}; try again")]
     Leaving(NodeId, GroupId),
     /// This group would lose its majority.
@@ -82,13 +82,13 @@ pub enum Refused {
 }
 
 impl Change {
-    /// The next step, given the leader's replicas. The global group comes first. `last` is the highest node that the
-    /// leader has heard of: a repeated removal succeeds, so only a higher one is known to be a mistake.
+    /// Returns the next action, given the leader's replicas with the global group first. `last` is the highest node ID
+    /// known to the leader. Removal is idempotent, so only the removal of a higher ID can be rejected as unknown.
     ///
     /// # Errors
-    /// Nothing has changed.
+    /// Returns the reason if the change is invalid or currently unsafe. Nothing is changed in that case.
     pub fn step(&self, groups: &[Seen<'_>], last: NodeId, is_up: impl Fn(NodeId) -> bool) -> Result<Step, Refused> {
-        // A node that leaves is a member until the joint configuration has ended.
+        // A removed node remains a member until the group leaves the joint configuration.
         let Some(members) = groups.first().filter(|global| global.is_settled).map(|global| global.members) else {
             return Ok(Step::Wait);
         };
@@ -125,15 +125,16 @@ impl Change {
     }
 }
 
-/// Whether a majority of the voters that stay is up. Without one the group could neither end the change nor undo it.
+/// Returns whether a majority of the remaining voters is up. Without one, the change could neither finish nor revert.
 fn can_spare(members: &Membership, leaving: &[NodeId], is_up: impl Fn(NodeId) -> bool) -> bool {
     let staying = || members.voters.iter().filter(|voter| !leaving.contains(voter));
     staying().filter(|voter| is_up(**voter)).count() as u32 >= majority(staying().count() as u32)
 }
 
-/// The changes that bring a group nearer to having `wanted` as its voters, the most urgent first.
+/// Returns the changes that move a group towards the voter set `wanted`, in priority order.
 ///
-/// The leader passes all to Raft, which takes the first that it can. It refuses a learner that has not caught up.
+/// The leader proposes all of them, and Raft accepts the first that it can. Raft rejects the promotion of a learner
+/// that has not caught up.
 #[must_use]
 pub fn next_changes(members: &Membership, wanted: &[NodeId], is_up: impl Fn(NodeId) -> bool) -> Vec<MembershipChange> {
     let (mut changes, none) = (Vec::new(), MembershipChange::default);
@@ -145,16 +146,17 @@ pub fn next_changes(members: &Membership, wanted: &[NodeId], is_up: impl Fn(Node
     if !add.is_empty() {
         changes.push(MembershipChange { add, ..none() });
     }
-    // In an idle group a dead learner still counts as caught up.
+    // Check `is_up`, because in an idle group a failed learner still appears to be caught up.
     let learners = members.learners.iter().filter(|node| wanted.contains(node) && is_up(**node));
     changes.extend(learners.map(|node| MembershipChange { promote: vec![*node], ..none() }));
     changes
 }
 
-/// The nodes that should lead a group, the best first, as Raft's `leader_zones`.
+/// Returns a group's preferred leaders in priority order, in the format of Raft's `leader_zones`.
 ///
-/// The founders take the groups in turn. Later nodes share the groups whose founder is gone. The order depends on the
-/// founders alone, so nodes that know different members never pass a group back and forth.
+/// Groups are assigned to the founders round-robin. Nodes added later share the groups whose founder is gone. The order
+/// depends only on the founders, so nodes with different views of the membership never transfer leadership back and
+/// forth.
 #[must_use]
 pub fn preferred_leaders(group: GroupId, founders: &[NodeId]) -> Vec<Vec<NodeId>> {
     let turn = if let GroupId::Shard(number) = group { number.into() } else { 0 };
@@ -191,7 +193,7 @@ mod tests {
         }
     }
 
-    /// The step if the global group has these members, g1 has n1 to n3, and n3 is down.
+    /// Returns the next step when the global group has these members, g1 has n1 to n3, and n3 is down.
     fn step(change: &Change, global: &Membership) -> Result<Step, Refused> {
         let shard = Membership::of(nodes(0b111));
         let seen = |(group, members)| Seen { group, members, is_settled: !Membership::is_joint(members) };

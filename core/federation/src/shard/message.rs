@@ -1,7 +1,7 @@
-//! What can a group be asked, and what does it answer?
+//! The commands, queries and responses of a group.
 //!
-//! A network may repeat or delay each question. A write is protected by its session, and a step of a move by its
-//! [`MoveId`].
+//! The network may duplicate or delay any request. Writes are deduplicated by their session, and the steps of a move by
+//! their [`MoveId`].
 
 use core::fmt;
 
@@ -14,7 +14,7 @@ use super::sessions::Receipt;
 use super::store::Annex;
 use super::{Map, Range, Refusal, Session, Slot};
 
-/// A move, named by the index of its order in the global log. A later move has a higher one.
+/// Identifies a move by the index of the global log entry that started it. Later moves have higher IDs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct MoveId(pub u64);
 
@@ -24,12 +24,12 @@ impl fmt::Display for MoveId {
     }
 }
 
-/// How the target's log has decided a move.
+/// The outcome of a move, as decided by the target's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Verdict {
     /// The target serves the range.
     Installed,
-    /// The target will never serve the range by this move.
+    /// The target has permanently rejected this move.
     Refused,
 }
 
@@ -40,12 +40,12 @@ pub struct Write {
     pub key: String,
     /// The new value. `None` deletes the key.
     pub value: Option<Bytes>,
-    /// With a session the write happens at most once. A client numbers its requests across all groups, and has one
-    /// open at a time.
+    /// The session and request number, for at-most-once execution. A client uses one sequence of request numbers across
+    /// all groups, and has at most one request in flight.
     pub request: Option<(Session, RequestNumber)>,
 }
 
-/// What a key holds.
+/// A stored value and its revision.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Value {
     /// The value.
@@ -54,16 +54,16 @@ pub struct Value {
     pub revision: u64,
 }
 
-/// Where a chunk begins. The keys travel first, then the sessions.
+/// The start position of a chunk. Keys are transferred first, then sessions.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Cursor {
-    /// At this key of this slot, or the next.
+    /// Start at the first key at or after this slot and key.
     Key(Slot, String),
-    /// At this session, or the next.
+    /// Start at the first session at or after this one.
     Session(Session),
 }
 
-/// A part of a frozen range. It fits one entry.
+/// A part of a frozen range, small enough for one log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Chunk {
     pub(super) from: Cursor,
@@ -71,14 +71,14 @@ pub struct Chunk {
     pub keys: Vec<((Slot, String), Value)>,
     /// Each session with its latest write.
     pub sessions: Vec<(Session, Receipt)>,
-    /// The source has forgotten the sessions up to this one.
+    /// The source's eviction watermark: sessions up to this one have expired.
     pub(super) forgotten: Session,
     /// The source's latest revision.
     pub(super) revision: u64,
-    /// `None` in the last chunk.
+    /// The start of the next chunk, or `None` if this is the last.
     pub next: Option<Cursor>,
-    /// `None` from a store that is not upgraded. The encoding then ends before it, as in older logs. So a chunk must
-    /// come last in its message.
+    /// `None` if the source store is not upgraded. The field is then omitted from the encoding, as in older logs, so a
+    /// chunk must be the last field of its message.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "unless_ended")]
     pub(super) annex: Option<Annex>,
 }
@@ -87,48 +87,48 @@ fn unless_ended<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Annex>, D::
     Option::deserialize(from).or(Ok(None))
 }
 
-/// An entry of a group's log.
+/// A command in a group's log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// To the group that serves the key.
+    /// Writes a key. Sent to the group that serves the key.
     Write(Write),
-    /// To the global group: opens a session.
+    /// Opens a session. Sent to the global group.
     Open,
-    /// To the global group: a new range begins at this slot.
+    /// Splits a range at this slot. Sent to the global group.
     Split(Slot),
-    /// To the global group: the range with this slot moves to the group of this number.
+    /// Moves the range that contains this slot to the given shard group. Sent to the global group.
     Move(Slot, u16),
-    /// To the target: this range will come.
+    /// Prepares a move's target to receive this range.
     Expect(MoveId, Range),
-    /// To the source: stop serving the range.
+    /// Makes a move's source stop serving the range.
     Freeze(MoveId, Range),
-    /// To the target: the next chunk. The last one decides the move.
+    /// Installs the next chunk on a move's target. The last chunk commits the move.
     Install(MoveId, Box<Chunk>),
-    /// To the target: refuse the range, unless it is installed.
+    /// Makes a move's target reject the range, unless it is already installed.
     Refuse(MoveId),
-    /// To the global group: the target has decided.
+    /// Records the target's verdict in the map. Sent to the global group.
     Record(MoveId, Verdict),
-    /// To the source: drop the range if it is installed, or else serve it again.
+    /// Makes a move's source drop the range if it was installed, or resume serving it otherwise.
     Release(MoveId, Verdict),
-    /// To the global group: both groups are free for another move.
+    /// Removes the move from the map, which frees both groups for another move. Sent to the global group.
     Finish(MoveId),
-    /// To the group that serves the key: a write with a condition or a time to live. The request is that of a [`Write`].
+    /// A write that may have a condition or a TTL. The session and request number are the same as in [`Write`].
     Update(Box<Update>, Option<(Session, RequestNumber)>),
-    /// To any group: begin to keep a history.
+    /// Makes a group start keeping a change history.
     Upgrade,
-    /// To each group: refuse all further requests of this session.
+    /// Closes a session, so that its further requests are rejected. Sent to every group.
     Close(Session),
 }
 
 impl Command {
-    /// Whether it stores a client's value. A node with a full disk refuses such a command.
+    /// Returns whether the command stores a client value. A node with a full disk rejects such commands.
     #[must_use]
     pub fn adds_data(&self) -> bool {
         matches!(self, Self::Write(Write { value: Some(_), .. }))
             || matches!(self, Self::Update(update, _) if matches!(update.action, Action::Set { .. }))
     }
 
-    /// Whether a second attempt does no harm. Only a write without a session could happen twice.
+    /// Returns whether the command is safe to retry. Only a write without a session could be applied twice.
     #[must_use]
     pub fn may_repeat(&self) -> bool {
         !matches!(self, Self::Write(Write { request: None, .. }) | Self::Update(_, None))
@@ -138,28 +138,28 @@ impl Command {
 /// A linearizable read of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Query {
-    /// To the group that serves the key.
+    /// Reads a key's value from the group that serves it.
     Get(String),
-    /// To the global group.
+    /// Reads the shard map from the global group.
     Map,
-    /// To the source: the chunk that begins here.
+    /// Reads the chunk that starts at this cursor from a move's source.
     Export(MoveId, Cursor),
-    /// To the group that serves the key: its value and its deadline.
+    /// Reads a key's value and expiry time from the group that serves it.
     Read(String),
-    /// To any group. The answering replica has applied all that the group had decided before.
+    /// A no-op read. On return, the responding replica has applied everything that was committed before the read.
     Barrier,
 }
 
 /// A command or a read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Question {
-    /// It goes through the log.
+    /// A command, which is replicated through the log.
     Command(Command),
-    /// It changes nothing.
+    /// A read-only query.
     Query(Query),
 }
 
-/// What a group holds.
+/// A group's storage usage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Usage {
     /// The number of keys.
@@ -168,46 +168,46 @@ pub struct Usage {
     pub bytes: u64,
 }
 
-/// A group's answer.
+/// A group's response to a command or query.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
-    /// The result of a write, the same for each retry.
+    /// The result of a write. Retries get the same result.
     Written(Written),
     /// The result of a get.
     Value(Option<Value>),
-    /// This group does not serve the key now. The request's number stays free: read the map and ask again.
+    /// This group does not currently serve the key. Refresh the map and retry with the same request number.
     NotHere,
-    /// The group has forgotten the session. An earlier attempt may have happened.
+    /// The session has expired or was closed. An earlier attempt may have been applied.
     NoSession,
-    /// The session has sent a higher number since.
+    /// The session has since sent a higher request number.
     Outdated,
-    /// A session is open, with this [`Session::opened`].
+    /// A session was opened. Contains its [`Session::opened`].
     Opened(LogIndex),
-    /// The map, also after a split.
+    /// The shard map, in response to a map query or a split.
     Map(Map),
     /// The move has begun.
     Ordered(MoveId),
-    /// The map does not change.
+    /// The split or move was rejected, and the map is unchanged.
     Refused(Refusal),
-    /// The target wants the chunk that begins here.
+    /// The target needs the chunk that starts at this cursor.
     Wants(Cursor),
-    /// The source does not serve the range.
+    /// The source has stopped serving the range.
     Frozen,
     /// The result of an export.
     Chunk(Box<Chunk>),
-    /// The target has decided.
+    /// The target has decided the move's outcome.
     Decided(Verdict),
-    /// The map has the verdict.
+    /// The verdict is recorded in the map.
     Recorded(Verdict),
-    /// The source has dropped the range, or serves it again.
+    /// The source has dropped the range or resumed serving it.
     Released,
     /// This group's part in the move is over.
     Over,
-    /// The bytes are no question for this group.
+    /// The request could not be decoded or is not valid for this group.
     Malformed,
     /// The result of a read.
     Item(Option<Item>),
-    /// The group is upgraded, has passed a barrier, or has closed a session.
+    /// The upgrade, barrier or session close succeeded.
     Done,
     /// The session has used this number for another request.
     Reused,

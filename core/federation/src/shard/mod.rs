@@ -1,16 +1,16 @@
-//! How is state partitioned?
+//! A key-value store sharded across multiple Raft groups.
 //!
 //! A key is *global*, *sharded* or *local*. One Raft group holds the global keys and the [`Map`]. The map divides the
 //! sharded keys among many groups, by the hash of the key. Each node has a group with one voter for its local keys.
 //! Every group runs the same state machine, [`Group`].
 //!
-//! The map is only a hint for routing. A group's own log decides which slots it serves. A [`Mover`] takes a range from
-//! one group to another, and holds nothing that it cannot ask for again.
+//! The map is only a routing hint; each group's own log determines which slots it serves. A [`Mover`] migrates a range
+//! from one group to another, and keeps no state that it cannot recover from the groups.
 //!
-//! Left out: commands over several keys, merging ranges, and adding groups. A split starts no group: it cuts a range in
-//! the map, and either part can then move.
+//! Multi-key commands, merging ranges and adding groups are not supported. A split does not create a group: it divides
+//! a range in the map, after which either part can be moved.
 //!
-//! Read `message` first, then `store`, `map` and `mover`. `across` lists and watches the keys of all groups.
+//! Suggested reading order: `message`, `store`, `map`, `mover`. `across` implements list and watch over all groups.
 
 mod across;
 #[cfg(test)]
@@ -44,18 +44,18 @@ pub use store::Store;
 
 use crate::rules::{RuleKind, rules};
 
-/// The number of slots. Each key belongs to one.
+/// The number of hash slots. Each key maps to exactly one.
 pub const SLOTS: u32 = 1 << 16;
 
-/// The most groups for sharded keys. Each costs every voter a log and a heartbeat.
+/// The maximum number of shard groups. Each adds a log and heartbeats on every voter.
 pub const MAX_SHARDS: u16 = 64;
 
-/// A part of the hash space, below [`SLOTS`].
+/// A hash slot, numbered below [`SLOTS`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Slot(pub u32);
 
 impl Slot {
-    /// The first two bytes of the key's SHA-256, big-endian.
+    /// Returns the key's slot: the first two bytes of its SHA-256 hash, big-endian.
     #[must_use]
     pub fn of(key: &str) -> Self {
         let [high, low, ..] = Hash256::of(key.as_bytes()).0;
@@ -63,7 +63,7 @@ impl Slot {
     }
 }
 
-/// The slots from `start` up to `end`, without `end`.
+/// The half-open range of slots `start..end`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Range {
     /// The first slot.
@@ -89,19 +89,19 @@ impl fmt::Display for Range {
     }
 }
 
-/// A Raft group.
+/// Identifies a Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum GroupId {
-    /// It holds the global keys and the map, and opens sessions.
+    /// The group that stores the global keys and the shard map, and opens sessions.
     Global,
-    /// It holds ranges of the sharded keys. The first is 1, written `g1`.
+    /// A group that stores ranges of the sharded keys. Numbered from 1 and displayed as `g1`, `g2`, ….
     Shard(u16),
-    /// It holds the local keys of this node, which is its only voter.
+    /// The group that stores this node's local keys. The node is its only voter.
     Local(NodeId),
 }
 
 impl GroupId {
-    /// The voter that should lead. The groups take the voters in turn, which spreads the leaders.
+    /// Returns the group's preferred leader. Groups are assigned to voters round-robin to balance leadership.
     #[must_use]
     pub fn preferred_leader(self, voters: &[NodeId]) -> Option<NodeId> {
         let turn = if let Self::Shard(number) = self { number.into() } else { 0_usize };
@@ -119,23 +119,23 @@ impl fmt::Display for GroupId {
     }
 }
 
-/// What all replicas of all groups must agree on. It never changes.
+/// Immutable settings that must be the same on all replicas of all groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// The number of groups for sharded keys, from 1 to [`MAX_SHARDS`].
     pub shards: u16,
-    /// A group refuses writes and ranges that take its keys and values beyond this many bytes.
+    /// The quota for a group's keys and values. Writes and incoming ranges that would exceed it are rejected.
     pub group_bytes: u64,
-    /// A chunk of a move ends with the key or session that reaches this many bytes.
+    /// The soft size limit of a chunk in a move. A chunk ends with the key or session that reaches the limit.
     pub chunk_bytes: u64,
-    /// A group remembers this many sessions.
+    /// The maximum number of sessions per group.
     pub sessions: u32,
-    /// The rules that hold. Only a simulation switches any off.
+    /// The enabled rules. Only simulations disable any.
     pub rules: Rules,
 }
 
 impl Settings {
-    /// The limits of a server. A chunk that ends with a value of 512 KiB still fits an entry of 1 MiB.
+    /// Returns the production limits. A chunk that ends with a 512 KiB value still fits in a 1 MiB entry.
     #[must_use]
     pub fn new(shards: u16) -> Self {
         Self { shards, group_bytes: 64 << 20, chunk_bytes: 256 << 10, sessions: 16_384, rules: Rules::default() }

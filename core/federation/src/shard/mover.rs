@@ -1,32 +1,32 @@
-//! Who drives a move?
+//! The coordinator that moves a range between groups.
 //!
-//! The leader of the global group starts a [`Mover`] for each move in the map. The three logs hold all progress, and
-//! each step can be repeated. So a mover may die at any step, and the next leader's mover goes on from there. Several
-//! movers of one move do no harm.
+//! The leader of the global group starts a [`Mover`] for each move in the map. All progress is stored in the logs of
+//! the source, target and global groups, and every step is idempotent. A mover may therefore fail at any step, and the
+//! next leader's mover resumes from there. Concurrent movers for the same move are safe.
 
 use quorumscope_core::types::{Mono, Span};
 
 use super::{Answer, Command, Cursor, GroupId, Move, Query, Question, Rule, Rules, Verdict};
 
-/// After this long without an answer the mover asks the target to refuse the range.
+/// If no response arrives within this timeout, the mover aborts by asking the target to reject the range.
 const PATIENCE: Span = Span::from_secs(5);
 
-/// The steps of a move that succeeds.
+/// The stages of a successful move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// The target hears of the move first, so that a target without a quorum freezes nothing.
+    /// The target is prepared first, so that the range is not frozen if the target has no quorum.
     Expect,
     /// The source stops serving the range.
     Freeze,
-    /// The source gives a chunk.
+    /// The source exports a chunk.
     Export,
-    /// The target takes a chunk, or refuses the range.
+    /// The target installs a chunk or rejects the range.
     Install,
-    /// The map takes the verdict.
+    /// The global group records the verdict in the map.
     Record,
-    /// The source drops or thaws the range.
+    /// The source drops or unfreezes the range.
     Release,
-    /// The map forgets the move.
+    /// The global group removes the move from the map.
     Finish,
 }
 
@@ -35,28 +35,28 @@ impl Stage {
     pub const ALL: [Self; 7] =
         [Self::Expect, Self::Freeze, Self::Export, Self::Install, Self::Record, Self::Release, Self::Finish];
 
-    /// Its name in a scenario file.
+    /// Returns the stage's name in scenario files.
     #[must_use]
     pub fn name(self) -> &'static str {
         ["expect", "freeze", "export", "install", "record", "release", "finish"][self as usize]
     }
 }
 
-/// Drives one move. Its caller repeats [`Mover::question`] until [`Mover::on_answer`] has an answer.
+/// Drives one move. The caller retries [`Mover::question`] until it has a response for [`Mover::on_answer`].
 #[derive(Clone, Debug)]
 pub struct Mover {
     order: Move,
     rules: Rules,
-    /// `None` at the end.
+    /// The next request, or `None` once the mover has finished.
     next: Option<(Stage, Question)>,
-    /// The chunk that the target wants.
+    /// The start of the next chunk that the target needs.
     cursor: Option<Cursor>,
     frozen: bool,
     answered: Mono,
 }
 
 impl Mover {
-    /// Begins or resumes a move of the map.
+    /// Starts or resumes a move listed in the map.
     #[must_use]
     pub fn new(order: Move, rules: Rules, now: Mono) -> Self {
         let mut mover = Self { order, rules, next: None, cursor: None, frozen: false, answered: now };
@@ -67,11 +67,11 @@ impl Mover {
         mover
     }
 
-    /// What to ask now, and whom. `None`: this mover has ended.
+    /// Returns the next request with its stage and destination group, or `None` if the mover has finished.
     pub fn question(&mut self, now: Mono) -> Option<(Stage, GroupId, Question)> {
         if self.order.verdict.is_none() && self.next.is_some() && now >= self.answered + PATIENCE {
             if self.rules.on(Rule::ThawAfterRefuse) {
-                // The last chunk may be on its way, so only the target's log can say that the move has failed.
+                // The last chunk may be in flight, so only the target's log can decide that the move has failed.
                 self.command(Stage::Install, Command::Refuse(self.order.id));
             } else {
                 self.on_answer(now, Answer::Decided(Verdict::Refused));
@@ -86,7 +86,7 @@ impl Mover {
         Some((stage, group, question))
     }
 
-    /// Takes the answer to any of its questions.
+    /// Handles the response to any of this mover's requests.
     pub fn on_answer(&mut self, now: Mono, answer: Answer) {
         let id = self.order.id;
         self.answered = now;
@@ -106,7 +106,7 @@ impl Mover {
             }
             Answer::Recorded(verdict) => self.command(Stage::Release, Command::Release(id, verdict)),
             Answer::Released => self.command(Stage::Finish, Command::Finish(id)),
-            // If the map still has the move, its leader starts another mover.
+            // Stop. If the move is still in the map, the global leader starts a new mover.
             Answer::Over
             | Answer::Malformed
             | Answer::Written(_)

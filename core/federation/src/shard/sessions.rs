@@ -1,12 +1,14 @@
-//! How does a write happen once, although its key moves?
+//! Client sessions, which deduplicate writes even when keys move between groups.
 //!
-//! Each group remembers the last request of each session that it has served. All of these travel with a range: a late
-//! copy of any earlier request may reach the target. The target keeps the higher number.
+//! Each group stores the last request of every session that it has served. All sessions are transferred with a range,
+//! because a delayed duplicate of any earlier request may reach the target. The target keeps the higher request number.
 //!
-//! A full table forgets its oldest session, and from then on refuses that one and all older ones. This bound travels
-//! too. So no group needs to open a session, and none runs a request whose earlier attempt it may have forgotten.
+//! A full table evicts its oldest session, and from then on rejects that session and all older ones. This watermark is
+//! transferred too. Sessions therefore need not be opened in each group, and no group executes a request whose earlier
+//! attempt it may have evicted.
 //!
-//! One owner gets a quarter of the table, and a bound of its own. So it cannot push out the sessions of others.
+//! Each owner is limited to a quarter of the table and has its own watermark, so that one owner cannot flush out the
+//! sessions of others.
 
 use std::collections::BTreeMap;
 
@@ -19,23 +21,23 @@ use super::{Answer, Written};
 /// The receipt of a closed session. No request has a higher number.
 pub(super) const CLOSED: Receipt = (RequestNumber(u64::MAX), Written::NoKey);
 
-/// A client's session with all groups. Sessions are ordered by age.
+/// A client session, valid in all groups. Sessions are ordered oldest first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Session {
-    /// The entry of the global log that opened it.
+    /// The index of the global log entry that opened the session.
     pub opened: LogIndex,
-    /// The upper half names its owner. The lower half is random, so that no other client can guess the session.
+    /// The upper 32 bits identify the owner. The lower 32 are random, so that other clients cannot guess the session.
     pub nonce: u64,
 }
 
 impl Session {
-    /// A session of this owner.
+    /// Creates a session for `owner`.
     #[must_use]
     pub fn of(owner: Owner, opened: LogIndex, random: u32) -> Self {
         Self { opened, nonce: owner.0 >> 32 << 32 | u64::from(random) }
     }
 
-    /// Whether [`Self::of`] made it for this owner.
+    /// Returns whether [`Self::of`] created the session for `owner`.
     #[must_use]
     pub fn belongs_to(self, owner: Owner) -> bool {
         self.owner() == owner.0 >> 32
@@ -51,15 +53,15 @@ pub(super) type Receipt = (RequestNumber, Written);
 
 #[derive(Clone, Debug, Default, Hash, Serialize, Deserialize)]
 pub(super) struct Sessions {
-    /// All are younger than `forgotten`.
+    /// The last receipt of each session. All these sessions are newer than `forgotten`.
     pub last: BTreeMap<Session, Receipt>,
     pub forgotten: Session,
-    /// Older releases did not know it. A snapshot holds it in its trailer, and a chunk in its annex.
+    /// Absent from older releases, so it is serialized separately: in a snapshot's trailer or a chunk's annex.
     #[serde(skip)]
     pub owned: Owned,
 }
 
-/// What a group knows of each owner's sessions.
+/// The session state of each owner.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Owned(BTreeMap<u64, Share>);
 
@@ -67,11 +69,11 @@ pub(super) struct Owned(BTreeMap<u64, Share>);
 struct Share {
     /// The fingerprint of each session's last request.
     requests: BTreeMap<Session, Digest>,
-    /// The owner's sessions up to this one are forgotten.
+    /// The owner's eviction watermark: its sessions up to this one have expired.
     forgotten: Option<Session>,
 }
 
-/// Without owners, a store has the digest that it had in older releases.
+/// An empty map adds nothing to the hash, so that such a store keeps the digest it had in older releases.
 impl core::hash::Hash for Owned {
     fn hash<H: core::hash::Hasher>(&self, state: &mut H) {
         self.0.iter().for_each(|share| share.hash(state));
@@ -79,7 +81,7 @@ impl core::hash::Hash for Owned {
 }
 
 impl Owned {
-    /// All bounds, and the fingerprints of these sessions.
+    /// Returns the subset to transfer with `sessions`: their fingerprints and all watermarks.
     pub fn part(&self, sessions: &[(Session, Receipt)]) -> Self {
         let bounded = self.0.iter().filter(|(_, share)| share.forgotten.is_some());
         let bound = |share: &Share| Share { requests: BTreeMap::new(), forgotten: share.forgotten };
@@ -96,7 +98,8 @@ impl Owned {
 }
 
 impl Sessions {
-    /// The answer to a request that must not run. Only the writes of older releases have no fingerprint.
+    /// Returns the cached response or rejection if the request must not run. `request` is its fingerprint, which only
+    /// writes from older releases lack.
     pub fn recall(&self, session: Session, number: RequestNumber, request: Option<Digest>) -> Option<Answer> {
         let is_other = || request.zip(self.owned.request(session)).is_some_and(|(new, old)| new != old);
         let own_bound = || self.owned.0.get(&session.owner())?.forgotten;
@@ -109,7 +112,7 @@ impl Sessions {
         }
     }
 
-    /// Keeps a receipt unless it has a later one, and at most `most` sessions.
+    /// Stores a receipt unless a later one exists. Evicts the oldest session if there are more than `most`.
     pub fn remember(&mut self, session: Session, receipt: Receipt, request: Option<Digest>, most: u32) {
         if self.recall(session, receipt.0, None).is_none() {
             self.last.insert(session, receipt);
@@ -126,7 +129,8 @@ impl Sessions {
         }
     }
 
-    /// Takes the sessions of another group. It has forgotten some, so the receipts here may not be their last.
+    /// Merges in another group's sessions. Sessions that the other group has evicted are dropped here too, because the
+    /// local receipts may not be their latest.
     pub fn merge(&mut self, forgotten: Session, receipts: Vec<(Session, Receipt)>, owned: &Owned, most: u32) {
         self.forgotten = self.forgotten.max(forgotten);
         for (owner, theirs) in owned.0.iter().filter(|(_, share)| share.forgotten.is_some()) {
@@ -181,7 +185,7 @@ mod tests {
         Session::of(Owner::named(subject), LogIndex(opened), 7)
     }
 
-    /// The sessions of a group that has got all of these in a move.
+    /// Returns the sessions of an empty group after it has received `source` in a move.
     fn moved(source: &Sessions) -> Sessions {
         let (mut target, receipts) = (Sessions::default(), Vec::from_iter(source.last.clone()));
         target.merge(source.forgotten, receipts.clone(), &source.owned.part(&receipts), 8);

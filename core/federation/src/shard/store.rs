@@ -1,10 +1,11 @@
-//! Which keys does a group serve, and how does it hand a range over?
+//! A group's key-value store, and the source and target sides of a range move.
 //!
-//! A group serves a slot from its first state or from the last chunk of a move, until a `Freeze`. The source freezes
-//! before it exports, and thaws only after the target's log has refused. So at most one group serves a slot.
+//! A group serves a slot from its initial state or from the last chunk of a move, until a `Freeze`. The source freezes
+//! before it exports, and unfreezes only after the target has committed a rejection. At most one group therefore serves
+//! a slot at any time.
 //!
-//! The map gives a group one move at a time, with rising numbers. The group remembers its part in the latest one, and
-//! ignores the steps of all earlier ones.
+//! The map assigns a group one move at a time, with increasing IDs. The group remembers its state in the latest move
+//! and ignores the steps of earlier ones.
 
 mod recent;
 
@@ -20,45 +21,45 @@ use super::{Answer, Chunk, Cursor, MoveId, Range, Rule, Session, Settings, Slot,
 pub(super) use recent::Annex;
 use recent::Recent;
 
-/// What a key or a session costs beside its text. It bounds the number of empty values too.
+/// The fixed overhead charged per key or session, so that the size limits also bound the number of empty values.
 const ITEM_BYTES: u64 = 64;
 
 type Place = (Slot, String);
 
-/// The group's part in its latest move.
+/// The group's state in its latest move.
 #[derive(Clone, Debug, Default, Hash, Serialize, Deserialize)]
 enum Part {
-    /// As the source, it has nothing left to do.
+    /// The group is the source and has finished.
     #[default]
     Released,
-    /// As the source, it keeps this range unchanged.
+    /// The group is the source and has frozen this range.
     Frozen(Range),
-    /// As the target, it has the range up to the cursor.
+    /// The group is the target and has received the range up to the cursor.
     Receiving(Range, Cursor),
-    /// As the target, it has decided.
+    /// The group is the target and has decided the outcome.
     Decided(Verdict),
 }
 
 /// The keys and sessions of one group.
 #[derive(Clone, Debug, Default, Hash, Serialize, Deserialize)]
 pub struct Store {
-    /// Sorted. The group serves the slots from the first to the second, from the third to the fourth, and so on.
+    /// The sorted boundaries of the served ranges, as consecutive start and end pairs.
     edges: Vec<Slot>,
-    /// The keys that it serves, and those of a range that is frozen or arriving.
+    /// The served keys, plus those of a range that is frozen or being received.
     pub keys: PagedMap<Place, Value>,
     bytes: u64,
-    /// The revision of its latest write.
+    /// The revision of the latest write.
     pub revision: u64,
     sessions: Sessions,
     pub(super) latest: MoveId,
     part: Part,
-    /// A snapshot holds it in its trailer.
+    /// Serialized separately, in the snapshot's trailer.
     #[serde(skip)]
     recent: Recent,
 }
 
 impl Store {
-    /// A copy that shares the keys, and holds only what a snapshot needs.
+    /// Returns a cheap copy that shares the keys and contains only what a snapshot needs.
     pub(super) fn for_snapshot(&self, settings: &Settings) -> Self {
         let (edges, keys, sessions) = (self.edges.clone(), self.keys.clone(), self.sessions.clone());
         Self { edges, keys, sessions, part: self.part.clone(), recent: self.recent.for_snapshot(settings), ..*self }
@@ -75,12 +76,12 @@ impl Store {
         self.edges.partition_point(|edge| *edge <= slot) % 2 == 1
     }
 
-    /// The ranges that it serves.
+    /// Returns the ranges that the group serves.
     pub fn served(&self) -> impl Iterator<Item = Range> {
         self.edges.as_chunks().0.iter().map(|&[start, end]| Range { start, end })
     }
 
-    /// The range that it has frozen, and the range that it is receiving.
+    /// Returns the frozen range and the range being received, if any.
     pub fn in_transit(&self) -> (Option<Range>, Option<Range>) {
         (self.frozen(self.latest), if let Part::Receiving(range, _) = self.part { Some(range) } else { None })
     }
@@ -95,7 +96,8 @@ impl Store {
         if self.serves(slot) { Answer::Value(self.keys.get(&(slot, key)).cloned()) } else { Answer::NotHere }
     }
 
-    /// The sender's map may be old, and a `Freeze` may precede the write in the log. So the check is here.
+    /// Applies a write. Slot ownership is checked at apply time, because the sender's map may be stale and a `Freeze`
+    /// may precede the write in the log.
     pub(super) fn write(
         &mut self,
         update: Update,
@@ -131,7 +133,8 @@ impl Store {
         if self.frozen(id).is_some() { Answer::Frozen } else { Answer::Over }
     }
 
-    /// The keys do not change while they are frozen. The sessions do, but any later receipt will do for the target.
+    /// Exports the next chunk. Frozen keys cannot change. Sessions can, but a newer receipt is equally valid for the
+    /// target.
     pub(super) fn export(&self, source: u16, id: MoveId, from: Cursor, settings: &Settings) -> Answer {
         let Some(range) = self.frozen(id) else { return Answer::Over };
         let (forgotten, revision) = (self.sessions.forgotten, self.revision);
@@ -142,7 +145,7 @@ impl Store {
         Answer::Chunk(Box::new(chunk))
     }
 
-    /// A move may be refused before its `Freeze` arrives. Its number then shuts that `Freeze` out.
+    /// A move may be rejected before its `Freeze` arrives. Recording its ID here makes the late `Freeze` a no-op.
     pub(super) fn release(&mut self, id: MoveId, verdict: Verdict) -> Answer {
         match (self.frozen(id), verdict) {
             (Some(range), Verdict::Installed) => self.delete(range),
@@ -175,7 +178,7 @@ impl Store {
         self.keys.extend(chunk.keys);
         (self.bytes, self.revision) = (self.bytes + bytes, self.revision.max(chunk.revision));
         if settings.rules.on(Rule::SessionsTravel) {
-            // A receipt stays true if the move is refused later.
+            // The merged receipts remain valid even if the move is rejected later.
             let owned = chunk.annex.map(|annex| annex.owned).unwrap_or_default();
             self.sessions.merge(chunk.forgotten, chunk.sessions, &owned, settings.sessions);
         }
@@ -196,7 +199,7 @@ impl Store {
         self.progress(id)
     }
 
-    /// The target's answer to each step.
+    /// Returns the target's current state in move `id`, which is its response to every step.
     fn progress(&self, id: MoveId) -> Answer {
         match &self.part {
             Part::Receiving(_, cursor) if id == self.latest => Answer::Wants(cursor.clone()),
@@ -236,7 +239,7 @@ impl Store {
         None
     }
 
-    /// Begins to serve a range of which it serves no slot, or stops serving one of which it serves all.
+    /// Starts or stops serving `range`, which must be either entirely served or entirely unserved.
     fn toggle(&mut self, range: Range) {
         for edge in [range.start, range.end] {
             match self.edges.binary_search(&edge) {
@@ -256,7 +259,7 @@ impl Store {
     }
 }
 
-/// The items of a range.
+/// Iterates over the entries of `map` whose slots are in `range`.
 fn within<V>(map: &PagedMap<Place, V>, range: Range) -> impl Iterator<Item = (&Place, &V)> {
     map.iter_from(Bound::Included(&(range.start, String::new()))).take_while(move |((slot, _), _)| *slot < range.end)
 }

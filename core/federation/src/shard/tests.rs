@@ -1,4 +1,4 @@
-//! The limits and the late messages, on state machines without a log.
+//! Tests of size limits and delayed messages, run directly on the state machines.
 
 mod backup;
 
@@ -12,7 +12,7 @@ use crate::types::encode;
 struct Groups {
     groups: [Group; 3],
     index: LogIndex,
-    /// Each command of the movers.
+    /// Every command that the movers have sent.
     sent: Vec<(GroupId, Command)>,
 }
 
@@ -61,7 +61,7 @@ impl Groups {
     }
 }
 
-/// Keys of g1's first range.
+/// Returns keys that hash into g1's initial range.
 fn keys() -> impl Iterator<Item = String> {
     (0..).map(|number| format!("k{number}")).filter(|key| Slot::of(key).0 < SLOTS / 2)
 }

@@ -1,11 +1,12 @@
-//! How does a group evaluate conditions, expire keys and remember changes?
+//! Conditional writes, key expiry and the change history of a store.
 //!
-//! Each change takes the group's next revision. A target continues above its source, so a key's revisions rise across
-//! moves. Only the group that serves a key expires it: a frozen range must not change, and its deadlines travel with it.
+//! Each change gets the group's next revision. A move's target continues above the source's revision, so a key's
+//! revisions increase across moves. Only the group that serves a key expires it: a frozen range must not change, so its
+//! deadlines are transferred with it.
 //!
-//! Older releases knew none of this. A store is *upgraded* by its first [`Update`], by
-//! [`Command::Upgrade`](crate::shard::Command::Upgrade), or by a chunk of an upgraded store. Until then its snapshots,
-//! chunks and digests are those of the older releases.
+//! Older releases lacked these features. A store is *upgraded* by its first [`Update`], by
+//! [`Command::Upgrade`](crate::shard::Command::Upgrade), or by a chunk from an upgraded store. Until then, its
+//! snapshots, chunks and digests are identical to those of older releases.
 
 use core::hash::{Hash, Hasher};
 use core::ops::Bound;
@@ -24,36 +25,36 @@ use super::{Place, Store, size, within};
 use crate::shard::sessions::Owned;
 use crate::shard::{Answer, Chunk, Range, Settings, Slot, Value, Written};
 
-/// The groups share the bytes of one ordinary history. Each gets at least an eighth, so that its memory holds several
-/// large values.
+/// The groups split the history budget of an unsharded store, but into at most this many shares, so that each history
+/// can still hold several large values.
 const LEAST_SHARE: u16 = 8;
 
-/// What a store holds beyond the older releases' state.
+/// The part of a store's state that older releases lack.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Recent {
     /// `None` until the store is upgraded.
     history: Option<History>,
     deadlines: PagedMap<Place, Wall>,
-    /// For each group that gave it a range: that group's revision at the last such move.
+    /// For each group from which a range was received, that group's revision at the latest such move.
     sources: BTreeMap<u16, u64>,
-    /// The deadlines of the keys that it serves, soonest first.
+    /// The deadlines of the served keys, earliest first.
     due: BTreeSet<(Wall, Place)>,
-    /// The keys in their own order. The first list builds it, so other stores do not pay for it.
+    /// An index in key order. Built lazily by the first list request.
     sorted: OnceLock<BTreeSet<(String, Slot)>>,
     /// The log time of the entry that is being applied.
     now: Wall,
 }
 
-/// The end of an upgraded store's snapshot.
+/// Extra data appended to the snapshot of an upgraded store.
 #[derive(Serialize, Deserialize)]
 pub(in crate::shard) enum Trailer {
     First { history: SavedHistory, deadlines: Vec<(Place, Wall)>, sources: Vec<(u16, u64)>, owned: Owned },
 }
 
-/// The end of an upgraded store's chunk.
+/// Extra data appended to a chunk from an upgraded store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::shard) struct Annex {
-    /// The number of the source.
+    /// The number of the source group.
     source: u16,
     /// The deadline of each key of the chunk.
     deadlines: Vec<Option<Wall>>,
@@ -61,7 +62,7 @@ pub(in crate::shard) struct Annex {
     pub(super) owned: Owned,
 }
 
-/// The history does not count: replicas keep more or less of it.
+/// The history is excluded, because replicas may retain different amounts of it.
 impl Hash for Recent {
     fn hash<H: Hasher>(&self, state: &mut H) {
         if self.history.is_some() {
@@ -78,20 +79,20 @@ impl Recent {
 }
 
 impl Store {
-    /// Whether it keeps deadlines and a history. Older releases cannot read such a store.
+    /// Returns whether the store keeps deadlines and a history. Older releases cannot read such a store.
     pub fn is_upgraded(&self) -> bool {
         self.recent.history.is_some()
     }
 
-    /// What a key holds, whether the group serves it or not.
+    /// Returns the item for a key, whether or not the group serves its slot.
     pub fn item(&self, place: &(Slot, String)) -> Option<Item> {
         let Value { bytes, revision } = self.keys.get(place)?.clone();
         Some(Item { value: bytes, revision, expires: self.recent.deadlines.get(place).copied() })
     }
 
-    /// Continues above all revisions that the cluster of a backup may have handed out, and drops the history. `highest` is
-    /// the highest revision of all groups in the backup. [`restored`](quorumscope_core::machine::kv::restored) explains
-    /// `floor`.
+    /// After a restore, raises the revision above any that the old cluster may have issued, and clears the history.
+    /// `highest` is the highest revision of any group in the backup. For `floor`, see
+    /// [`restored`](quorumscope_core::machine::kv::restored).
     pub fn restart_revisions(&mut self, highest: u64, floor: u64) {
         self.revision = highest.max(self.revision).saturating_add(RESTORED_ABOVE).max(floor);
         (self.recent.history, self.recent.sources) = (Some(History::after(self.revision)), BTreeMap::new());
@@ -106,7 +107,7 @@ impl Store {
         if self.serves(slot) { Answer::Item(self.item(&(slot, key))) } else { Answer::NotHere }
     }
 
-    /// Expires the keys that are due.
+    /// Advances log time and deletes the keys that have expired.
     pub(in crate::shard) fn advance(&mut self, log_time: Wall, settings: &Settings) {
         self.recent.now = log_time;
         while self.next_expiry().is_some_and(|at| at <= log_time)
@@ -128,7 +129,7 @@ impl Store {
         &self.recent.sources
     }
 
-    /// The keys that it serves with the list's prefix, in order, from the list's start.
+    /// Iterates in key order over the served keys that match the list's prefix, from its start position.
     pub(in crate::shard) fn sorted(&self, list: &List) -> impl Iterator<Item = (&str, Item)> {
         let all = self.recent.sorted.get_or_init(|| self.keys.keys().map(|(slot, key)| (key.clone(), *slot)).collect());
         let start = match list.start() {
@@ -165,8 +166,8 @@ impl Store {
         })
     }
 
-    /// Takes the deadlines of a chunk. After the last chunk the history notes the move, so that a watcher hears the
-    /// source's changes of the range before the target's.
+    /// Imports a chunk's deadlines. After the last chunk, records the move in the history, so that watchers see the
+    /// source's changes to the range before the target's.
     pub(super) fn take_annex(&mut self, chunk: &Chunk, settings: &Settings) {
         self.recent.sorted.take();
         let Some(Annex { source, deadlines, .. }) = &chunk.annex else { return };
@@ -179,7 +180,7 @@ impl Store {
         }
     }
 
-    /// Evaluates the condition and makes the change, in one step.
+    /// Atomically evaluates the update's condition and applies its action.
     pub(super) fn change(&mut self, slot: Slot, update: Update, settings: &Settings) -> Written {
         let Update { key, action, condition } = update;
         let place = (slot, key);
@@ -215,7 +216,7 @@ impl Store {
         Written::Done { revision: self.revision, existed: current.is_some() }
     }
 
-    /// The group has begun or stopped to serve a range.
+    /// Updates the expiry queue after the group has started or stopped serving `range`.
     pub(super) fn replan(&mut self, range: Range) {
         let serves = self.serves(range.start);
         let Recent { deadlines, due, .. } = &mut self.recent;
@@ -229,14 +230,14 @@ impl Store {
         }
     }
 
-    /// The group has dropped the keys of a range that it does not serve.
+    /// Removes the deadlines of a dropped range and invalidates the key index.
     pub(super) fn forget(&mut self, range: Range) {
         self.recent.sorted.take();
         let places: Vec<_> = within(&self.recent.deadlines, range).map(|(place, _)| place.clone()).collect();
         places.iter().for_each(|place| _ = self.recent.deadlines.remove(place));
     }
 
-    /// It takes a revision also if the key is absent, as the older releases do.
+    /// Deletes a key. Consumes a revision even if the key is absent, for compatibility with older releases.
     fn remove(&mut self, place: &Place, kind: NoteKind, settings: &Settings) {
         self.revision += 1;
         let Some(value) = self.keys.remove(place) else { return };

@@ -1,4 +1,4 @@
-//! Backups whose copies are taken at any steps of moves.
+//! Tests backups whose snapshots are taken at every combination of steps of a move.
 
 use super::*;
 
@@ -9,7 +9,7 @@ struct Moment {
     lengths: Vec<usize>,
 }
 
-/// A range is split, moves away, is refused on its way back, and then moves back. One key grows at each step.
+/// Splits a range, moves it away, has one move back rejected, and then moves it back. One value grows at each step.
 fn history(keys: &[String]) -> Vec<Moment> {
     let mut groups = Groups::new(Settings { chunk_bytes: 1, ..Settings::new(2) });
     let (mut moments, mut lengths) = (Vec::<Moment>::new(), vec![1; keys.len()]);
