@@ -1,25 +1,28 @@
-//! How do the agents of a backup become those of a new federation?
+//! Restores the agents of a backup into a new federation.
 //!
 //! A backup copies the data group first, then the cluster group, then the programs, each after a linearizable read. The
-//! data group's copy is one moment of all states, sessions and effects. A move never touches them, so it does not matter
-//! how far one has come. The later copies know each agent and each program that the earlier ones name.
+//! data group's copy is a point-in-time snapshot of all agent states, sessions and undelivered messages. Migrations
+//! never modify these, so a migration in progress does not affect the backup. Because of this order, the later copies
+//! cover every agent and program that the earlier ones refer to.
 //!
-//! The new federation keeps the agents, and nothing about the old nodes: each agent begins pending.
+//! The new federation keeps the agents but discards all information about the old nodes, so every agent starts out
+//! pending.
 //!
 //! [`shard::join`](crate::shard::join) does the same for a sharded cluster.
 
 use crate::cluster::{Cluster, ClusterGroup};
 use crate::data::DataGroup;
 
-/// Why copies do not make one federation.
+/// The error returned if the groups' snapshots are inconsistent with each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the copies of the groups are not of one federation, or were taken in the wrong order")]
 pub struct Mismatch;
 
-/// Gives the agents of the `old` cluster group to a `new` one that has applied no entry, and fits `data` to them.
+/// Imports the agents of the `old` cluster group into `new`, which must not have applied any entry, and removes all
+/// other agents from `data`.
 ///
 /// # Errors
-/// `data` was copied after `old`, or only one of the two cluster groups is a global one.
+/// Returns `Mismatch` if `data` was copied after `old`, or if only one of the two cluster groups is global.
 pub fn join(old: &Cluster, new: &mut ClusterGroup, data: &mut DataGroup) -> Result<(), Mismatch> {
     let is_dropped = old.own_agents().any(|(id, _)| data.refuses(id));
     if is_dropped || data.last_agent() > Some(old.born) || old.is_global() != new.state().is_global() {

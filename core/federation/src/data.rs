@@ -1,15 +1,16 @@
 //! The data group's state machine: the history and the client sessions of each agent.
 //!
-//! The data group knows nothing about leases. It accepts a [`Record`] only with the acquired epoch and the
-//! next number. This fence, and not the lease, guards writes: a host may check its lease, sleep ten seconds, and then
-//! write.
+//! The data group knows nothing about leases. It accepts a [`Record`] only with the acquired epoch and the next
+//! sequence number. Writes are protected by this fencing rather than by the lease, because a host may check its lease,
+//! pause for ten seconds, and then write.
 //!
-//! A client sends one request to an agent at a time, so a session is the client's last request with its answer.
+//! A client has at most one request in flight per agent, so a session stores only the last request and its response.
 //!
-//! An agent keeps [`MAX_SESSIONS`] sessions, and a further client makes the oldest one expire. Each request names a
-//! record that existed before it was first sent. If no later record has lost its session, the request has not run.
+//! An agent keeps up to [`MAX_SESSIONS`] sessions and evicts the oldest. Each request names a record that existed
+//! before the request was first sent. If no session of a later record was evicted, a request without a session has not
+//! run.
 //!
-//! A record also holds the request's effects. `mail` keeps them until their receivers have them.
+//! A record also contains the messages that the request sent. `mail` stores them until they are delivered.
 
 mod inherit;
 mod load;
@@ -36,115 +37,115 @@ use crate::rules::{Rule, Rules};
 use crate::types::{AgentId, Epoch, Seq, decode, digest, encode, sender};
 use load::{CHUNK_BYTES, Stored};
 
-/// The most sessions of one agent. Each holds an answer.
+/// The maximum number of client sessions per agent. Each session caches one response.
 pub const MAX_SESSIONS: usize = 4_096;
 
-/// What one request has done.
+/// One executed request in an agent's history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// Its place in the history.
+    /// The record's sequence number in the history.
     pub seq: Seq,
     /// The digest of the state that the request ran on.
     pub before: Digest,
-    /// The end client, or [`MAILBOX`].
+    /// The client that sent the request, or [`MAILBOX`] for a message from an agent.
     pub client: ClientId,
-    /// The client's number for the request.
+    /// The client-assigned request number.
     pub number: RequestNumber,
     /// A record that existed before the client first sent the request.
     pub seen: Seq,
-    /// The request.
+    /// The request payload.
     pub request: Bytes,
-    /// What the program changed.
+    /// The program's writes to the state.
     pub change: Change,
-    /// What the program answered.
+    /// The program's response.
     pub answer: Answer,
-    /// What the program sent. If it does not fit, the group keeps the record as a fault that changes nothing.
+    /// The messages that the program sent. If they do not fit, the record is stored as a fault with no writes.
     pub effects: Vec<Effect>,
 }
 
-/// A host's command about one agent.
+/// A command that a host proposes to the data group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Command {
-    /// The agent.
+    /// The agent that the command applies to.
     pub agent: AgentId,
-    /// The host's epoch.
+    /// The host's epoch, used as a fencing token.
     pub epoch: Epoch,
-    /// What to do.
+    /// The operation to apply.
     pub operation: Operation,
 }
 
-/// What a host asks for.
+/// An operation on the data group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Operation {
-    /// Refuse all lower epochs from now on, and send the effects for this name to this host.
+    /// Fence off all lower epochs, and route the messages for this agent name to the sending host.
     Acquire(String),
-    /// Extend the history.
+    /// Append a record to the history.
     Append(Record),
-    /// Confirm that the group's state is the host's.
+    /// Verify that the group's copy of the agent's state matches the host's.
     Checkpoint {
-        /// The last record.
+        /// The sequence number of the host's last record.
         seq: Seq,
         /// The digest of the host's state.
         digest: Digest,
     },
-    /// Delete the history, and refuse every epoch from now on.
+    /// Delete the history, and reject all epochs from now on.
     Drop,
-    /// Refuse all commands of this node from now on. The agent and the epoch do not matter.
+    /// Reject all future commands from this node. The command's agent and epoch are ignored.
     Ban(NodeId),
-    /// Acquire, then load. A host that has most of the state saves a round trip, for which clients wait.
+    /// `Acquire` and load in one step. This saves a round trip of downtime if the host has most of the state.
     Resume(String, Load),
-    /// The device of this name has its effects up to this number. The agent and the epoch do not matter.
+    /// Acknowledge the named device's messages up to this number. The command's agent and epoch are ignored.
     Acknowledge(String, RequestNumber),
 }
 
-/// The record of a client's last request.
+/// The cached result of a client's last request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Receipt {
-    /// The client's number for the request.
+    /// The client-assigned request number.
     pub number: RequestNumber,
     /// The epoch of the record.
     pub epoch: Epoch,
-    /// Its place.
+    /// The sequence number of the record.
     pub seq: Seq,
-    /// Its answer.
+    /// The program's response.
     pub answer: Answer,
 }
 
-/// The answer to a command.
+/// The result of applying a command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// The epoch is acquired, or the checkpoint is made.
+    /// The command succeeded.
     Done,
-    /// The request is in the history, by this record. It may be an earlier one than the host sent.
+    /// The request is in the history. For a retried request, the receipt is that of the original record.
     Recorded(Receipt),
-    /// Another epoch is acquired, the agent is dropped, the sender is banned, or an agent has the device's name.
+    /// Another epoch was acquired, the agent was dropped, the sender is banned, or an agent has the device's name.
     Fenced,
-    /// The host's state is not the end of the history, or no effect has had the device's number.
+    /// The host's state is not the latest, or the device acknowledged a message number that was never assigned.
     Diverged,
-    /// The client has sent a later request since, or another under this number, or the effect has run.
+    /// The client has since sent a later request or a different one with this number, or the message already ran.
     Outdated,
-    /// The request may have run in a session that has expired. The history ends with this record.
+    /// The request may have run in an expired session. Contains the sequence number of the latest record.
     Expired(Seq),
-    /// The bytes are no command.
+    /// The command could not be decoded.
     Malformed,
-    /// The epoch is acquired, and this is the next chunk.
+    /// The epoch was acquired. Contains the next chunk of the state.
     Resumed(Loaded),
 }
 
-/// An effect that its receiver can run now.
+/// A message that is ready for delivery to an agent.
 #[derive(Clone, Copy, Debug)]
 pub struct Due<'a> {
-    /// The receiver.
+    /// The receiving agent.
     pub agent: AgentId,
-    /// The host that last acquired an epoch of it.
+    /// The host that most recently acquired an epoch for the agent.
     pub host: NodeId,
-    /// That epoch, and its last record of an effect. While both stay, a second request would only repeat the first.
+    /// That epoch and the agent's last message record. While both are unchanged, another delivery is a duplicate.
     pub attempt: (Epoch, Seq),
-    /// The effect.
+    /// The message.
     pub effect: &'a Posted,
 }
 
-/// The bounds, which short runs lower. All replicas need the same.
+/// Size limits, which short simulations lower. They must be the same on all replicas.
 #[derive(Clone, Copy, Debug)]
 struct Limits {
     sessions: usize,
@@ -160,14 +161,14 @@ impl Default for Limits {
 
 #[derive(Clone, Debug, Default, Hash, Serialize, Deserialize)]
 struct History {
-    /// The name of its mailbox. It is empty if it has none.
+    /// The name of the agent's mailbox, or empty if it has none.
     name: String,
     epoch: Epoch,
     stored: Stored,
     sessions: BTreeMap<ClientId, Receipt>,
     #[serde(skip)]
     requests: requests::Requests,
-    /// The last record of an effect. It answers the repetition of that record, and it never expires.
+    /// The receipt of the last delivered message, kept to deduplicate retries of that record. Never expires.
     effect: Option<Receipt>,
     /// The latest record whose session has expired.
     expired: Seq,
@@ -230,7 +231,8 @@ impl History {
             MAILBOX => mail.take(&self.name, (answer.as_ref().err().copied(), &effects), limits.mailbox_bytes, rules),
             _ => mail.fits(&effects, limits.mailbox_bytes, rules),
         };
-        // A record that does not fit still takes its place. Otherwise its late copy could fit, unknown to the host.
+        // A record that does not fit still uses its sequence number. Otherwise a delayed duplicate could be accepted
+        // later without the host's knowledge.
         if !fits || agent.is_global() && !effects.is_empty() {
             (answer, change) = (Err(if fits { Fault::Global } else { Fault::Full }), Change::default());
         } else {
@@ -256,10 +258,10 @@ impl History {
     }
 }
 
-/// What the data group refuses for good.
+/// The agents and nodes whose commands are permanently rejected.
 #[derive(Clone, Debug, Default, Hash, Serialize, Deserialize)]
 struct Refused {
-    /// The dropped agents, as the first and the last of each run. Only living agents lie between two runs.
+    /// The dropped agents, as inclusive ID ranges (first to last). Only live agents lie between two ranges.
     agents: BTreeMap<AgentId, AgentId>,
     nodes: BTreeSet<NodeId>,
 }
@@ -279,7 +281,7 @@ impl Refused {
     }
 }
 
-/// A replica's state of the data group.
+/// The data group's state machine.
 #[derive(Clone, Debug, Default)]
 pub struct DataGroup {
     rules: Rules,
@@ -290,37 +292,37 @@ pub struct DataGroup {
 }
 
 impl DataGroup {
-    /// A group without histories.
+    /// Creates an empty state machine.
     #[must_use]
     pub fn new(rules: Rules) -> Self {
         Self { rules, ..Self::default() }
     }
 
-    /// Keeps fewer sessions, so that short runs see them expire. All replicas need the same number.
+    /// Sets the session limit per agent, so that short runs reach it. Must be the same on all replicas.
     #[must_use]
     pub fn with_sessions(self, most: usize) -> Self {
         Self { limits: Limits { sessions: most, ..self.limits }, ..self }
     }
 
-    /// Loads in smaller chunks, so that small states need several. All replicas need the same number.
+    /// Sets the chunk size, so that small states need several chunks. Must be the same on all replicas.
     #[must_use]
     pub fn with_chunks(self, bytes: u64) -> Self {
         Self { limits: Limits { chunk_bytes: bytes.max(1), ..self.limits }, ..self }
     }
 
-    /// Keeps smaller mailboxes, so that short runs fill them. All replicas need the same number.
+    /// Sets the mailbox capacity, so that short runs reach it. Must be the same on all replicas.
     #[must_use]
     pub fn with_mailboxes(self, bytes: u64) -> Self {
         Self { limits: Limits { mailbox_bytes: bytes.max(1), ..self.limits }, ..self }
     }
 
-    /// The effects that have not reached their receivers.
+    /// Returns the undelivered messages.
     #[must_use]
     pub fn mail(&self) -> &Mail {
         &self.mail
     }
 
-    /// The first effect of each agent that waits for no other mailbox. The agents after this one come first.
+    /// Returns the next message of each agent that is not blocked on a full mailbox, round-robin after `last`.
     pub fn due_after(&self, last: AgentId) -> impl Iterator<Item = Due<'_>> {
         let agents = self.mail.due.range((Excluded(last), Unbounded)).chain(self.mail.due.range(..=last));
         agents.filter_map(|agent| {
@@ -331,31 +333,31 @@ impl DataGroup {
         })
     }
 
-    /// Whether it stores a history of this agent.
+    /// Returns whether a history is stored for `agent`.
     #[must_use]
     pub fn holds(&self, agent: AgentId) -> bool {
         self.histories.contains_key(&agent)
     }
 
-    /// The latest epoch of an agent that a host has acquired.
+    /// Returns the latest acquired epoch of `agent`, or 0 if there is none.
     #[must_use]
     pub fn epoch(&self, agent: AgentId) -> Epoch {
         self.histories.get(&agent).map_or(Epoch(0), |history| history.epoch)
     }
 
-    /// The last record of an agent.
+    /// Returns the sequence number of the last record of `agent`, or 0 if there is none.
     #[must_use]
     pub fn seq(&self, agent: AgentId) -> Seq {
         self.histories.get(&agent).map_or(Seq(0), |history| history.stored.seq)
     }
 
-    /// Equal states have equal digests.
+    /// Returns a digest of the state, for comparing replicas.
     #[must_use]
     pub fn digest(&self) -> Digest {
         digest(&(&self.histories, &self.refused, &self.mail))
     }
 
-    /// Applies the command of a node.
+    /// Applies a command sent by node `from`.
     pub fn execute(&mut self, from: NodeId, Command { agent, epoch, operation }: Command) -> Outcome {
         let history = match operation {
             Operation::Ban(node) => {
@@ -401,7 +403,7 @@ impl DataGroup {
         }
     }
 
-    /// Answers a read.
+    /// Returns the next chunk of an agent's state.
     #[must_use]
     pub fn load(&self, load: Load) -> Loaded {
         let (empty, chunk_bytes) = (Stored::default(), self.limits.chunk_bytes);

@@ -1,22 +1,22 @@
-//! Agents that survive their machines.
+//! Fault-tolerant agents: stateful programs that survive the failure of their hosts.
 //!
-//! Three consensus groups of the core carry a federation. The *cluster group* decides which nodes are up and which node
-//! runs which agent. The *data group* holds each agent's history. A third group stores programs. This crate does
+//! A federation runs on three of the core's consensus groups. The *cluster group* decides which nodes are up and which
+//! node runs which agent. The *data group* stores each agent's history. A third group stores programs. This crate does
 //! no I/O and reads no clock.
 //!
-//! [`shard`] partitions keys and values over many groups. It shares only helpers with the rest.
+//! [`shard`] partitions a key-value store across many groups. It shares only helper code with the other modules.
 //!
 //! Each layer imports only the layers before it.
 //!
 //! 1. [`types`] and [`rules`].
 //! 2. [`scheduler`], [`detector`], [`topology`], [`join`] and [`agent`].
 //! 3. The state machines: [`cluster`] and [`data`].
-//! 4. [`node`]: a host, a failure detector, and the leader's work. [`backup`] joins copies of the state machines.
-//! 5. [`process`]: all that a node decides about its peers, its clients' calls and its disk.
+//! 4. [`node`]: agent hosting, failure detection and leader duties. [`backup`] restores the state machines.
+//! 5. [`process`]: a node's logic for authorizing peers, routing client calls and monitoring its disk.
 //!
 //! The crate `quorumscope-federation-lab` simulates and checks all of this.
 
-// Tests may; other code says with `expect` why the value is there.
+// Tests may use `unwrap`; other code must use `expect` and state why the value is present.
 #![warn(clippy::unwrap_used)]
 
 pub mod agent;

@@ -1,13 +1,13 @@
-//! Which guards of the federation can a simulation switch off?
+//! The federation's safety and liveness rules, which a simulation can disable individually.
 //!
-//! Each rule has a witness: a scripted run that fails without the rule and passes with it. The rules of the protocols
-//! are in the core, which keeps their numbers to itself; so this crate has a list of its own.
+//! Each rule has a witness: a scripted run that fails without the rule and passes with it. The protocols' rules are
+//! defined in the core crate, whose numbering is private, so this crate has its own list.
 
 pub use quorumscope_core::rules::RuleKind;
 
 macro_rules! rules {
     ($(#[doc = $doc:literal] $rule:ident = $name:literal, $kind:ident;)*) => {
-        /// A guard that a simulation can switch off.
+        /// A safety or liveness mechanism that a simulation can disable.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Rule {
             $(#[doc = $doc] $rule,)*
@@ -17,19 +17,19 @@ macro_rules! rules {
             /// All rules.
             pub const ALL: &[Self] = &[$(Self::$rule),*];
 
-            /// Its name on the command line.
+            /// Returns the rule's name on the command line.
             #[must_use]
             pub fn name(self) -> &'static str {
                 match self { $(Self::$rule => $name,)* }
             }
 
-            /// The rule in one sentence.
+            /// Returns a one-sentence description of the rule.
             #[must_use]
             pub fn sentence(self) -> &'static str {
                 match self { $(Self::$rule => $doc.trim_start(),)* }
             }
 
-            /// What breaks without it.
+            /// Returns whether disabling the rule breaks safety or liveness.
             #[must_use]
             pub fn kind(self) -> RuleKind {
                 match self { $(Self::$rule => RuleKind::$kind,)* }
@@ -50,20 +50,20 @@ macro_rules! rules {
             }
         }
 
-        /// Which rules hold. By default all do.
+        /// The set of enabled rules. All are enabled by default.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
         pub struct Rules {
             off: u128,
         }
 
         impl Rules {
-            /// The same with one rule switched off.
+            /// Returns this set with `rule` disabled.
             #[must_use]
             pub fn without(self, rule: Rule) -> Self {
                 Self { off: self.off | 1 << rule as u32 }
             }
 
-            /// Whether `rule` holds.
+            /// Returns whether `rule` is enabled.
             #[must_use]
             pub fn on(self, rule: Rule) -> bool {
                 self.off & 1 << rule as u32 == 0
@@ -214,7 +214,7 @@ rules! {
     AnswersByLevel = "answers-by-level", Safety;
 }
 
-/// A text that names no rule.
+/// The error returned when parsing an unknown rule name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("no rule has this name: `quorumscope federation rules` lists them")]
 pub struct NotARule;

@@ -1,4 +1,4 @@
-//! How do verdicts, decisions and events read as sentences?
+//! Human-readable `Display` implementations for verdicts, decisions and events.
 
 use core::fmt::{self, Display, Formatter};
 

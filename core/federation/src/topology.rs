@@ -1,6 +1,7 @@
-//! Who probes whom, and how does a verdict spread?
+//! Probe topologies, timing parameters, and the gossip that spreads failure verdicts.
 //!
-//! Only hints travel beside the log. If a rumour could decide, both sides of a cut would start the same agent.
+//! Gossip carries only hints; decisions go through the log. If gossip could decide, both sides of a network partition
+//! would start the same agent.
 
 use std::collections::BTreeMap;
 
@@ -10,42 +11,42 @@ use serde::{Deserialize, Serialize};
 use crate::detector::{Detection, Verdict};
 use crate::types::{Kind, MAX_NODES, Profile, digest};
 
-/// In the gossip topology a node watches this many others.
+/// The number of nodes that each node monitors in the gossip topology.
 const WATCHED: usize = 5;
-/// So many of them are in other zones, so that a zone's failure leaves watchers.
+/// The number of monitored nodes that are in other zones, so that a zone outage is still detected.
 const WATCHED_ELSEWHERE: usize = 2;
-/// A round of gossip goes to this many peers.
+/// The number of peers contacted in each gossip round.
 const FANOUT: usize = 3;
-/// The time between two rounds.
+/// The interval between gossip rounds.
 const ROUND: Span = Span::from_millis(200);
-/// The most verdicts in one message. They fit a datagram of 1,400 bytes.
+/// The maximum number of verdicts per message, chosen to fit a datagram of 1,400 bytes.
 const MAX_RUMOURS: usize = 40;
 
-/// The bound on a clock's drift, in parts per million.
+/// The assumed maximum clock drift, in parts per million.
 pub const DRIFT_PPM: u64 = 20_000;
 
-/// The shape of the probes.
+/// Determines which nodes monitor each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Topology {
-    /// Each node watches all others.
+    /// Each node monitors all others.
     Mesh,
-    /// The voters watch all nodes.
+    /// The voters monitor all nodes.
     HubAndSpoke,
-    /// Each node watches five, and verdicts spread as rumours.
+    /// Each node monitors five others, and verdicts spread by gossip.
     Gossip,
 }
 
-/// One node's place in a topology.
+/// One node's neighbours in a topology.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Links {
-    /// The nodes that it probes.
+    /// The nodes that this node probes.
     pub watched: Vec<NodeId>,
-    /// The nodes that it asks for indirect probes and tells its rumours.
+    /// The nodes that this node uses for indirect probes and gossip.
     pub peers: Vec<NodeId>,
 }
 
 impl Topology {
-    /// The topology for a cluster of this size.
+    /// Returns the default topology for a cluster with this many nodes.
     #[must_use]
     pub fn for_size(nodes: usize) -> Self {
         match nodes {
@@ -55,7 +56,7 @@ impl Topology {
         }
     }
 
-    /// The links of `node` among the living `nodes`.
+    /// Returns the neighbours of `node` among the live `nodes`.
     #[must_use]
     pub fn links(self, node: NodeId, mut nodes: Vec<(NodeId, Profile)>) -> Links {
         let Some((_, own)) = nodes.iter().copied().find(|(id, _)| *id == node) else { return Links::default() };
@@ -65,7 +66,8 @@ impl Topology {
             Self::HubAndSpoke if own.kind != Kind::Voter => Links::default(),
             Self::Mesh | Self::HubAndSpoke => Links { watched: ids(&nodes), peers: ids(&nodes) },
             Self::Gossip => {
-                // The nodes form a ring in the order of their hashes. Peers at distances 1, 2, 4, … reach all of it.
+                // The nodes form a ring, ordered by hash. Gossip via the peers at distances 1, 2, 4, … reaches every
+                // node.
                 let start = digest(&node).0;
                 nodes.sort_by_cached_key(|(id, _)| digest(id).0.wrapping_sub(start));
                 let elsewhere = nodes.iter().filter(|(_, profile)| profile.zone != own.zone).take(WATCHED_ELSEWHERE);
@@ -79,19 +81,19 @@ impl Topology {
     }
 }
 
-/// The time settings of a cluster. They must be the same on all its nodes.
+/// The timing parameters of a cluster. They must be the same on all nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
     /// The failure detector's settings.
     pub detection: Detection,
-    /// The length of a node's lease.
+    /// The duration of a node's lease.
     pub lease: Span,
 }
 
 impl Timing {
-    /// For up to 49 nodes.
+    /// The timing for clusters of up to 49 nodes.
     pub const SMALL: Self = Self::of(250, 50, 2_000);
-    /// For more.
+    /// The timing for clusters of 50 nodes or more.
     pub const LARGE: Self = Self::of(1_000, 100, 10_000);
 
     const fn of(probe_ms: u64, deviation_ms: u64, lease_ms: u64) -> Self {
@@ -100,37 +102,38 @@ impl Timing {
         Self { detection, lease: Span::from_millis(lease_ms) }
     }
 
-    /// The time between two ticks of a node.
+    /// Returns a node's tick interval.
     #[must_use]
     pub fn tick(&self) -> Span {
         Span(self.detection.probe.0 / 5)
     }
 
-    /// The time between two renewals of a lease.
+    /// Returns the interval between lease renewals.
     #[must_use]
     pub fn renewal(&self) -> Span {
         Span(self.lease.0 / 4)
     }
 
-    /// How long a fast clock must wait until a lease on a slow clock has ended: L(1+ρ)/(1−ρ).
+    /// Returns how long a node with a fast clock must wait for a lease on a slow clock to expire: L(1+ρ)/(1−ρ), where L
+    /// is the lease duration and ρ the maximum drift.
     #[must_use]
     pub fn wait(&self) -> Span {
         Span(self.lease.0.saturating_mul(1_000_000 + DRIFT_PPM).div_ceil(1_000_000 - DRIFT_PPM))
     }
 }
 
-/// The verdicts that a node has heard. It tells each of them to each of its peers once.
+/// The verdicts that a node has received. Each is gossiped once to each peer.
 #[derive(Clone, Debug, Default)]
 pub struct Rumours {
-    /// The latest verdict on each node, and how many peers have been told.
+    /// The latest verdict on each node, and the number of peers it has been sent to.
     known: BTreeMap<NodeId, (Verdict, usize)>,
-    /// Rotates through the peers.
+    /// Round-robin index into the peers.
     turn: usize,
     next_round: Mono,
 }
 
 impl Rumours {
-    /// Takes a verdict in. Returns whether it is news.
+    /// Records a verdict. Returns whether it is new.
     pub fn hear(&mut self, verdict: Verdict) -> bool {
         let known = self.known.get(&verdict.node);
         let news = known.map_or(self.known.len() < MAX_NODES, |(known, _)| known.since < verdict.since);
@@ -140,7 +143,7 @@ impl Rumours {
         news
     }
 
-    /// Tells the verdict on this node to all peers once more.
+    /// Schedules the verdict on `node` to be sent to all peers again.
     pub fn repeat(&mut self, node: NodeId) {
         self.known.entry(node).and_modify(|(_, told)| *told = 0);
     }
@@ -150,7 +153,7 @@ impl Rumours {
         self.known.values().map(|(verdict, _)| *verdict)
     }
 
-    /// Sends a round if one is due.
+    /// Runs a gossip round if one is due.
     pub fn tick(&mut self, now: Mono, peers: &[NodeId], mut send: impl FnMut(NodeId, Vec<Verdict>)) {
         if now < self.next_round {
             return;

@@ -1,4 +1,4 @@
-//! The identifiers and quantities that the core does not have.
+//! Identifiers and quantities specific to the federation.
 
 use core::fmt;
 use core::hash::{Hash, Hasher as _};
@@ -7,7 +7,7 @@ use quorumscope_core::digest::Chain;
 use quorumscope_core::types::{ClientId, Digest, Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
 
-/// The most nodes in a cluster. Each renewal of a lease looks at all of them.
+/// The maximum number of nodes in a cluster. Each lease renewal iterates over all nodes.
 pub const MAX_NODES: usize = 4_096;
 
 macro_rules! number {
@@ -25,47 +25,47 @@ macro_rules! number {
 }
 
 number!(
-    /// An agent, numbered from 1 in the order of birth. A number is never used again.
+    /// An agent's ID, assigned from 1 in creation order. IDs are never reused.
     AgentId(u64)
 );
 number!(
-    /// One process's right to extend an agent's history. The first is 1.
+    /// A fencing token that gives one process the right to append to an agent's history. Starts at 1.
     Epoch(u64)
 );
 number!(
-    /// The place of a record in an agent's history. The first is 1.
+    /// The sequence number of a record in an agent's history. Starts at 1.
     Seq(u64), "record "
 );
 number!(
-    /// Nodes that may fail together.
+    /// A failure domain: a set of nodes that may fail together.
     Zone(u32), "z"
 );
 
 number!(
-    /// A version of the scheduler. Each version gives the same answers for good.
+    /// A scheduler version. The behaviour of a given version never changes.
     Version(u32), "version "
 );
 
 impl Version {
-    /// It places copies that are missing. Every cluster begins with it.
+    /// Only places missing copies. Every cluster starts with this version.
     pub const FIRST: Self = Self(1);
-    /// It also moves agents by choice.
+    /// Also rebalances agents across nodes.
     pub const BALANCING: Self = Self(2);
-    /// The latest version that this program knows.
+    /// The latest version that this build supports.
     pub const LATEST: Self = Self::BALANCING;
 }
 
 impl AgentId {
-    /// The global group numbers its agents from here on, so a region's own agents never have their numbers.
+    /// The base of the ID range for global agents, which keeps their IDs distinct from those of regional agents.
     pub const GLOBAL: Self = Self(1 << 48);
 
-    /// The global agent g1, g2, ….
+    /// Returns the ID of the global agent with this number (displayed as g1, g2, …).
     #[must_use]
     pub const fn global(number: u32) -> Self {
         Self(Self::GLOBAL.0 + number as u64)
     }
 
-    /// Whether the global group has spawned it.
+    /// Returns whether the agent was spawned by the global group.
     #[must_use]
     pub fn is_global(self) -> bool {
         self >= Self::GLOBAL
@@ -88,7 +88,7 @@ impl fmt::Display for Epoch {
 }
 
 impl Epoch {
-    /// Its number as people read it: `2`, or `3.1` for the first epoch of a region in the global epoch 3.
+    /// Formats the epoch number: for example `2`, or `3.1` for a region's first epoch within global epoch 3.
     #[must_use]
     pub fn number(self) -> String {
         match self.parts() {
@@ -97,19 +97,20 @@ impl Epoch {
         }
     }
 
-    /// A region that holds this global epoch counts its own epochs from here. They lie below those of the next one.
+    /// Returns the base from which a region that holds this global epoch counts its own epochs. All of them are lower
+    /// than those of the next global epoch.
     #[must_use]
     pub fn in_region(self) -> Self {
         Self(self.0 << 32)
     }
 
-    /// The global epoch, which is zero for a region's own agent, and the region's count.
+    /// Splits the epoch into the global epoch (zero for a regional agent) and the region's counter.
     #[must_use]
     pub fn parts(self) -> (Self, u32) {
         (Self(self.0 >> 32), self.0 as u32)
     }
 
-    /// The epoch after this one.
+    /// Returns the next epoch.
     #[must_use]
     pub fn next(self) -> Self {
         Self(self.0.saturating_add(1))
@@ -117,41 +118,41 @@ impl Epoch {
 }
 
 impl Seq {
-    /// The place after this one.
+    /// Returns the next sequence number.
     #[must_use]
     pub fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }
 }
 
-/// Names one process of a host, which keeps its memory. A restart ends the process, and so does a confirmed suspicion.
+/// Identifies one lifetime of a host's in-memory state. A restart or a confirmed suspicion ends that lifetime.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ProcessId {
-    /// The start of the process, as the node's store counts it.
+    /// The incarnation number, which the node's store increments on each start.
     pub start: Incarnation,
-    /// How often this process was declared dead.
+    /// The number of times that this incarnation was declared dead.
     pub deaths: u32,
-    /// A number that was drawn when the node's disk was formatted.
+    /// A random ID generated when the node's disk was formatted.
     pub disk: u32,
 }
 
-/// What a node is to the groups.
+/// A node's role in the consensus groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Kind {
-    /// It votes in one group or in both.
+    /// A voting member of at least one group.
     Voter,
-    /// It has no vote.
+    /// A non-voting node.
     Observer,
-    /// It has no vote and runs near the clients.
+    /// A non-voting node that runs close to the clients.
     Edge,
 }
 
-/// What a node offers or an agent needs.
+/// The capacity of a node, or the resource requirements of an agent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Resources {
-    /// Thousandths of a core.
+    /// CPU, in thousandths of a core.
     pub cpu_milli: u32,
-    /// Mebibytes of memory.
+    /// Memory, in MiB.
     pub memory_mib: u32,
 }
 
@@ -162,7 +163,7 @@ impl Resources {
         self.cpu_milli >= need.cpu_milli && self.memory_mib >= need.memory_mib
     }
 
-    /// What is left after `need` is taken.
+    /// Subtracts `need` from each resource, saturating at zero.
     #[must_use]
     pub fn less(self, need: Self) -> Self {
         Self {
@@ -171,7 +172,7 @@ impl Resources {
         }
     }
 
-    /// What is there after `need` is given back.
+    /// Adds `need` to each resource, saturating on overflow.
     #[must_use]
     pub fn more(self, need: Self) -> Self {
         Self {
@@ -181,35 +182,35 @@ impl Resources {
     }
 }
 
-/// What the scheduler knows about a node's machine.
+/// The properties of a node that the scheduler considers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Profile {
-    /// Where it is.
+    /// The node's failure domain.
     pub zone: Zone,
-    /// What it is.
+    /// The node's role.
     pub kind: Kind,
-    /// What it offers to agents.
+    /// The total resources available to agents.
     pub capacity: Resources,
 }
 
-/// The node that sent a command. The voter that took the command has put it into the entry's client number.
+/// Returns the node that sent a command. The voter that accepted the command encodes this in the entry's client ID.
 pub fn sender(client: ClientId) -> NodeId {
     NodeId((client.0 >> 20) as u32)
 }
 
-/// A digest that is the same natively and in wasm. It is not cryptographic.
+/// Computes a non-cryptographic digest that is identical on native and wasm targets.
 pub fn digest(value: &impl Hash) -> Digest {
     let mut chain = Chain::new();
     value.hash(&mut chain);
     Digest(chain.finish())
 }
 
-/// The bytes of a command, an answer or a state.
+/// Serializes a command, response or state with postcard.
 pub fn encode(value: &impl Serialize) -> bytes::Bytes {
     postcard::to_allocvec(value).expect("the types of this crate know their lengths").into()
 }
 
-/// Reads what [`encode`] wrote. Returns `None` for other bytes.
+/// Deserializes the output of [`encode`]. Returns `None` if the input is malformed or has trailing bytes.
 #[must_use]
 pub fn decode<T: for<'de> Deserialize<'de>>(bytes: &[u8]) -> Option<T> {
     match postcard::take_from_bytes(bytes) {

@@ -1,10 +1,11 @@
-//! What is an agent?
+//! The agent execution model.
 //!
-//! An agent is a program and a [`State`] of keys and values. A [`Runtime`] runs the program once for each request. The
-//! program reads the state and returns an answer, a [`Change`] and [`Effect`]s. It keeps nothing between two requests.
+//! An agent is a program plus a key-value [`State`]. A [`Runtime`] runs the program once per request. The program reads
+//! the state and returns a response, a [`Change`] and outgoing messages ([`Effect`]s). It has no other state between
+//! requests.
 //!
-//! So a failed request leaves no trace, a move copies plain data, and a program need not be deterministic: the history
-//! holds its changes, and no host runs a request again to rebuild the state.
+//! As a result, a failed request has no side effects, and a migration only copies plain data. Programs need not be
+//! deterministic: the history stores their changes, so hosts never re-execute requests to rebuild the state.
 
 #[cfg(test)]
 mod tests;
@@ -25,82 +26,83 @@ pub use wasm::{MAX_MEMORY_BYTES, MAX_PROGRAM_BYTES, ProgramError, Wasm};
 
 use crate::types::digest;
 
-/// The fuel of one request. An instruction costs about one unit, and so does each byte that an import copies.
+/// The fuel limit per request. An instruction costs about one unit, as does each byte that an import copies.
 pub const FUEL: u64 = 2_000_000;
-/// The longest request, answer or effect. A session keeps its client's last answer.
+/// The maximum size of a request, response or message. A session caches its client's last response.
 pub const MAX_MESSAGE_BYTES: usize = 64 << 10;
-/// The largest change, its effects included. With its request and answer it fits one log entry of 1 MiB.
+/// The maximum size of a change, including outgoing messages. Together with the request and response, it fits in a log
+/// entry of 1 MiB.
 pub const MAX_CHANGE_BYTES: u64 = 512 << 10;
-/// The largest state. Each voter of the data group keeps it in memory.
+/// The maximum size of an agent's state. Each voter of the data group keeps the state in memory.
 pub const MAX_STATE_BYTES: u64 = 64 << 20;
-/// What a key costs beside its bytes, so that the limits also bound the number of keys.
+/// The fixed overhead charged per key, so that the size limits also bound the number of keys.
 const KEY_BYTES: u64 = 64;
-/// What an effect costs beside its bytes. It covers the receiver's name.
+/// The fixed overhead charged per message, which covers the receiver's name.
 const EFFECT_BYTES: u64 = 256;
-/// The longest name of an agent or a device.
+/// The maximum length of an agent or device name.
 pub const MAX_NAME_BYTES: usize = 64;
 
 /// Runs the programs of agents.
 pub trait Runtime: Debug + Send + Sync {
-    /// Runs one request on this state.
+    /// Runs `program` on one request against `state`.
     fn call(&self, program: &str, state: &State, request: &Bytes) -> Ran;
 
-    /// Whether the program is still on its way to this host. Requests wait until it has arrived.
+    /// Returns whether this host is still fetching the program. Requests are held until it arrives.
     fn awaits(&self, _program: &str) -> bool {
         false
     }
 }
 
-/// What one request has done.
+/// The result of running one request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ran {
-    /// The program's answer.
+    /// The program's response.
     pub answer: Answer,
-    /// What it changed.
+    /// The program's writes to the state.
     pub change: Change,
-    /// What it sent, in order.
+    /// The messages that the program sent, in order.
     pub effects: Vec<Effect>,
-    /// The fuel that it used, and the cost of its instance. Zero if the runtime does not count.
+    /// The fuel consumed, including the cost of instantiation. Zero if the runtime does not meter fuel.
     pub fuel: u64,
 }
 
 impl Ran {
-    /// A request that has only this answer.
+    /// Creates a result with the given response and no writes or messages.
     #[must_use]
     pub fn answering(answer: Answer) -> Self {
         Self { answer, change: Change::default(), effects: Vec::new(), fuel: 0 }
     }
 }
 
-/// Bytes that a program sends. An agent runs them as a request, and a device reads them.
+/// A message sent by a program. A receiving agent runs it as a request; a device reads it from its mailbox.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Effect {
     /// The receiver's name.
     pub to: String,
-    /// The bytes.
+    /// The payload.
     pub bytes: Bytes,
 }
 
-/// The size of an effect with these bytes, as the limits count it.
+/// Returns the size that a message with this payload counts towards the limits.
 #[must_use]
 pub fn effect_bytes(bytes: &[u8]) -> u64 {
     EFFECT_BYTES + bytes.len() as u64
 }
 
-/// Whether an effect can go to this name.
+/// Returns whether `name` is a valid receiver name: 1 to 64 ASCII letters, digits, `-` or `_`.
 #[must_use]
 pub fn is_name(name: &str) -> bool {
     let plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
     plain && (1..=MAX_NAME_BYTES).contains(&name.len())
 }
 
-/// A program's answer to a request.
+/// A program's response to a request.
 pub type Answer = Result<Bytes, Fault>;
 
-/// Why a request has changed nothing.
+/// The reason a request failed. A failed request does not modify the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum Fault {
-    /// The runtime does not know the program.
+    /// The program is not installed in the runtime.
     #[error("this host does not have the agent's program: install it on every host")]
     NoProgram,
     /// The program used up its fuel.
@@ -109,38 +111,38 @@ pub enum Fault {
     /// The program trapped.
     #[error("the program stopped with a trap: check the request and the program")]
     Trap,
-    /// A limit on bytes does not hold.
+    /// A size limit was exceeded.
     #[error("the request, the answer, an effect, the change or the state is too large: store less")]
     TooLarge,
-    /// The receiver of an effect is no name.
+    /// A message has an invalid receiver name.
     #[error("the program sent an effect to no name: use 1 to 64 letters, digits, - and _")]
     NoName,
-    /// The data group has no room for an effect.
+    /// A receiver's mailbox is full.
     #[error("the mailbox of a receiver is full: `agent mailboxes` names it; start that receiver, or wait")]
     Full,
-    /// The global data group has no receivers.
+    /// A global agent sent a message, but the global data group has no receivers.
     #[error("a global agent cannot send effects: run the program in one region")]
     Global,
 }
 
-/// New values of keys. `None` deletes the key.
+/// A set of writes, as the new value for each key. `None` deletes the key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Change(pub BTreeMap<Bytes, Option<Bytes>>);
 
 impl Change {
-    /// Its size, as the limits count it.
+    /// Returns the size that the change counts towards the limits.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.0.iter().map(|(key, value)| size(key, value.as_deref().unwrap_or_default())).sum()
     }
 }
 
-/// An agent's keys and values. A clone is cheap.
+/// An agent's key-value state. Cloning is cheap (copy-on-write).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct State {
     values: Arc<BTreeMap<Bytes, Bytes>>,
     bytes: u64,
-    /// The sum of the digests of all pairs. A change updates it without reading the other keys.
+    /// The sum of the digests of all key-value pairs, so that it can be updated incrementally.
     digest: Digest,
 }
 
@@ -151,19 +153,19 @@ impl State {
         self.values.get(key)
     }
 
-    /// Its size, as the limits count it.
+    /// Returns the size that the state counts towards the limits.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// The keys after `last` in their order, each with its value and the size of both. `None` gives all keys.
+    /// Iterates in key order over the entries after `last` (all if `None`), yielding key, value and entry size.
     pub fn keys_after(&self, last: Option<&Bytes>) -> impl Iterator<Item = (&Bytes, &Bytes, u64)> + use<'_> {
         let range = self.values.range::<Bytes, _>((last.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
         range.map(|(key, value)| (key, value, size(key, value)))
     }
 
-    /// Equal states have equal digests.
+    /// Returns a digest that depends only on the keys and values.
     #[must_use]
     pub fn digest(&self) -> Digest {
         self.digest
@@ -181,7 +183,7 @@ impl State {
         }
     }
 
-    /// Runs a request within the limits. A fault comes without a change and without effects.
+    /// Runs a request and enforces the size limits. On a fault, the writes and messages are discarded.
     pub fn run(&self, runtime: &dyn Runtime, program: &str, request: &Bytes) -> Ran {
         let ran = runtime.call(program, self, request);
         let fits = |answer: &Bytes| {

@@ -1,8 +1,8 @@
-//! Tests of the shipped programs and of the runtime's limits.
+//! Tests of the built-in programs and of the runtime's limits.
 
 use super::*;
 
-/// Runs requests one after the other. Returns the answers and the state.
+/// Runs the requests in order. Returns the responses and the final state.
 fn session(runtime: &Wasm, program: &str, requests: &[&[u8]]) -> (Vec<Answer>, State) {
     let (mut answers, mut state) = (Vec::new(), State::default());
     for request in requests {

@@ -1,17 +1,17 @@
-//! How does a WebAssembly program run as an agent?
+//! A WebAssembly runtime for agents.
 //!
 //! Each request gets a new instance in the interpreter `wasmi`, with bounded fuel and memory. A program exports
 //! `memory` and the function `handle`. It may import six functions of the module `agent`, whose parameters are pairs
 //! of an address and a length:
 //!
-//! | function | what it does |
+//! | function | description |
 //! | --- | --- |
 //! | `request(buffer) -> length` | copies as much of the request as fits |
 //! | `get(key, buffer) -> length` | copies as much of the value as fits; −1 if there is none |
 //! | `set(key, value)` | stores a value |
 //! | `delete(key)` | deletes a key |
-//! | `send(name, bytes)` | sends an effect to an agent or a device |
-//! | `answer(bytes)` | sets the answer |
+//! | `send(name, bytes)` | sends a message to an agent or a device |
+//! | `answer(bytes)` | sets the response |
 
 use std::collections::BTreeMap;
 
@@ -25,17 +25,17 @@ use super::{
     Change, Effect, FUEL, Fault, KEY_BYTES, MAX_CHANGE_BYTES, MAX_NAME_BYTES, Ran, Runtime, State, effect_bytes,
 };
 
-/// Making an instance takes time too. It counts as this much fuel, and one unit for so many bytes of program and memory.
+/// Instantiation costs this much fuel, plus one unit per `BYTES_PER_FUEL` bytes of program and memory.
 const INSTANCE_FUEL: u64 = 4_096;
 const BYTES_PER_FUEL: usize = 16;
-/// The most memory of one instance.
+/// The maximum linear memory of an instance.
 pub const MAX_MEMORY_BYTES: usize = 16 << 20;
-/// The most elements of its table.
+/// The maximum number of elements in an instance's table.
 const MAX_TABLE: usize = 10_000;
-/// The longest program. It travels as one entry, and a longer one would hold up the heartbeats.
+/// The maximum program size. A program is replicated as one log entry, and a larger one would delay heartbeats.
 pub const MAX_PROGRAM_BYTES: usize = 1 << 20;
 
-/// The programs that come with the crate.
+/// The built-in programs.
 const SHIPPED: [(&str, &str); 4] = [
     ("counter", include_str!("../../agents/counter.wat")),
     ("queue", include_str!("../../agents/queue.wat")),
@@ -43,21 +43,21 @@ const SHIPPED: [(&str, &str); 4] = [
     ("relay", include_str!("../../agents/relay.wat")),
 ];
 
-/// Why a program cannot be installed.
+/// An error from installing a program.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProgramError {
-    /// It is longer than 1 MiB.
+    /// The program is larger than 1 MiB.
     #[error("the program is longer than 1 MiB: make it smaller")]
     TooLong,
-    /// Its text has a mistake. The message names the line and the column.
+    /// The text format has a syntax error. The message includes the line and column.
     #[error("this is not WebAssembly text: {0}")]
     Text(String),
-    /// It cannot be read, validated or instantiated.
+    /// The module cannot be decoded, validated or instantiated.
     #[error("this is not a WebAssembly agent that exports `handle` and imports only from `agent`: {0}")]
     Invalid(String),
 }
 
-/// What one request sees and produces.
+/// The inputs and outputs of one request.
 #[derive(Debug)]
 struct Call {
     state: State,
@@ -76,14 +76,14 @@ impl Call {
     }
 }
 
-/// A program that is ready for one request, with its function `handle` and its exported memory.
+/// A program instantiated for one request: its store, its `handle` function and its exported memory.
 type Instance = (Store<Call>, TypedFunc<(), ()>, Option<Memory>);
 
 /// A runtime for WebAssembly programs.
 #[derive(Debug)]
 pub struct Wasm {
     linker: Linker<Call>,
-    /// Each program with its length.
+    /// Each compiled program and the size of its binary, by name.
     programs: BTreeMap<String, (Module, usize)>,
 }
 
@@ -92,7 +92,7 @@ impl Wasm {
     #[must_use]
     pub fn empty() -> Self {
         let mut config = Config::default();
-        // Lazy compilation would charge the first request for it.
+        // Lazy compilation would charge the compilation's fuel to the first request.
         config.consume_fuel(true).compilation_mode(CompilationMode::Eager).enforced_limits(EnforcedLimits::strict());
         let linker = imports(&Engine::new(&config)).expect("each import has its own name");
         Self { linker, programs: BTreeMap::new() }
@@ -117,7 +117,7 @@ impl Wasm {
     /// Installs a program in the binary or the text format.
     ///
     /// # Errors
-    /// The bytes are not an agent.
+    /// Returns an error if the program is too large or is not a valid agent module.
     pub fn install(&mut self, name: &str, program: &[u8]) -> Result<(), ProgramError> {
         if program.len() > MAX_PROGRAM_BYTES {
             return Err(ProgramError::TooLong);
@@ -151,7 +151,8 @@ impl Wasm {
     }
 }
 
-/// `wat` gives the position only in its text: on a line of its own, or after the message if the source line is long.
+/// Formats a `wat` error as a single line. `wat` exposes the position only in its error text: on a separate line, or
+/// after the message if the source line is long.
 fn in_one_line(error: &wat::Error) -> ProgramError {
     let text = error.to_string();
     let (before, after) = text.split_once("<anon>:").unwrap_or((&text, ""));
@@ -169,7 +170,7 @@ impl Runtime for Wasm {
             return Ran { fuel: FUEL, ..Ran::answering(Err(Fault::Trap)) };
         };
         let ended = handle.call(&mut store, ());
-        // A memory that is not exported may have any size.
+        // The size of a non-exported memory is unknown, so charge for the maximum.
         let bytes = length + memory.map_or(MAX_MEMORY_BYTES, |memory| memory.data_size(&store));
         let fuel = FUEL.saturating_sub(store.get_fuel().unwrap_or(0)) + INSTANCE_FUEL + (bytes / BYTES_PER_FUEL) as u64;
         let Call { answer, change, effects, written, .. } = store.into_data();
@@ -205,7 +206,7 @@ fn imports(engine: &Engine) -> Result<Linker<Call>, Error> {
         write(&mut program, key, length, None)
     })?;
     linker.func_wrap("agent", "send", |mut program: Program, name: u32, length: u32, at: u32, bytes: u32| {
-        // One byte too many shows that a name is too long.
+        // Read one byte past the limit, so that an overlong name is detected.
         let name = take(&mut program, name, length.min(MAX_NAME_BYTES as u32 + 1))?;
         let effect = Effect { to: String::from_utf8_lossy(&name).into(), bytes: take(&mut program, at, bytes)? };
         let call = program.data_mut();
@@ -235,7 +236,7 @@ fn give(program: &mut Program, at: u32, room: u32, bytes: &[u8]) -> Result<i32, 
     Ok(i32::try_from(bytes.len()).unwrap_or(i32::MAX))
 }
 
-/// A part of the program's memory, paid for in fuel.
+/// Returns a slice of the program's memory and charges fuel for the access.
 fn window<'a>(program: &'a mut Program, at: u32, length: usize) -> Result<&'a mut [u8], Error> {
     let fuel = program.get_fuel()?.checked_sub(KEY_BYTES + length as u64).ok_or(TrapCode::OutOfFuel)?;
     program.set_fuel(fuel)?;

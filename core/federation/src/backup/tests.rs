@@ -1,4 +1,4 @@
-//! Backups whose copies are taken at any steps of a move, of an agent's end, and of its namesake's start.
+//! Tests backups taken at every step of a migration, an agent's termination, and the reuse of its name.
 
 use bytes::Bytes;
 use quorumscope_core::crypto::PublicKey;
@@ -43,7 +43,7 @@ impl Federation {
         self.cluster.state().agents[&agent].holder().unwrap()
     }
 
-    /// Passes the command through an entry, so that a ban counts.
+    /// Applies the command as a log entry, so that bans are enforced.
     fn tell(&mut self, from: NodeId, agent: AgentId, operation: Operation) -> Outcome {
         let epoch = self.cluster.state().agents[&agent].epoch;
         let (index, term, log_time, number, class, tags) = Default::default();
@@ -53,7 +53,7 @@ impl Federation {
         decode(&self.data.apply(entry.borrowed()).unwrap().result).unwrap()
     }
 
-    /// The agent's holder stores the number of the record, and sends one effect to the device `lamp`.
+    /// Makes the agent's holder store the record's sequence number and send one message to the device `lamp`.
     fn write(&mut self, agent: AgentId) {
         let (host, name) = (self.holder(agent), self.cluster.state().agents[&agent].spec.name.clone());
         assert_eq!(self.tell(host, agent, Operation::Acquire(name)), Outcome::Done);
@@ -128,7 +128,7 @@ fn copies_from_any_steps_hold_each_agent_once_with_its_state_and_its_effects() {
         for later in &history[start..] {
             let mut new = restore(began, later).unwrap();
             assert_eq!(new.effects(), began.effects());
-            // The old federation had banned this number.
+            // The old federation had banned this node ID.
             new.decide(Command::Up(NodeId(3), ProcessId::default()));
             let living = later.cluster.state().agents.iter().filter(|(_, agent)| !agent.ended);
             let living: Vec<_> = living.map(|(id, _)| *id).collect();

@@ -1,4 +1,4 @@
-//! What does each command change? `settle` draws the consequences.
+//! Command handlers of the cluster group. `settle` runs after each of them to advance migrations and placements.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::join::Departure;
 use crate::rules::Rule;
 use crate::types::{AgentId, Epoch, Kind, ProcessId};
 
-/// The bounds on a [`Spec`]. Each replica keeps all specs in memory. [`Refusal::BadSpec`] quotes the numbers.
+/// Limits on a [`Spec`], because each replica keeps all specs in memory. Keep [`Refusal::BadSpec`]'s text in sync.
 const MAX_REPLICAS: u8 = 9;
 const MAX_HINTS: usize = 16;
 
@@ -93,7 +93,8 @@ impl ClusterGroup {
         Ok(())
     }
 
-    /// A later process proves that the earlier one is over, so its agents need not wait for a lease to end.
+    /// A newer process proves that the old one has ended, so its agents can be reassigned without waiting for the lease
+    /// to expire.
     fn on_up(&mut self, node: NodeId, process: ProcessId) -> Result<(), Refusal> {
         self.trust(node)?;
         let disk = self.state.members.get(&node).map_or(process.disk, |member| member.process.disk);
@@ -168,7 +169,7 @@ impl ClusterGroup {
         Ok(())
     }
 
-    /// The new epoch fences the records of the old program. A repeated command succeeds.
+    /// Starts a new epoch, which fences off the old program's records. Idempotent.
     fn on_upgrade(&mut self, id: AgentId, epoch: Epoch, program: String) -> Result<(), Refusal> {
         let agent = self.living(id)?;
         match agent.moving {
@@ -182,7 +183,7 @@ impl ClusterGroup {
         Ok(())
     }
 
-    /// A repeated command succeeds, also after the agent is forgotten.
+    /// Idempotent, even after the agent has been removed from the state.
     fn on_end(&mut self, id: AgentId) -> Result<(), Refusal> {
         match self.living(id) {
             _ if self.state.adopts(id) => return Err(Refusal::Global(id)),
@@ -201,7 +202,7 @@ impl ClusterGroup {
         });
     }
 
-    /// The node's holders may have a lease, so they must move. `settle` begins their moves.
+    /// The node may still serve its agents under a lease, so they must be migrated. `settle` starts the migrations.
     fn on_leave(&mut self, node: NodeId) -> Result<(), Refusal> {
         let admission = self.state.roster.members().get(&node).ok_or(Refusal::NotAMember(node))?;
         if admission.departure.is_some() {
@@ -232,7 +233,7 @@ impl ClusterGroup {
         agent.ok_or(if was_born { Refusal::Ended(id) } else { Refusal::NoAgent(id) })
     }
 
-    /// Refuses a node whose statements do not count.
+    /// Returns an error if the node is not a member, is quarantined or has left.
     pub(super) fn trust(&self, node: NodeId) -> Result<(), Refusal> {
         let admission = self.state.roster.members().get(&node).ok_or(Refusal::NotAMember(node))?;
         match (admission.quarantined, admission.departure) {
@@ -259,7 +260,7 @@ impl ClusterGroup {
         self.review(node);
     }
 
-    /// The node's memory is gone, and with it the reservations.
+    /// Releases the reservations of a node that has lost its in-memory state.
     fn drop_copies(&mut self, node: NodeId, keep_holders: bool) {
         for id in self.state.hosted(node).collect::<Vec<_>>() {
             self.edit(id, |agent| {

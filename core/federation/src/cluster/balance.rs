@@ -1,11 +1,11 @@
-//! When does an agent move although nothing is wrong?
+//! Rebalancing: migrates healthy agents to better nodes.
 //!
-//! A node that returns gets only new and pending agents. From time to time the scheduler looks whether a holder has a
-//! much better node. It waits long before it trusts that node, because a zone that flaps would draw agents in and lose
-//! them again.
+//! A recovered node initially gets only new and pending agents. The scheduler periodically checks whether a much better
+//! node exists for a holder. That node must have been up for a long time, because a flapping zone would repeatedly
+//! attract agents and lose them.
 //!
-//! All replicas must run the same scheduler on each entry, also while their programs are replaced one by one. So its
-//! version is part of the state, and it rises when all voters have said that they know a later one.
+//! All replicas must run the same scheduler on each entry, even during a rolling upgrade. The scheduler version is
+//! therefore part of the state, and is raised only when all voters have reported support for a later one.
 
 use quorumscope_core::types::{NodeId, Span, Wall};
 
@@ -15,15 +15,15 @@ use super::{Agent, ClusterGroup, Decision, Mode, Reason, Refusal, Role};
 use crate::rules::Rule;
 use crate::types::{AgentId, Version};
 
-/// A move by choice must raise the score by this much.
+/// The minimum score improvement that justifies rebalancing an agent.
 const LEAST_GAIN: u32 = 200;
-/// Its target has been up, without a suspicion, for this much log time.
+/// How long a node must be up without suspicion before agents are rebalanced onto it, in log time.
 pub const STEADY: Span = Span::from_secs(5 * 60);
-/// Its agent has had its epoch for this much log time.
+/// How long an agent must stay in the same epoch before it can be rebalanced, in log time.
 pub const REST: Span = Span::from_secs(10 * 60);
-/// It begins only while fewer than one agent in so many move, or none.
+/// Rebalancing allows one concurrent migration per this many agents, but always at least one.
 pub const AGENTS_PER_MOVE: usize = 50;
-/// The time between two looks. Each takes the next [`MAX_PLACEMENTS`] agents.
+/// The interval between rebalancing rounds. Each round considers the next [`MAX_PLACEMENTS`] agents.
 const ROUND: Span = Span::from_secs(10);
 
 impl ClusterGroup {
@@ -42,7 +42,7 @@ impl ClusterGroup {
         }
     }
 
-    /// The log time of the next look, if the scheduler moves agents by choice.
+    /// Returns the log time of the next rebalancing round, or `None` if rebalancing is inactive.
     pub(super) fn next_round(&self) -> Option<Wall> {
         let version = if self.rules.on(Rule::SchedulerVersion) { self.state.scheduler } else { self.program };
         (version >= Version::BALANCING && !self.state.agents.is_empty()).then_some(self.state.round.0)
@@ -68,7 +68,7 @@ impl ClusterGroup {
         }
     }
 
-    /// The scheduler's choice for the holder, with its gain, if that is worth a move.
+    /// Returns the score gain and the best node for the holder, if the gain justifies a migration.
     fn better_place(&self, agent: &Agent) -> Option<(u32, Place)> {
         let waited = |since: Wall, span: Span| self.state.log_time >= since + span || !self.rules.on(Rule::NoRushBack);
         let holder =
@@ -80,7 +80,7 @@ impl ClusterGroup {
         if !steady || gain < LEAST_GAIN || score.copies_in_zone > present.copies_in_zone {
             return None;
         }
-        // Only a move that begins pays for its explanation.
+        // Explanations are expensive, so compute one only for a migration that will start.
         Some((gain, self.choose(&self.board, agent, Role::Target)?))
     }
 }

@@ -1,4 +1,4 @@
-//! What does the cluster group take in, and what does it give out?
+//! The cluster group's inputs and outputs: commands, rejections, decisions and per-node views.
 
 use quorumscope_core::types::{LogIndex, NodeId};
 use serde::{Deserialize, Serialize};
@@ -10,92 +10,92 @@ use crate::scheduler::{Explanation, Filtered};
 use crate::topology::Topology;
 use crate::types::{AgentId, Epoch, ProcessId, Resources, Version};
 
-/// A command. It names the state that it is about, so a late or repeated one does no harm.
+/// A cluster group command. Commands name the state that they apply to, so delayed or duplicate ones are harmless.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     /// A node asks to become a member.
     Join(Box<Application>),
     /// A node starts a process, with empty memory.
     Up(NodeId, ProcessId),
-    /// A node contradicts the suspicion at this index.
+    /// A node refutes the suspicion recorded at this index.
     Refute(NodeId, LogIndex),
-    /// A node has done a step of a move.
+    /// A node has completed a migration step.
     Report(NodeId, AgentId, Fact),
-    /// The leader suspends a node: its lease is not renewed.
+    /// The leader marks a node as suspect, which stops its lease renewals.
     Suspect(Verdict),
-    /// The leader has waited out the lease of the node that became suspect at this index.
+    /// The leader confirms the suspicion recorded at this index, after waiting for the node's lease to expire.
     Confirm(NodeId, LogIndex),
-    /// An operator creates agents, all or none.
+    /// An operator creates a batch of agents atomically.
     Spawn(Vec<Spec>),
-    /// An operator moves an agent.
+    /// An operator migrates an agent.
     Migrate {
-        /// The agent.
+        /// The agent to migrate.
         agent: AgentId,
-        /// Its present epoch.
+        /// The agent's current epoch.
         epoch: Epoch,
-        /// The target. Without one the scheduler chooses.
+        /// The target node. If `None`, the scheduler chooses one.
         to: Option<NodeId>,
-        /// How it moves.
+        /// The migration mode.
         mode: Mode,
     },
-    /// An operator aborts the move of an agent in this epoch.
+    /// An operator aborts an agent's migration in this epoch.
     Abort(AgentId, Epoch),
-    /// An operator shuts a node out for good.
+    /// An operator bans a node permanently.
     Quarantine(NodeId),
-    /// An operator ends an agent. Its copies and its history are deleted, and then its name is free.
+    /// An operator terminates an agent. Its name can be reused once its copies and history are deleted.
     End(AgentId),
-    /// An operator takes a node out for good. Its agents move away first, and it serves those that no node fits.
+    /// An operator decommissions a node. The node is drained first, and keeps serving agents that fit nowhere else.
     Leave(NodeId),
     /// A node has ended this process and dropped its copies, because it cannot reach the data group.
     Resign(NodeId, ProcessId),
-    /// A voter has done a chore.
+    /// A voter has forwarded a decision to the data group.
     Done(NodeId, Chore),
-    /// A voter's program knows this version of the scheduler. It must not be replaced by an older program afterwards.
+    /// A voter reports that it supports this scheduler version. The voter must not be downgraded afterwards.
     Knows(NodeId, Version),
-    /// A gateway tells its region which global agents it holds. It repeats the command until it succeeds.
+    /// A gateway sends its region the list of global agents assigned to it. Retried until it succeeds.
     Mirror(Mirror),
-    /// An operator gives a node a vote.
+    /// An operator promotes a node to voter.
     Promote(NodeId),
-    /// An operator takes a node's vote. The node may be dead.
+    /// An operator demotes a voter. The node may be down.
     Demote(NodeId),
-    /// A leader reports that its group has the voters that the entry at this index has decided.
+    /// The leader of the given group reports that it has applied the membership change decided at this index.
     Aligned(NodeId, LogIndex, u8),
-    /// An operator gives an agent in this epoch another program. The agent keeps its state, and begins a new epoch.
+    /// An operator replaces the program of an agent in this epoch. The agent keeps its state and starts a new epoch.
     Upgrade(AgentId, Epoch, String),
 }
 
-/// A decision that the data group must learn. Each voter that is up tells it, so no single node can hold it back.
+/// A decision to forward to the data group. Every live voter forwards it, so no single node can block it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Chore {
-    /// This node is in quarantine.
+    /// Ban this quarantined node.
     Ban(NodeId),
-    /// This agent has ended, and its copies are gone.
+    /// Delete the history of this agent, which was terminated and has no copies left.
     Drop(AgentId),
 }
 
-/// A step of a move that only one node can know of.
+/// A completed migration step, reported by the node that performed it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Fact {
-    /// The source serves no more in this epoch.
+    /// The source has stopped serving in this epoch.
     Quiesced(Epoch),
     /// The data group has the source's checkpoint.
     Serialized(Epoch),
     /// The target has caught up.
     Ready(Epoch),
-    /// The node has deleted the copy that this entry reserved.
+    /// The node has deleted the copy reserved by the entry at this index.
     Cleaned(LogIndex),
 }
 
-/// Why a command has changed nothing.
+/// The reason a command was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    /// The bytes are no command.
+    /// The command could not be decoded or is invalid.
     #[error("the cluster cannot read this command: use the same version on all nodes")]
     Malformed,
-    /// The state that the command names has passed.
+    /// The command refers to a state that is no longer current.
     #[error("the cluster has changed since this command was made: look at it again")]
     Outdated,
-    /// The roster refuses a node.
+    /// The roster rejected a join request.
     #[error(transparent)]
     Join(#[from] JoinRefusal),
     /// The node is not in the roster.
@@ -104,7 +104,7 @@ pub enum Refusal {
     /// The node is in quarantine.
     #[error("{0} is in quarantine: join the machine as a new node")]
     Quarantined(NodeId),
-    /// No agent has this number.
+    /// No agent has this ID.
     #[error("there is no agent {0}: spawn it first")]
     NoAgent(AgentId),
     /// Another agent has the name.
@@ -113,34 +113,34 @@ pub enum Refusal {
     /// A [`Spec`] is out of bounds.
     #[error("an agent takes 1 to 9 replicas, names of 1 to 64 bytes, and at most 16 data nodes and 16 related agents")]
     BadSpec,
-    /// The cluster would pass [`MAX_AGENTS`](super::MAX_AGENTS).
+    /// The cluster would exceed [`MAX_AGENTS`](super::MAX_AGENTS).
     #[error("the cluster cannot take so many agents: spawn fewer")]
     TooManyAgents,
-    /// The agent is pending, moving, or on a suspect node.
+    /// The agent is pending, migrating, or on a suspect node.
     #[error("{0} is moving or has no healthy host: wait and ask again")]
     NotSettled(AgentId),
-    /// The named target fails a filter.
+    /// The requested target fails a scheduler filter.
     #[error("{0} {1}: choose another target")]
     BadTarget(NodeId, Filtered),
-    /// No node passes the filter.
+    /// No node passes the scheduler's filters.
     #[error("no other node fits the agent: add a node or free one")]
     NoTarget,
-    /// The node has a vote.
+    /// The node is still a voter.
     #[error("{0} still has a vote: demote it first, and wait until that is done")]
     Votes(NodeId),
     /// The node has left.
     #[error("{0} has left the cluster: join the machine as a new node")]
     Left(NodeId),
-    /// The agent has ended.
+    /// The agent was terminated.
     #[error("{0} has ended: spawn a new agent")]
     Ended(AgentId),
     /// The agent belongs to the global group.
     #[error("{0} is a global agent: ask the global group")]
     Global(AgentId),
-    /// The region has taken the [`Mirror`] in, but a host still has a copy that the list lacks.
+    /// The region has applied the [`Mirror`], but a host still has a copy of an agent that is no longer listed.
     #[error("a host still has a copy of {0}: ask again")]
     Releasing(AgentId),
-    /// The node is not up, or it leaves.
+    /// The node is not up, or is leaving.
     #[error("{0} is not up, or is leaving: start it, or promote another node")]
     CannotVote(NodeId),
     /// The cluster has nine voters or more.
@@ -149,19 +149,19 @@ pub enum Refusal {
     /// Too few of the other voters are up.
     #[error("without {0} the voters would lose their majority: start or replace the other voters first")]
     NoMajority(NodeId),
-    /// The node has been up with another disk.
+    /// The node previously ran with a different disk.
     #[error("{0} has lost its data folder: remove it, and join the machine as a new node")]
     OtherDisk(NodeId),
 }
 
-/// Why a node got a copy.
+/// The reason a node was chosen for a copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Choice {
-    /// The scheduler chose it. Only a group that [explains](super::ClusterGroup::explaining) has the explanation.
+    /// The scheduler chose the node. The explanation is present only if [enabled](super::ClusterGroup::explaining).
     Scheduled(Option<Explanation>),
-    /// The operator named it.
+    /// The operator specified the node.
     Named,
-    /// It had a copy in this role, and the holder is gone.
+    /// The node already had a copy in this role, and the holder was lost.
     Promoted(Role),
 }
 
@@ -170,13 +170,13 @@ pub enum Choice {
 pub enum AbortCause {
     /// The target is suspect, down, restarted or leaving.
     TargetLost,
-    /// The move took too long.
+    /// The migration timed out.
     Deadline,
-    /// An operator asked.
+    /// An operator aborted the migration.
     Operator,
 }
 
-/// What an entry has decided. Decisions are for people; no logic reads them.
+/// A decision made while applying an entry. Decisions are informational only; no logic depends on them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
     /// A node became a member.
@@ -185,7 +185,7 @@ pub enum Decision {
     Up(NodeId, ProcessId),
     /// A node became suspect.
     Suspected(Verdict),
-    /// A node was shut out.
+    /// A node was quarantined.
     Quarantined(NodeId),
     /// A suspect node is up again.
     Refuted(NodeId),
@@ -193,93 +193,93 @@ pub enum Decision {
     Confirmed(NodeId),
     /// A node got a copy of an agent, or a new role for its copy.
     Placed {
-        /// The agent.
+        /// The agent that was placed.
         agent: AgentId,
-        /// The node.
+        /// The node that hosts the copy.
         node: NodeId,
         /// The role of the copy.
         role: Role,
         /// The agent's epoch.
         epoch: Epoch,
-        /// Why this node.
+        /// The reason this node was chosen.
         choice: Choice,
     },
     /// An agent has no holder, and no node fits.
     Pending(AgentId, Option<Explanation>),
-    /// A step of a move is done.
+    /// A node completed a migration step.
     Reported(NodeId, AgentId, Fact),
-    /// The target of a move became the holder, in this epoch.
+    /// The target of a migration became the holder in this epoch.
     Resumed(NodeId, AgentId, Epoch),
-    /// The source of a move stays the holder, in this epoch.
+    /// A migration was aborted. The source remains the holder, in this epoch.
     Aborted(AgentId, Epoch, AbortCause),
-    /// An agent has ended. Its nodes delete their copies.
+    /// An agent was terminated. Its nodes will delete their copies.
     Ended(AgentId),
-    /// The data group knows a decision. After [`Chore::Drop`] the cluster has forgotten the agent.
+    /// The data group has applied a decision. After [`Chore::Drop`], the agent is removed from the cluster state.
     Done(Chore),
     /// A node begins to leave, or has left.
     Departed(NodeId, Departure),
-    /// A node is down by its own word, and its copies are gone.
+    /// A node declared itself down, and its copies were released.
     Resigned(NodeId),
-    /// All voters know this version of the scheduler, and it runs from now on.
+    /// The scheduler was upgraded to this version, which all voters support.
     Upgraded(Version),
-    /// Another node scores so much more for an agent, which therefore moves.
+    /// An agent is being rebalanced to a node whose score is higher by this amount.
     Rebalanced(AgentId, u32),
     /// The region runs a global agent, under this global epoch.
     Adopted(AgentId, Epoch),
     /// The region no longer holds a global agent. Its host deletes the copy.
     Released(AgentId),
-    /// A node's vote has changed.
+    /// A node's voting status changed.
     Vote(NodeId, Vote),
 }
 
-/// What the cluster group has decided about one node. A linearizable read of it renews the node's lease.
+/// The part of the cluster state that concerns one node. A linearizable read of the view renews the node's lease.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct View {
     /// The node's latest process.
     pub process: ProcessId,
-    /// Its health.
+    /// The node's health.
     pub health: Health,
-    /// The entry that last declared it up.
+    /// The index of the entry that last marked the node as up.
     pub since: LogIndex,
-    /// The entry that last changed its health or one of its agents.
+    /// The index of the entry that last changed the node's health or one of its agents.
     pub changed: LogIndex,
-    /// Whether it is in quarantine.
+    /// Whether the node is quarantined.
     pub quarantined: bool,
-    /// The topology in force.
+    /// The current probe topology.
     pub topology: Topology,
-    /// The nodes that it probes, each with the entry that declared it up.
+    /// The nodes to probe, each with the index of the entry that marked it as up.
     pub watched: Vec<(NodeId, LogIndex)>,
-    /// Its helpers and the receivers of its rumours.
+    /// The peers to use for indirect probes and gossip.
     pub peers: Vec<NodeId>,
-    /// Its copies.
+    /// The copies assigned to the node.
     pub assignments: Vec<Assignment>,
-    /// Whether it has left.
+    /// Whether the node has left the cluster.
     pub left: bool,
-    /// What it has to tell the data group.
+    /// The decisions that the node must forward to the data group.
     pub chores: Vec<Chore>,
-    /// For a voter: the version of the scheduler that it has said to know.
+    /// The scheduler version that the node has reported to support. `None` for non-voters.
     pub knows: Option<Version>,
 }
 
 /// One copy that a node has to keep or delete.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Assignment {
-    /// The agent.
+    /// The agent's ID.
     pub agent: AgentId,
-    /// Its name. A global agent has none in its region.
+    /// The agent's name. Empty for a global agent within a region.
     pub name: String,
-    /// The name of its program.
+    /// The name of the agent's program.
     pub program: String,
-    /// What the copy reserves.
+    /// The resources reserved for the copy.
     pub need: Resources,
     /// The role of the copy.
     pub role: Role,
-    /// The entry that reserved the copy.
+    /// The index of the entry that reserved the copy.
     pub reservation: LogIndex,
     /// The agent's epoch.
     pub epoch: Epoch,
     /// The node that holds the epoch.
     pub holder: Option<NodeId>,
-    /// The move under way.
+    /// The migration in progress, if any.
     pub moving: Option<Move>,
 }

@@ -1,7 +1,7 @@
-//! How do the indexes stay true?
+//! Keeps the secondary indexes consistent with the cluster state.
 //!
-//! Every change of an agent goes through `edit`, and every change of a node through `review`. So the work of an entry
-//! grows with what it changes, and not with the cluster.
+//! Every change to an agent goes through `edit`, and every change to a node through `review`. The cost of applying an
+//! entry is therefore proportional to what it changes rather than to the cluster size.
 
 use quorumscope_core::types::NodeId;
 
@@ -23,7 +23,7 @@ impl Cluster {
         Board::new(candidates, rules)
     }
 
-    /// A node as if it had no copies.
+    /// Returns the node as a scheduling candidate with its full capacity free.
     fn candidate(&self, node: NodeId) -> Option<Candidate> {
         let admission = self.roster.members().get(&node)?;
         let (profile, hosts) = (admission.applicant.profile, admission.applicant.permissions.host);
@@ -45,7 +45,7 @@ impl Cluster {
         }
     }
 
-    /// Makes the leader send the node a hint.
+    /// Marks the node's view as changed, so that the leader notifies the node.
     fn mark(&mut self, node: NodeId) {
         if let Some(member) = self.members.get_mut(&node) {
             member.changed = self.index;
@@ -58,7 +58,7 @@ impl Cluster {
 }
 
 impl ClusterGroup {
-    /// Changes an agent.
+    /// Modifies an agent and updates the indexes.
     pub(super) fn edit(&mut self, id: AgentId, change: impl FnOnce(&mut Agent)) {
         let nodes = |agent: &Agent| agent.copies.iter().map(|(node, _)| *node).collect::<Vec<_>>();
         let state = &mut self.state;
@@ -70,7 +70,8 @@ impl ClusterGroup {
         }
         let (after, need) = (nodes(agent), agent.spec.need);
         let Some(agent) = state.agents.get(&id) else { return };
-        // A host with a lease could still load the agent, and would serve an empty state.
+        // Keep the history while copies remain: a host with a lease could still load the agent and serve an empty
+        // state.
         let droppable = agent.ended && (after.is_empty() || !self.rules.on(Rule::DropLast));
         match agent.moving {
             Some(_) => state.moving.insert(id),
@@ -96,7 +97,7 @@ impl ClusterGroup {
         }
     }
 
-    /// Draws the consequences after a node's admission, health or room has changed.
+    /// Updates derived state after a node's admission, health or free capacity has changed.
     pub(super) fn review(&mut self, node: NodeId) {
         let state = &mut self.state;
         if state.roster.departure(node) == Some(Departure::Leaving) && state.hosted(node).next().is_none() {
@@ -112,14 +113,14 @@ impl ClusterGroup {
         }
     }
 
-    /// Gives the voters a chore.
+    /// Queues a decision for the voters to forward to the data group.
     pub(super) fn order(&mut self, chore: Chore) {
         if self.state.chores.insert(chore) {
             self.state.knows.keys().copied().collect::<Vec<_>>().into_iter().for_each(|voter| self.state.mark(voter));
         }
     }
 
-    /// Removes an ended agent that has no copies.
+    /// Removes a terminated agent that has no copies.
     pub(super) fn forget(&mut self, id: AgentId) {
         if self.state.agents.get(&id).is_some_and(|agent| agent.copies.is_empty())
             && let Some(agent) = self.state.agents.remove(&id)

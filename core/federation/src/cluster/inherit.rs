@@ -1,13 +1,13 @@
-//! What does a new cluster group take from a backup? [`backup`](crate::backup) explains the whole.
+//! Restores the cluster group's agents from a backup. See [`backup`](crate::backup) for an overview.
 
 use super::{Agent, Cluster, ClusterGroup, Spec, Want};
 use crate::types::{AgentId, Epoch};
 
-/// Epochs continue this far above the backup's, so that those of one sender never fall. An epoch has 32 bits.
+/// The offset added to restored epochs, so that a sender's epochs never decrease. An epoch has 32 bits.
 const EPOCHS_ABOVE: u64 = 1 << 20;
 
 impl Cluster {
-    /// The agents that have not ended, without those that a region runs for the global group.
+    /// Returns the live agents, excluding those that a region runs for the global group.
     pub fn own_agents(&self) -> impl Iterator<Item = (AgentId, &Agent)> {
         self.agents.iter().filter(|(id, agent)| !agent.ended && !self.adopts(**id)).map(|(id, agent)| (*id, agent))
     }
@@ -18,7 +18,7 @@ impl ClusterGroup {
         let state = &mut self.state;
         state.born = old.born;
         for (id, agent) in old.own_agents() {
-            // The numbers of the old nodes name other machines now.
+            // Drop the data locality hints, because the old node IDs now refer to different machines.
             let spec = Spec { data: Vec::new(), ..agent.spec.clone() };
             let epoch = Epoch(agent.epoch.0.saturating_add(EPOCHS_ABOVE));
             state.names.insert(spec.name.clone(), id);

@@ -3,8 +3,9 @@
 //! A node goes from up to suspect, and from there back to up or on to down. An agent's epoch passes to another process
 //! only after its holder has quiesced, is confirmed down, or has restarted.
 //!
-//! No coordinator drives a move. Each node reports the facts that it knows, and `settle` draws the consequences after
-//! each entry. So a move goes on whichever node dies, the leader included. Read `command`, `apply`, `settle`, then `edit`.
+//! Migrations have no coordinator. Each node reports the steps that it has completed, and `settle` advances the state
+//! after each entry. A migration therefore continues after any node fails, including the leader. Suggested reading
+//! order: `command`, `apply`, `settle`, `edit`.
 
 mod apply;
 mod balance;
@@ -39,69 +40,69 @@ use crate::scheduler::{Board, Score};
 use crate::topology::Topology;
 use crate::types::{AgentId, Epoch, Kind, ProcessId, Resources, Version, Zone, decode, digest, encode};
 
-/// The most agents in a cluster. Each replica keeps all of them in memory.
+/// The maximum number of agents in a cluster. Each replica keeps all of them in memory.
 pub const MAX_AGENTS: usize = 65_536;
-/// The most chores in one view. Later views bring the rest.
+/// The maximum number of `Chore`s in one view. The rest are delivered in later views.
 const MAX_CHORES: usize = 64;
 
-/// What an operator says about an agent.
+/// An agent's specification, as given by the operator.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Spec {
-    /// Its name, unique in the cluster.
+    /// The agent's name, unique in the cluster.
     pub name: String,
-    /// The name of its program.
+    /// The name of the agent's program.
     pub program: String,
-    /// What each copy reserves.
+    /// The resources reserved for each copy.
     pub need: Resources,
     /// The number of copies: the holder and its standbys.
     pub replicas: u8,
-    /// The only kind of node that it runs on.
+    /// If set, restricts the agent to nodes of this kind.
     pub kind: Option<Kind>,
-    /// The zone that it prefers.
+    /// The preferred zone.
     pub zone: Option<Zone>,
-    /// The nodes that have its input data.
+    /// The nodes that store the agent's input data.
     pub data: Vec<NodeId>,
-    /// The agents that it likes to run beside.
+    /// The agents that this agent should preferably be co-located with.
     pub related: Vec<AgentId>,
 }
 
-/// What the log says about a node.
+/// A node's health, as recorded in the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Health {
-    /// It has no copies. It has not started yet, or its suspicion was confirmed.
+    /// The node has not started yet, or its failure was confirmed. It has no copies.
     #[default]
     Down,
-    /// It can renew its lease.
+    /// The node can renew its lease.
     Up,
-    /// It cannot renew its lease, since the entry with this index and log time.
+    /// The node is suspected and cannot renew its lease. Contains the index and log time of the suspicion entry.
     Suspect(LogIndex, Wall),
 }
 
-/// A member that has been up.
+/// The state of a member that has been up at least once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Member {
-    /// Its latest process.
+    /// The node's latest process.
     pub process: ProcessId,
-    /// Its health.
+    /// The node's health.
     pub health: Health,
-    /// The entry that last declared it up.
+    /// The index of the entry that last marked the node as up.
     pub since: LogIndex,
-    /// The log time of that entry.
+    /// The log time of the entry at `since`.
     pub up_at: Wall,
-    /// The entry that last changed its health or one of its agents.
+    /// The index of the entry that last changed the node's health or one of its agents.
     pub changed: LogIndex,
 }
 
-/// What a copy of an agent is for.
+/// The role of one copy of an agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Role {
-    /// It holds the epoch and serves.
+    /// The active copy, which owns the current epoch and serves requests.
     Holder,
-    /// It follows the history, to take over quickly.
+    /// A copy that follows the history to allow fast failover.
     Standby,
-    /// The agent is moving to it.
+    /// The destination of a migration.
     Target,
-    /// Its node has to delete it.
+    /// A copy that its node must delete.
     Leaving,
 }
 
@@ -110,13 +111,13 @@ pub enum Role {
 pub struct Reservation {
     /// The role of the copy.
     pub role: Role,
-    /// The entry that made it.
+    /// The index of the entry that made the reservation.
     pub index: LogIndex,
-    /// The node's score at that entry.
+    /// The node's scheduler score at placement time.
     pub score: Score,
 }
 
-/// How an agent moves.
+/// The migration mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Mode {
     /// The source serves until the target has caught up.
@@ -126,7 +127,7 @@ pub enum Mode {
 }
 
 impl Mode {
-    /// After this much log time the move is aborted. Clients wait during all of a stop-start move.
+    /// Returns the migration timeout, in log time. Clients are blocked for the whole of a stop-start migration.
     #[must_use]
     pub fn deadline(self) -> Span {
         match self {
@@ -136,60 +137,60 @@ impl Mode {
     }
 }
 
-/// Why an agent moves.
+/// The reason for a migration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Reason {
-    /// An operator asked.
+    /// An operator requested it.
     Operator,
-    /// Its node leaves.
+    /// The agent's node is leaving the cluster.
     Drain,
-    /// Another node scores much more.
+    /// Another node has a much higher scheduler score.
     Balance,
 }
 
-/// A move up to its fourth step.
+/// The progress of a migration, until the target resumes the agent (step 4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Move {
-    /// How the agent moves.
+    /// The migration mode.
     pub mode: Mode,
-    /// Why it moves.
+    /// The reason for the migration.
     pub reason: Reason,
-    /// The log time of its abort.
+    /// The log time at which the migration is aborted.
     pub deadline: Wall,
-    /// Step 1 is done.
+    /// Whether the source has stopped serving (step 1).
     pub quiesced: bool,
-    /// Step 2 is done, or the source is lost.
+    /// Whether the source has completed its checkpoint (step 2) or has failed.
     pub serialized: bool,
-    /// Step 3 is done.
+    /// Whether the target has caught up (step 3).
     pub ready: bool,
 }
 
-/// What the log says about an agent.
+/// An agent's state, as recorded in the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Agent {
-    /// What the operator asked for.
+    /// The operator's specification.
     pub spec: Spec,
-    /// Its latest epoch.
+    /// The agent's latest epoch.
     pub epoch: Epoch,
-    /// Its copies, sorted by node. Without a holder the agent is pending.
+    /// The agent's copies, sorted by node. An agent without a holder is pending.
     pub copies: Vec<(NodeId, Reservation)>,
-    /// The move under way.
+    /// The migration in progress, if any.
     pub moving: Option<Move>,
-    /// Whether it has ended. It stays in the state until its copies and its history are deleted.
+    /// Whether the agent was terminated. It stays in the state until its copies and history are deleted.
     pub ended: bool,
-    /// Whether an operator has named its node. It then does not move by choice.
+    /// Whether an operator chose the agent's node explicitly. Pinned agents are not rebalanced.
     pub pinned: bool,
-    /// The log time at which it got its epoch.
+    /// The log time at which the current epoch began.
     epoch_began: Wall,
-    /// Whether a decision has called it pending since it last had a holder.
+    /// Whether `Decision::Pending` was emitted since the agent last had a holder.
     told_pending: bool,
 }
 
-/// What an agent waits for, most urgent first. No standby may take the place that a holder needs.
+/// A placement that an agent needs, in priority order, so that standbys never take capacity that a holder needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 enum Want {
     Holder,
-    /// A move away from a node that leaves.
+    /// A migration away from a leaving node.
     Drain,
     Standby,
 }
@@ -217,58 +218,58 @@ impl Agent {
     }
 }
 
-/// The decided state.
+/// The replicated state of the cluster group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Cluster {
-    /// The last applied entry.
+    /// The index of the last applied entry.
     pub index: LogIndex,
-    /// Its log time.
+    /// The log time of the last applied entry.
     pub log_time: Wall,
     /// The admitted nodes.
     pub roster: Roster,
-    /// Those of them that have been up.
+    /// The admitted nodes that have been up at least once.
     pub members: BTreeMap<NodeId, Member>,
-    /// The agents.
+    /// All agents, by ID.
     pub agents: BTreeMap<AgentId, Agent>,
-    /// Whether the last entry left placements to the next.
+    /// Whether the last entry deferred some placements to the next entry.
     pub backlog: bool,
-    /// The latest agent.
+    /// The most recently assigned agent ID.
     pub born: AgentId,
-    /// What the data group has yet to learn.
+    /// The decisions that have yet to be forwarded to the data group.
     pub chores: BTreeSet<Chore>,
     /// The version of the scheduler.
     pub scheduler: Version,
     /// The nodes that vote.
     pub voters: Voters,
-    /// The groups that have reported the latest decision about the voters.
+    /// The groups that have applied the latest membership change.
     aligned: BTreeSet<u8>,
     /// In a region: the index of the latest [`Mirror`].
     mirrored: LogIndex,
-    /// Each voter, with the latest version that it knows.
+    /// The latest scheduler version that each voter supports.
     knows: BTreeMap<NodeId, Version>,
-    /// The log time of the next look for moves by choice, and the first agent to look at.
+    /// The log time of the next rebalancing round, and the first agent to consider in it.
     round: (Wall, AgentId),
     names: BTreeMap<String, AgentId>,
     topology: Option<Topology>,
-    /// Each copy, by its node. This index and the next three spare an entry the look at all agents.
+    /// Index of copies by node. This index and the next three avoid a scan of all agents on each entry.
     hosted: BTreeSet<(NodeId, AgentId)>,
-    /// The agents that move.
+    /// The agents that are migrating.
     moving: BTreeSet<AgentId>,
-    /// What the scheduler has to try.
+    /// The placements that the scheduler has yet to attempt.
     due: BTreeSet<(Want, AgentId)>,
-    /// What it has tried in vain. It tries again when a node comes up or gets room.
+    /// The placements that found no node. They are retried when a node comes up or frees capacity.
     waiting: BTreeSet<(Want, AgentId)>,
 }
 
 impl Cluster {
-    /// The topology in force.
+    /// Returns the configured topology, or the default for the cluster's size.
     #[must_use]
     pub fn topology(&self) -> Topology {
         let present = self.roster.members().values().filter(|member| member.departure != Some(Departure::Left));
         self.topology.unwrap_or_else(|| Topology::for_size(present.count()))
     }
 
-    /// The agent of this name.
+    /// Looks up an agent by name.
     #[must_use]
     pub fn named(&self, name: &str) -> Option<AgentId> {
         self.names.get(name).copied()
@@ -285,7 +286,7 @@ impl Cluster {
         self.members.get(&node).is_some_and(|member| member.health == Health::Up)
     }
 
-    /// What is decided about a node that has been up.
+    /// Returns the part of the state that concerns `node`, or `None` if the node has never been up.
     #[must_use]
     pub fn view(&self, node: NodeId) -> Option<View> {
         let (member, admitted, topology) = (self.members.get(&node)?, self.roster.members(), self.topology());
@@ -327,24 +328,24 @@ impl Cluster {
     }
 }
 
-/// A replica's state of the cluster group. A read takes a [`NodeId`] and gives its optional [`View`].
-/// An empty read gives the [`Voters`].
+/// The cluster group's state machine. A read query is an encoded [`NodeId`] and returns that node's [`View`], if any.
+/// An empty query returns the [`Voters`].
 #[derive(Clone, Debug)]
 pub struct ClusterGroup {
     rules: Rules,
     explains: bool,
     /// The number of groups that the voters run.
     groups: u8,
-    /// The latest version that this replica's program knows. It counts only without the rule `scheduler-version`.
+    /// The latest scheduler version that this replica supports. Only used if the rule `scheduler-version` is off.
     pub program: Version,
     state: Cluster,
-    /// It always equals [`Cluster::board`], which takes a look at all agents.
+    /// A cache of [`Cluster::board`], which would otherwise scan all agents.
     board: Board,
     decisions: Vec<Decision>,
 }
 
 impl ClusterGroup {
-    /// The state before the first entry.
+    /// Creates the initial state machine, with no entries applied.
     #[must_use]
     pub fn new(genesis: &Genesis, rules: Rules) -> Self {
         let voters = Voters::new(genesis);
@@ -381,28 +382,29 @@ impl ClusterGroup {
         }
     }
 
-    /// Makes each placement judge every node, for its [`Decision`]. The state stays the same.
+    /// Makes each placement evaluate every node, to explain the choice in its [`Decision`]. Does not affect the state.
     #[must_use]
     pub fn explaining(self) -> Self {
         Self { explains: true, ..self }
     }
 
-    /// The decided state.
+    /// Returns the replicated state.
     #[must_use]
     pub fn state(&self) -> &Cluster {
         &self.state
     }
 
-    /// What the last entry has decided.
+    /// Returns the decisions made by the last applied entry.
     #[must_use]
     pub fn decisions(&self) -> &[Decision] {
         &self.decisions
     }
 
-    /// Applies one entry. Without a command only log time passes.
+    /// Applies one entry. If `command` is `None`, only log time advances.
     ///
     /// # Errors
-    /// The command has changed nothing, unless it is a [`Mirror`] that is still [`Refusal::Releasing`].
+    /// Returns the reason if the command is rejected. A rejected command has no effect, except for a [`Mirror`] that
+    /// returns [`Refusal::Releasing`].
     pub fn execute(&mut self, index: LogIndex, log_time: Wall, command: Option<Command>) -> Result<(), Refusal> {
         (self.state.index, self.state.log_time) = (index, log_time);
         self.decisions.clear();

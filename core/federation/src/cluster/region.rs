@@ -1,4 +1,4 @@
-//! How does one state machine serve a region and the global group?
+//! Multi-region support. The same state machine runs in each region and in the global group.
 //!
 //! A region is an ordinary cluster. The global group is one too: its nodes are the regions' gateways, a node's capacity
 //! is the region's quota, and a holder is a region. A gateway copies the list of the agents that its region holds into
@@ -15,26 +15,26 @@ use super::{Agent, Cluster, ClusterGroup, Decision, Refusal, Spec, Want};
 use crate::rules::Rule;
 use crate::types::{AgentId, Epoch, Resources};
 
-/// The most agents of the global group. One entry can list them all.
+/// The maximum number of agents in the global group, so that one entry can list them all.
 pub const MAX_GLOBAL_AGENTS: usize = 4_096;
 
 /// The global agents that a region may run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mirror {
-    /// The entry of the global group that last changed the region or one of its agents.
+    /// The index of the global group's entry that last changed the region or one of its agents.
     pub index: LogIndex,
-    /// Each agent with its global epoch, its program and its need.
+    /// The global epoch, program and resource requirements of each agent.
     pub agents: BTreeMap<AgentId, (Epoch, String, Resources)>,
 }
 
 impl Cluster {
-    /// Whether its nodes are regions.
+    /// Returns whether this is the global group, whose nodes are regions.
     #[must_use]
     pub fn is_global(&self) -> bool {
         self.born.is_global()
     }
 
-    /// Whether this region runs the agent for the global group, which alone can end it.
+    /// Returns whether this region runs `agent` on behalf of the global group. Only that group can terminate it.
     #[must_use]
     pub fn adopts(&self, agent: AgentId) -> bool {
         agent.is_global() && !self.is_global()
@@ -49,7 +49,7 @@ impl ClusterGroup {
         self
     }
 
-    /// Releases each agent that the list lacks or has in another epoch, and adopts the listed ones that are not here.
+    /// Releases the agents that are not listed or are listed with a different epoch, and adopts the missing ones.
     pub(super) fn on_mirror(&mut self, Mirror { index, agents }: Mirror) -> Result<(), Refusal> {
         if self.state.is_global() || agents.len() > MAX_GLOBAL_AGENTS || !agents.keys().all(|id| id.is_global()) {
             return Err(Refusal::Malformed);

@@ -1,4 +1,4 @@
-//! What follows from the state after an entry? Moves end, and missing copies get a node.
+//! Reconciliation after each entry: advances migrations and schedules missing copies.
 
 use quorumscope_core::types::NodeId;
 
@@ -10,14 +10,15 @@ use crate::rules::Rule;
 use crate::scheduler::{Board, Demand, Score};
 use crate::types::{AgentId, Epoch};
 
-/// The most tries of a placement in one entry, which bounds the time of one `apply`. The leader's next entry goes on.
+/// The maximum placement attempts per entry, which bounds the duration of `apply`. The next entry continues.
 pub(super) const MAX_PLACEMENTS: usize = 1_024;
 
-/// A node for a copy, with its score and the reason.
+/// The node chosen for a copy, with its score and the reason for the choice.
 pub(super) type Place = (NodeId, Score, Choice);
 
 impl Cluster {
-    /// Passes `judge` the demand for one more copy. A target replaces the holder, whose zone then does not count.
+    /// Calls `judge` with the placement requirements of one more copy. A target replaces the holder, so the holder's
+    /// zone is ignored when placing a target.
     pub(super) fn demand<T>(&self, agent: &Agent, role: Role, judge: impl FnOnce(&Demand) -> T) -> T {
         let spec = &agent.spec;
         let stays = |copy: Role| copy == Role::Standby || role != Role::Target && copy != Role::Leaving;
@@ -85,7 +86,8 @@ impl ClusterGroup {
         Ok(())
     }
 
-    /// The source's `Quiesced` may still be on its way. In the old epoch it would count for the next move.
+    /// Aborts a migration and starts a new epoch. The source's `Quiesced` report may still be in flight, and in the old
+    /// epoch it would be attributed to the next migration.
     pub(super) fn abort(&mut self, id: AgentId, cause: AbortCause) {
         let (renews, mut epoch) = (self.rules.on(Rule::AbortNewEpoch), Epoch(0));
         self.edit(id, |agent| {
@@ -107,7 +109,7 @@ impl ClusterGroup {
         self.assign(id, Role::Target, target);
     }
 
-    /// Gives a moving agent without a holder to its target or to a standby.
+    /// If a migrating agent has lost its holder, promotes the target or a standby.
     fn promote(&mut self, id: AgentId) {
         let Some(agent) = self.state.agents.get(&id).filter(|agent| agent.holder().is_none()) else { return };
         if let Some(heir) = self.heir(agent) {
@@ -119,7 +121,7 @@ impl ClusterGroup {
         });
     }
 
-    /// A target or a standby that is up. Either can load the rest from the data group.
+    /// Returns a live target or standby as the successor. Either can load the missing records from the data group.
     fn heir(&self, agent: &Agent) -> Option<Place> {
         let node = agent.nodes(Role::Target).chain(agent.nodes(Role::Standby)).find(|node| self.state.is_up(*node))?;
         agent.copy(node).map(|copy| (node, copy.score, Choice::Promoted(copy.role)))
@@ -138,12 +140,12 @@ impl ClusterGroup {
         } else if self.state.log_time >= moving.deadline {
             self.abort(id, AbortCause::Deadline);
         } else if moving.quiesced && source_lost && !moving.serialized {
-            // The data group has every record, so the target needs neither a checkpoint nor the end of a lease.
+            // The data group has every record, so the target need not wait for a checkpoint or for lease expiry.
             self.edit(id, |agent| agent.moving = Some(Move { serialized: true, ..moving }));
         }
     }
 
-    /// Step 4. The source's copy is still in its memory, so its reservation stays.
+    /// Makes the target the holder (step 4). The source keeps its reservation while its copy is still in memory.
     fn resume(&mut self, id: AgentId, target: NodeId) {
         let (frees_last, mut epoch) = (self.rules.on(Rule::FreeLast), Epoch(0));
         self.edit(id, |agent| {
@@ -156,7 +158,7 @@ impl ClusterGroup {
         self.decisions.push(Decision::Resumed(target, id, epoch));
     }
 
-    /// Gives an agent what it wants. Returns false if it has to wait.
+    /// Attempts one placement for an agent. Returns false if it must be retried later.
     fn supply(&mut self, id: AgentId, want: Want, unreserved: Option<&Board>) -> bool {
         let Some(agent) = self.state.agents.get(&id).filter(|agent| self.state.wants(agent, want)) else { return true };
         let board = unreserved.unwrap_or(&self.board);
@@ -171,7 +173,7 @@ impl ClusterGroup {
                 let explain = || self.state.demand(agent, Role::Holder, |demand| board.explain(demand));
                 let pending = Decision::Pending(id, self.explains.then(explain));
                 self.decisions.push(pending);
-                // No index reads this flag, and `edit` would make the agent due again.
+                // Bypass `edit`, which would requeue the agent. No index depends on this flag.
                 self.state.agents.entry(id).and_modify(|agent| agent.told_pending = true);
             }
             return false;

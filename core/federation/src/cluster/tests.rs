@@ -10,7 +10,7 @@ use crate::types::Profile;
 
 const FIRST: AgentId = AgentId(1);
 
-/// Three nodes that are up, each with room for `room` agents. n3 votes.
+/// Returns a cluster of three live nodes, each with capacity for `room` agents. n3 is the only voter.
 fn group(room: u32) -> ClusterGroup {
     let capacity = Resources { cpu_milli: room, memory_mib: room };
     let profile =
@@ -190,7 +190,7 @@ fn moves_by_choice_wait_for_all_voters_a_steady_node_a_rested_agent_and_the_move
     assert_eq!(moving(minutes(27), None), [2]);
 }
 
-/// The groups report the latest decision about the voters, through n3.
+/// Reports, from n3, that `groups` have applied the latest membership change.
 fn align(group: &mut ClusterGroup, groups: core::ops::Range<u8>) {
     let index = group.state.voters.index;
     groups.for_each(|number| run(group, Command::Aligned(NodeId(3), index, number)).unwrap());

@@ -1,8 +1,8 @@
-//! Which nodes vote?
+//! Membership changes: promotion and demotion of voters.
 //!
-//! The log decides who should vote, and the leader of each group then changes that group's members. When all groups
-//! have reported the latest decision, the change is over. A further decision may come at any time, so an operator can
-//! take back the promotion of a node that has died. `node/voters.rs` has the leaders' part.
+//! The cluster log records the desired voters, and the leader of each group then reconfigures its own group. The change
+//! is complete when all groups have reported the latest decision. A new decision may be made at any time, so an
+//! operator can revert the promotion of a node that has failed. The leaders' side is in `node/voters.rs`.
 
 use std::collections::BTreeMap;
 
@@ -15,28 +15,28 @@ use crate::join::Genesis;
 use crate::rules::Rule;
 use crate::types::Kind;
 
-/// No promotion leads to more voters. Each one gets every record. [`Refusal::TooManyVoters`] quotes the number.
+/// The maximum number of voters, since each stores every record. Keep [`Refusal::TooManyVoters`]'s text in sync.
 const MAX_VOTERS: usize = 9;
 
-/// How far a node's vote has come.
+/// A node's voting status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Vote {
-    /// It is promoted. Some groups may not count it yet.
+    /// The node was promoted, but may not be a voter in all groups yet.
     Gaining,
-    /// All groups count it.
+    /// The node is a voter in all groups.
     Held,
-    /// It is demoted. Some groups may still count it.
+    /// The node was demoted, but may still be a voter in some groups.
     Losing,
-    /// No group counts it any more.
+    /// The node is no longer a voter in any group.
     Lost,
 }
 
-/// The nodes that vote or have voted.
+/// The current and former voters.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Voters {
-    /// The entry that last changed a vote. It is zero while the founders vote.
+    /// The index of the entry that last changed a voting status, or zero for the initial configuration.
     pub index: LogIndex,
-    /// Each node's vote.
+    /// Each node's voting status.
     pub votes: BTreeMap<NodeId, Vote>,
 }
 
@@ -46,34 +46,35 @@ impl Voters {
         Self { index: LogIndex::ZERO, votes: founders.map(|founder| (founder.node, Vote::Held)).collect() }
     }
 
-    /// A node's vote. `None` if it never had one.
+    /// Returns the node's voting status, or `None` if it has never been a voter.
     #[must_use]
     pub fn of(&self, node: NodeId) -> Option<Vote> {
         self.votes.get(&node).copied()
     }
 
-    /// The nodes that vote when the change is over, sorted.
+    /// Returns the voters of the target configuration, sorted.
     #[must_use]
     pub fn wanted(&self) -> Vec<NodeId> {
         self.with(&[Vote::Gaining, Vote::Held])
     }
 
-    /// The nodes that some group may count, sorted.
+    /// Returns the nodes that may be a voter in at least one group, sorted.
     #[must_use]
     pub fn counted(&self) -> Vec<NodeId> {
         self.with(&[Vote::Gaining, Vote::Held, Vote::Losing])
     }
 
-    /// Whether a group has yet to report the latest decision.
+    /// Returns whether a membership change is in progress.
     #[must_use]
     pub fn are_changing(&self) -> bool {
         self.votes.values().any(|vote| matches!(vote, Vote::Gaining | Vote::Losing))
     }
 
-    /// Whether the other voters that are up keep a majority if this node loses its vote.
+    /// Returns whether the other live voters still form a majority if `node` is demoted.
     ///
-    /// A group removes a voter before its learners have caught up, so they do not help. A node in quarantine ends its
-    /// process `at_once`, perhaps before the groups have removed it. The others must then be a majority of all voters.
+    /// Learners do not count, because a group removes a voter without waiting for them to catch up. Set `at_once` for a
+    /// quarantined node, which stops immediately, possibly before the groups have removed it. The others must then form
+    /// a majority of all current voters.
     #[must_use]
     pub fn can_spare(&self, node: NodeId, at_once: bool, is_up: impl Fn(NodeId) -> bool) -> bool {
         let others = self.with(&[Vote::Held]).into_iter().filter(|voter| *voter != node);
@@ -81,15 +82,15 @@ impl Voters {
         others.filter(|voter| is_up(*voter)).count() > all / 2
     }
 
-    /// The nodes whose vote is one of these.
+    /// Returns the nodes whose status is one of `votes`.
     pub fn with(&self, votes: &[Vote]) -> Vec<NodeId> {
         self.votes.iter().filter(|(_, vote)| votes.contains(vote)).map(|(node, _)| *node).collect()
     }
 }
 
 impl ClusterGroup {
-    /// Makes a change of the voters wait for this many groups, numbered from 0. By default it waits for the cluster
-    /// group and the data group. All replicas need the same count.
+    /// Sets the number of groups (numbered from 0) that must apply each membership change. The default is two: the
+    /// cluster group and the data group. Must be the same on all replicas.
     #[must_use]
     pub fn with_groups(self, groups: u8) -> Self {
         Self { groups, ..self }

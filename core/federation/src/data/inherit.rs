@@ -1,10 +1,10 @@
-//! What does a new data group take from a backup? [`backup`](crate::backup) explains the whole.
+//! Restores the data group from a backup. See [`backup`](crate::backup) for an overview.
 
 use super::DataGroup;
 use crate::types::AgentId;
 
-/// New effects are numbered this far above the backup's. A device skips each number that it has seen, and it may have
-/// seen effects that were sent after the backup.
+/// The offset added to message numbers after a restore. A device skips numbers that it has already seen, and it may
+/// have seen messages that were sent after the backup.
 const EFFECTS_ABOVE: u64 = 1 << 32;
 
 impl DataGroup {
@@ -16,7 +16,7 @@ impl DataGroup {
         self.histories.keys().next_back().copied()
     }
 
-    /// Drops each agent that has ended since the copy. The bans go, because the new nodes take the old numbers.
+    /// Drops the agents terminated since the copy was taken. Clears the bans, because new nodes reuse the old IDs.
     pub(crate) fn inherit(&mut self, lives: impl Fn(AgentId) -> bool) {
         for (agent, history) in self.histories.extract_if(.., |agent, _| !lives(*agent)) {
             self.mail.set_receiver(&history.name, None);

@@ -1,9 +1,10 @@
-//! How does a host load a large state while the agent goes on?
+//! Chunked loading of an agent's state while the agent keeps running.
 //!
-//! It reads the keys in their order, one chunk at a time. Each answer first brings the changes since the last one. So
-//! the keys that the reader has are always those of one record, and the group keeps nothing for a reader.
+//! The reader fetches the keys in order, one chunk at a time. Each response starts with the changes made since the
+//! previous one. The reader's keys are therefore always consistent as of a single record, and the group needs no
+//! per-reader state.
 //!
-//! The group keeps only the latest changes. A reader that falls behind them begins again.
+//! The group retains only the most recent changes. A reader that falls further behind starts over.
 
 use std::collections::VecDeque;
 
@@ -13,53 +14,53 @@ use serde::{Deserialize, Serialize};
 use crate::agent::{Change, State};
 use crate::types::{AgentId, Seq};
 
-/// An answer takes no more changes, and no more keys, once it has this many bytes of them.
+/// The soft size limit of a response, applied separately to its changes and to its keys.
 pub(super) const CHUNK_BYTES: u64 = 512 << 10;
-/// What a change costs beside its bytes, so that the limits also bound the number of empty changes.
+/// The fixed overhead charged per change, so that the size limits also bound the number of empty changes.
 const CHANGE_BYTES: u64 = 64;
 
-/// A read: the next chunk for a reader that has come this far.
+/// A read request for the next chunk of an agent's state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Load {
-    /// The agent.
+    /// The agent to load.
     pub agent: AgentId,
-    /// The reader's last record.
+    /// The sequence number of the reader's last record.
     pub after: Seq,
-    /// The reader may lack the keys after this one.
+    /// The last key that the reader has loaded, if more keys may follow.
     pub last_key: Option<Bytes>,
 }
 
-/// The answer to a [`Load`].
+/// The response to a [`Load`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Loaded {
-    /// Whether the reader drops its state first.
+    /// Whether the reader must discard its state first.
     restart: bool,
     changes: Vec<Change>,
-    /// How far the reader has come afterwards.
+    /// The reader's position after applying this response.
     seq: Seq,
     last_key: Option<Bytes>,
     /// Whether later records exist.
     behind: bool,
 }
 
-/// A host's copy of a state, whole or in part.
+/// A host's copy of an agent's state, which may be only partially loaded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Memory {
-    /// Its last record.
+    /// The sequence number of the last applied record.
     pub seq: Seq,
-    /// Its keys.
+    /// The keys and values loaded so far.
     pub state: State,
     last_key: Option<Bytes>,
 }
 
 impl Memory {
-    /// The question for the next chunk.
+    /// Returns the request for the next chunk.
     #[must_use]
     pub fn next_load(&self, agent: AgentId) -> Load {
         Load { agent, after: self.seq, last_key: self.last_key.clone() }
     }
 
-    /// Takes the answer to [`Self::next_load`]. Returns whether the copy is now the whole and latest state.
+    /// Applies the response to [`Self::next_load`]. Returns whether the copy is now complete and up to date.
     pub fn take(&mut self, loaded: Loaded) -> bool {
         if loaded.restart {
             self.state = State::default();
@@ -81,7 +82,8 @@ pub(super) struct Stored {
 }
 
 impl Stored {
-    /// The tail holds eight chunks at most. A small state keeps less, because it is quick to load again.
+    /// Applies a change and trims the tail to at most eight chunks. A small state keeps a shorter tail, because it is
+    /// quick to reload.
     pub(super) fn append(&mut self, change: Change, chunk_bytes: u64) {
         self.seq = self.seq.next();
         self.state.apply(&change);
@@ -105,7 +107,7 @@ impl Stored {
             }
             None => Loaded { restart: true, seq: self.seq, ..Loaded::default() },
         };
-        // The keys are those of the last record, so only a reader that has reached it can take them.
+        // The stored keys reflect the latest record, so only send them to a reader that has caught up.
         if !loaded.behind && (loaded.restart || loaded.last_key.is_some()) {
             let keys = chunk(self.state.keys_after(loaded.last_key.as_ref()), chunk_bytes, |(.., bytes)| *bytes);
             let keys = Change(keys.map(|(key, value, _)| (key.clone(), Some(value.clone()))).collect());
@@ -120,7 +122,7 @@ fn cost(change: &Change) -> u64 {
     CHANGE_BYTES + change.bytes()
 }
 
-/// The first items, up to the one that fills a chunk.
+/// Yields items up to and including the one that fills the chunk.
 fn chunk<T>(items: impl Iterator<Item = T>, chunk_bytes: u64, bytes: impl Fn(&T) -> u64) -> impl Iterator<Item = T> {
     let mut sum = 0;
     items.take_while(move |item| {

@@ -1,13 +1,14 @@
-//! How does an effect get from its record to its receiver?
+//! Exactly-once delivery of the messages (`Effect`s) that agents send.
 //!
-//! The entry that accepts a record also puts its effects into [`Mailbox`]es, one for each name. The receiver runs the
-//! first effect as a request, and the entry that accepts that record takes the effect out. So each effect runs once and
-//! in order, whichever host dies. A device reads its mailbox and acknowledges a number.
+//! The entry that accepts a record also appends its messages to the receivers' [`Mailbox`]es, one per name. The
+//! receiver runs the first message as a request, and the entry that accepts the resulting record dequeues the message.
+//! Each message therefore runs exactly once and in order, even if hosts fail. A device instead reads its mailbox and
+//! acknowledges messages by number.
 //!
-//! A mailbox belongs to a name and not to an agent. It outlives the sender, and it waits for a receiver.
+//! A mailbox belongs to a name rather than to an agent. It outlives the sender and may exist before its receiver does.
 //!
-//! A request that sends to a full mailbox changes nothing. A client hears that, and an effect waits for room. Only if
-//! agents would wait for each other does the effect fail.
+//! A request that sends to a full mailbox has no effect. A client gets an error, whereas a message blocks until there
+//! is space. The message fails instead if blocking would cause a deadlock.
 
 use core::iter::successors;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -21,78 +22,78 @@ use crate::agent::{Effect, Fault, effect_bytes};
 use crate::rules::{Rule, Rules};
 use crate::types::{AgentId, Epoch, Seq};
 
-/// The client of a request that is an effect. The request's number is the effect's.
+/// The client ID of requests that deliver a message. The request number is the message number.
 pub const MAILBOX: ClientId = ClientId(0);
-/// With so many bytes a mailbox is full for the requests of clients. For effects it is full with twice as many, so
-/// clients cannot fill a circle of agents that pass each effect on.
+/// The mailbox capacity for messages sent by client requests. Messages sent while handling another message may use
+/// twice as much, so that clients cannot fill up a cycle of agents that forward each message.
 pub const MAILBOX_BYTES: u64 = 1 << 20;
-/// All mailboxes together hold this many times [`MAILBOX_BYTES`]. Each voter keeps them in memory.
+/// The total capacity of all mailboxes, as a multiple of [`MAILBOX_BYTES`]. Each voter keeps them in memory.
 const ALL_MAILBOXES: u64 = 256;
 
-/// An effect of an accepted record.
+/// A message queued in a mailbox.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Posted {
-    /// It rises with each effect of any agent, from 1 on.
+    /// The message number. Starts at 1 and increases across all agents.
     pub number: RequestNumber,
     /// The sender.
     pub from: AgentId,
     /// The epoch of the sender's record.
     pub epoch: Epoch,
-    /// The sender's record.
+    /// The sequence number of the sender's record.
     pub seq: Seq,
-    /// What the program sent.
+    /// The payload.
     pub bytes: Bytes,
 }
 
-/// The effects for one name.
+/// The message queue for one receiver name.
 #[derive(Clone, Debug, Default, Hash, Serialize, Deserialize)]
 pub struct Mailbox {
-    /// The agent of this name, with the host that last acquired an epoch.
+    /// The agent with this name, if any, and the host that last acquired an epoch for it.
     pub receiver: Option<(AgentId, NodeId)>,
-    /// The effects that have not run, oldest first.
+    /// The undelivered messages, oldest first.
     pub effects: VecDeque<Posted>,
-    /// Their size, as the limits count it.
+    /// The total size of `effects`, including per-message overhead.
     pub bytes: u64,
-    /// How many effects have ended in a fault at this receiver.
+    /// The number of messages that ended in a fault at this receiver.
     pub failed: u64,
-    /// The last of these faults.
+    /// The most recent such fault.
     pub fault: Option<Fault>,
     wait: Option<Wait>,
 }
 
-/// The first effect has run, and has met a full mailbox.
+/// Records that a mailbox's first message is blocked because it sends to a full mailbox.
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
 struct Wait {
     name: String,
-    /// The first effect of the full mailbox. The wait ends when that one is gone.
+    /// The first message of the full mailbox. The wait ends when that message is dequeued.
     first: Option<RequestNumber>,
-    /// The latest effect of any mailbox when this one first had to wait.
+    /// The highest message number assigned when the wait began.
     since: RequestNumber,
 }
 
-/// All mailboxes. Only those with a receiver or an effect exist.
+/// All mailboxes. A mailbox exists only while it has a receiver or a message.
 #[derive(Clone, Debug, Default, Hash, Serialize, Deserialize)]
 pub struct Mail {
     boxes: BTreeMap<String, Mailbox>,
-    /// The receivers that have effects.
+    /// The agents with non-empty mailboxes.
     pub(super) due: BTreeSet<AgentId>,
     pub(super) posted: RequestNumber,
     bytes: u64,
 }
 
 impl Mail {
-    /// The mailbox of a name.
+    /// Returns the mailbox for `name`.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&Mailbox> {
         self.boxes.get(name)
     }
 
-    /// Each mailbox with its name.
+    /// Iterates over the mailboxes in name order.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &Mailbox)> {
         self.boxes.iter().map(|(name, mailbox)| (name.as_str(), mailbox))
     }
 
-    /// The full mailbox for which the first effect of this one waits.
+    /// Returns the name of the full mailbox on which the first message for `name` is blocked, if any.
     #[must_use]
     pub fn waits_for(&self, name: &str) -> Option<&str> {
         let wait = self.get(name)?.wait.as_ref()?;
@@ -103,7 +104,7 @@ impl Mail {
         Some(self.get(name)?.effects.front()?.number)
     }
 
-    /// Gives a mailbox its receiver, or takes it away. The effects stay.
+    /// Sets or clears a mailbox's receiver. Queued messages are kept.
     pub(super) fn set_receiver(&mut self, name: &str, receiver: Option<(AgentId, NodeId)>) {
         self.edit(name, |mailbox| {
             mailbox.receiver = receiver;
@@ -124,14 +125,14 @@ impl Mail {
         }
     }
 
-    /// Whether the effects of a client's request fit.
+    /// Returns whether the messages sent by a client request fit.
     pub(super) fn fits(&self, effects: &[Effect], limit: u64, rules: Rules) -> bool {
         let is_full = |effect: &Effect| self.get(&effect.to).is_some_and(|mailbox| mailbox.bytes >= limit);
         !effects.iter().any(is_full) && self.fits_all(effects, 0, limit) || !rules.on(Rule::BoundMailbox)
     }
 
-    /// The first effect of a mailbox has run, with this fault or these effects. Takes it out, unless it has to wait.
-    /// Returns whether its effects fit.
+    /// Dequeues the mailbox's first message, which has run with the given fault or outgoing messages, unless it must
+    /// block. Returns whether the outgoing messages fit.
     pub(super) fn take(
         &mut self,
         name: &str,
@@ -143,14 +144,14 @@ impl Mail {
         let freed = own.effects.front().map_or(0, |first| effect_bytes(&first.bytes));
         let since = own.wait.as_ref().map_or(self.posted, |wait| wait.since);
         let is_full = |to: &&str| {
-            // A sender near the leader would win each free place. So a mailbox has room for one record of each sender
-            // that has waited longer than all its effects.
+            // For fairness, a full mailbox accepts one record from each sender that has waited longer than all queued
+            // messages. Otherwise a sender close to the leader would always win the free space.
             let has_turn = self.first(to) > Some(since) && rules.on(Rule::WaitHasTurn);
             let bytes = self.get(to).map_or(0, |mailbox| mailbox.bytes) - if *to == name { freed } else { 0 };
             bytes >= 2 * limit && !has_turn && rules.on(Rule::BoundMailbox)
         };
         let full = effects.iter().map(|effect| effect.to.as_str()).find(is_full);
-        // No wait closes a circle, so this walk ends.
+        // The wait-for graph is acyclic, so this walk terminates.
         let closes_circle = |full: &str| successors(Some(full), |next| self.waits_for(next)).any(|next| next == name);
         if let Some(full) = full
             && rules.on(Rule::WaitForRoom)
@@ -171,7 +172,7 @@ impl Mail {
         fits
     }
 
-    /// A device has the effects up to this number.
+    /// Removes a device's messages up to and including `number`.
     pub(super) fn acknowledge(&mut self, name: &str, number: RequestNumber, rules: Rules) -> Outcome {
         if self.get(name).is_some_and(|mailbox| mailbox.receiver.is_some()) {
             return Outcome::Fenced;
@@ -193,7 +194,7 @@ impl Mail {
         sent <= freed || self.bytes - freed + sent <= ALL_MAILBOXES * limit
     }
 
-    /// Every change of a mailbox goes through here, which keeps the sum and the index true.
+    /// Modifies a mailbox. All modifications go through here to keep `bytes` and `due` consistent.
     fn edit(&mut self, name: &str, change: impl FnOnce(&mut Mailbox)) {
         let (name, mut mailbox) = self.boxes.remove_entry(name).unwrap_or_else(|| (name.into(), Mailbox::default()));
         self.bytes -= mailbox.bytes;

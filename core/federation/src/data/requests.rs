@@ -1,8 +1,8 @@
-//! Which request does a session's receipt answer?
+//! Request fingerprints, which detect the reuse of a request number.
 //!
-//! A number that is used again for other bytes must not get the stored answer. Older releases kept no fingerprints.
-//! So they follow the older state in a snapshot, and no digest covers them. They choose between two answers, and
-//! neither changes the state.
+//! A different request with the same number must not get the cached response. Older releases stored no fingerprints, so
+//! they are appended after the older state in a snapshot and excluded from the digest. This is safe because they only
+//! select between two responses, neither of which changes the state.
 
 use core::hash::{Hash, Hasher};
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ impl Requests {
         self.0.remove(&client);
     }
 
-    /// Whether the client's last request is known to be another one.
+    /// Returns whether `request` is known to differ from the client's last request.
     pub(super) fn differs(&self, client: ClientId, request: &[u8]) -> bool {
         self.0.get(&client).is_some_and(|last| *last != digest(&request))
     }

@@ -1,8 +1,8 @@
-//! How unlikely is this silence?
+//! The φ-accrual suspicion level.
 //!
-//! The φ-accrual detector (Hayashibara et al. 2004) fits a normal distribution to the recent intervals between answers.
-//! φ is −log₁₀ of the chance that an answer comes later still. A table replaces the floats of the paper, so every
-//! machine computes the same φ.
+//! The φ-accrual detector (Hayashibara et al. 2004) fits a normal distribution to the recent intervals between acks. φ
+//! is −log₁₀ of the probability that an ack arrives even later. A lookup table replaces the paper's floating-point
+//! arithmetic, so that every platform computes the same φ.
 
 use core::fmt;
 use std::collections::VecDeque;
@@ -20,10 +20,10 @@ const TABLE: [u64; 45] = [
 /// The table reaches [`Phi::DOUBT`] at this many thousandths of a standard deviation.
 const DOUBT_DEVIATIONS: u64 = 5_611;
 
-/// A longer interval is learnt as one minute, so that the sums of squares fit 64 bits.
+/// Intervals are capped at one minute, so that the sum of squares fits in 64 bits.
 const MAX_INTERVAL: Span = Span::from_secs(60);
 
-/// The most intervals that a detector keeps, for the same reason.
+/// The maximum number of samples, also to keep the sum of squares within 64 bits.
 const MAX_HISTORY: u16 = 1_000;
 
 /// A level of suspicion, in thousandths.
@@ -31,9 +31,9 @@ const MAX_HISTORY: u16 = 1_000;
 pub struct Phi(pub u16);
 
 impl Phi {
-    /// From this level on a node is in doubt.
+    /// The threshold at which indirect probing begins.
     pub const DOUBT: Self = Self(8_000);
-    /// The highest level. Without a cap φ becomes infinite, which JSON cannot hold.
+    /// The maximum level. Uncapped, φ would become infinite, which JSON cannot represent.
     pub const MAX: Self = Self(15_000);
 }
 
@@ -46,32 +46,32 @@ impl fmt::Display for Phi {
 /// The settings of a detector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Detection {
-    /// The time between two probes of one node.
+    /// The interval between probes of the same node.
     pub probe: Span,
-    /// This much silence beyond the mean interval does not count.
+    /// The acceptable pause, which is added to the mean interval.
     pub allowed_pause: Span,
-    /// The least standard deviation. Without it a perfectly regular link makes the first late answer a verdict.
+    /// The minimum standard deviation. Without it, the first late ack on a very regular link would cause a verdict.
     pub least_deviation: Span,
-    /// How many intervals it learns from. With none it is a fixed timeout.
+    /// The number of intervals in the sampling window. Zero makes the detector a fixed timeout.
     pub history: u16,
-    /// How many other nodes probe a node that is in doubt.
+    /// The number of nodes asked to probe an unresponsive node indirectly.
     pub helpers: u8,
 }
 
-/// The recent intervals between one node's answers.
+/// The φ estimator for one node, based on the recent intervals between its acks.
 #[derive(Clone, Debug)]
 pub struct Accrual {
     settings: Detection,
     intervals: VecDeque<u64>,
     sum: u64,
     squares: u64,
-    /// The mean and the allowed pause.
+    /// The mean interval plus the allowed pause, in microseconds.
     expected: u64,
     deviation: u64,
 }
 
 impl Accrual {
-    /// A detector whose first interval is that of the probes. So it also judges a node that never answers.
+    /// Creates an estimator seeded with the probe interval, so that it also works for a node that never responds.
     #[must_use]
     pub fn new(settings: Detection) -> Self {
         let mut accrual = Self { settings, intervals: VecDeque::new(), sum: 0, squares: 0, expected: 0, deviation: 1 };
@@ -79,27 +79,27 @@ impl Accrual {
         accrual
     }
 
-    /// Learns one interval.
+    /// Adds an interval to the sampling window.
     pub fn learn(&mut self, interval: Span) {
         if self.settings.history > 0 {
             self.push(interval);
         }
     }
 
-    /// φ after this silence.
+    /// Returns φ for the given time since the last ack.
     #[must_use]
     pub fn phi(&self, silence: Span) -> Phi {
         let Some(above) = silence.0.saturating_add(self.deviation.saturating_mul(3)).checked_sub(self.expected) else {
             return Phi(0);
         };
-        // The place in the table, in thousandths of a row.
+        // The position in the table, in thousandths of a row.
         let place = above.saturating_mul(4_000) / self.deviation;
         let row = usize::try_from(place / 1_000).ok().and_then(|row| TABLE.get(row..));
         let Some([low, high, ..]) = row else { return Phi::MAX };
         Phi((low + (high - low) * (place % 1_000) / 1_000) as u16).min(Phi::MAX)
     }
 
-    /// The silence at which φ reaches [`Phi::DOUBT`].
+    /// Returns the time since the last ack at which φ reaches [`Phi::DOUBT`].
     #[must_use]
     pub fn patience(&self) -> Span {
         Span(self.expected.saturating_add(self.deviation.saturating_mul(DOUBT_DEVIATIONS).div_ceil(1_000)))

@@ -1,9 +1,9 @@
-//! Which nodes have stopped answering?
+//! The failure detector.
 //!
-//! A [`Detector`] probes the nodes that it watches. When φ reaches 8 it *doubts* a node and asks other nodes to probe
-//! it (SWIM, Das et al. 2002). If they get no answer within one probe interval, it reaches a [`Verdict`].
+//! A [`Detector`] probes the nodes that it monitors. When φ reaches 8 for a node, it asks other nodes to probe that
+//! node indirectly (SWIM, Das et al. 2002). If they get no response within one probe interval, it issues a [`Verdict`].
 //!
-//! A verdict is an opinion. Only the cluster group's log turns it into a decision. Read `accrual` for φ.
+//! A verdict is only advisory until it is committed to the cluster group's log. See `accrual` for the computation of φ.
 
 mod accrual;
 #[cfg(test)]
@@ -21,57 +21,57 @@ use crate::rules::{Rule, Rules};
 /// A message between detectors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Probe {
-    /// Are you there?
+    /// A probe request.
     Ping {
-        /// The node that asked the sender to probe.
+        /// For an indirect probe, the node that requested it.
         origin: Option<NodeId>,
     },
-    /// The answer.
+    /// The response to a `Ping`.
     Ack {
-        /// The origin of the ping.
+        /// The `origin` of the `Ping`.
         origin: Option<NodeId>,
         /// Whether the sender has a lease.
         leased: bool,
     },
-    /// Probe this node for me.
+    /// Asks the receiver to probe this node indirectly (SWIM's ping-req).
     PingFor(NodeId),
-    /// This node has answered me.
+    /// Reports that an indirect probe succeeded.
     AckFor {
         /// The probed node.
         node: NodeId,
-        /// Whether it has a lease.
+        /// Whether the probed node has a lease.
         leased: bool,
     },
 }
 
-/// Why a node seems dead.
+/// The reason a node is considered failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Cause {
-    /// It answers neither the watcher nor the helpers.
+    /// The node responds to neither direct nor indirect probes.
     Silent {
         /// The level of suspicion.
         phi: Phi,
-        /// The time since its last answer.
+        /// The time since the node's last response.
         silence: Span,
         /// How many other nodes were asked to probe it.
         helpers: u8,
     },
-    /// It answers, but has had no lease for twice a lease's length.
+    /// The node responds, but has had no lease for twice the lease duration.
     NoLease,
-    /// It is a gateway, and says that its region's cluster group has not answered for as long.
+    /// The node is a gateway whose region's cluster group has not responded for twice the lease duration.
     RegionSilent,
 }
 
-/// One node's opinion that another is dead.
+/// One node's report that another node appears to have failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Verdict {
-    /// The node that seems dead.
+    /// The suspected node.
     pub node: NodeId,
-    /// The entry that last declared it up. A later such entry voids the verdict.
+    /// The index of the entry that last marked the node as up. A later such entry invalidates the verdict.
     pub since: LogIndex,
-    /// The watcher.
+    /// The node that issued the verdict.
     pub by: NodeId,
-    /// Why.
+    /// The reason for the verdict.
     pub cause: Cause,
 }
 
@@ -79,13 +79,13 @@ pub struct Verdict {
 struct Watch {
     since: LogIndex,
     accrual: Accrual,
-    /// Silence counts from here.
+    /// The time from which silence is measured.
     heard: Mono,
-    /// The last direct answer, if the time since then is an interval to learn.
+    /// The time of the last direct ack, if it can be used to sample the next interval.
     answered: Option<Mono>,
-    /// The first request for indirect probes, and the number of helpers.
+    /// When indirect probing began, and the number of helpers asked.
     doubted: Option<(Mono, u8)>,
-    /// The first of the latest answers without a lease.
+    /// When the current run of acks without a lease began.
     unleased: Option<Mono>,
     cause: Option<Cause>,
 }
@@ -96,7 +96,7 @@ impl Watch {
     }
 }
 
-/// One node's failure detector. Its caller calls [`Detector::tick`] several times a probe interval.
+/// One node's failure detector. Call [`Detector::tick`] several times per probe interval.
 #[derive(Clone, Debug)]
 pub struct Detector {
     id: NodeId,
@@ -105,21 +105,21 @@ pub struct Detector {
     lease: Span,
     watches: BTreeMap<NodeId, Watch>,
     peers: Vec<NodeId>,
-    /// Rotates the choice of helpers.
+    /// Round-robin index for choosing helpers from `peers`.
     turn: usize,
     next_probe: Mono,
     awake: Mono,
 }
 
 impl Detector {
-    /// A detector that watches no node yet. `lease` is the length of the cluster's leases.
+    /// Creates a detector that monitors no nodes yet. `lease` is the cluster's lease duration.
     #[must_use]
     pub fn new(id: NodeId, settings: Detection, lease: Span, rules: Rules, now: Mono) -> Self {
         let (watches, peers) = (BTreeMap::new(), Vec::new());
         Self { id, rules, settings, lease, watches, peers, turn: 0, next_probe: now, awake: now }
     }
 
-    /// Sets the watched nodes, each with the entry that declared it up, and the possible helpers.
+    /// Sets the nodes to monitor, each with the index that marked it as up, and the peers to use for indirect probes.
     pub fn watch(&mut self, now: Mono, nodes: &[(NodeId, LogIndex)], peers: &[NodeId]) {
         self.watches.retain(|watched, _| nodes.iter().any(|(node, _)| node == watched));
         for &(node, since) in nodes {
@@ -135,18 +135,18 @@ impl Detector {
         peers.clone_into(&mut self.peers);
     }
 
-    /// The present level of suspicion against a watched node.
+    /// Returns the current suspicion level of `node`, or `None` if it is not monitored.
     #[must_use]
     pub fn phi(&self, now: Mono, node: NodeId) -> Option<Phi> {
         self.watches.get(&node).map(|watch| watch.accrual.phi(now - watch.heard))
     }
 
-    /// Each watched node, with the present level of suspicion against it.
+    /// Returns the current suspicion level of each monitored node.
     pub fn levels(&self, now: Mono) -> impl Iterator<Item = (NodeId, Phi)> {
         self.watches.iter().map(move |(node, watch)| (*node, watch.accrual.phi(now - watch.heard)))
     }
 
-    /// The verdicts that stood at the last tick and still stand.
+    /// Returns the verdicts from the last tick that are still valid.
     pub fn verdicts(&self) -> impl Iterator<Item = Verdict> {
         let by = self.id;
         self.watches
@@ -154,7 +154,7 @@ impl Detector {
             .filter_map(move |(&node, watch)| Some(Verdict { node, since: watch.since, by, cause: watch.cause? }))
     }
 
-    /// Sends the probes that are due, and judges each watched node.
+    /// Sends the probes that are due and updates the verdict on each monitored node.
     pub fn tick(&mut self, now: Mono, mut send: impl FnMut(NodeId, Probe)) {
         self.notice_own_pause(now);
         let probe = self.settings.probe;
@@ -189,7 +189,7 @@ impl Detector {
         }
     }
 
-    /// Handles a message. `leased` says whether this node has a lease. Returns the message to send in turn.
+    /// Handles a message and returns the message to send next, if any. `leased` is whether this node has a lease.
     pub fn receive(&mut self, now: Mono, from: NodeId, probe: Probe, leased: bool) -> Option<(NodeId, Probe)> {
         self.notice_own_pause(now);
         match probe {
@@ -205,8 +205,8 @@ impl Detector {
     fn on_answer(&mut self, now: Mono, node: NodeId, leased: bool, direct: bool) {
         let Some(watch) = self.watches.get_mut(&node) else { return };
         if direct && let Some(before) = watch.answered.replace(now) {
-            // Learnt whole, one outage would dull the detector. Not learnt, a link that became slow would stay in
-            // doubt.
+            // Cap the sample. Uncapped, a single outage would make the detector insensitive. If long samples were
+            // discarded instead, a link that has become slow would stay suspect forever.
             let (interval, patience) = (now - before, watch.accrual.patience());
             if interval < patience || self.rules.on(Rule::LearnCapped) {
                 watch.accrual.learn(interval.min(patience));
@@ -217,7 +217,7 @@ impl Detector {
         watch.cause = watch.cause.filter(|cause| *cause == Cause::NoLease && !leased);
     }
 
-    /// A node that did not run has heard nothing, which says nothing about the others (Lifeguard, Dadgar et al. 2018).
+    /// Resets the timers after a local pause, which says nothing about other nodes (Lifeguard, Dadgar et al. 2018).
     fn notice_own_pause(&mut self, now: Mono) {
         if now - self.awake > self.settings.probe && self.rules.on(Rule::OwnPause) {
             self.watches.values_mut().for_each(|watch| watch.count_anew(now));

@@ -1,4 +1,4 @@
-//! Tests of φ and of the detector's traps. The simulation has the witnesses of its rules.
+//! Tests of φ and of the detector's edge cases. The witnesses for its rules are in the simulation.
 
 use super::*;
 use crate::topology::Timing;
@@ -17,7 +17,7 @@ fn detector() -> Detector {
     detector
 }
 
-/// Ticks every 50 ms from `from` on, without answers. Returns the time of the verdict.
+/// Ticks every 50 ms starting at `from`, with no acks. Returns the time of the verdict in milliseconds.
 fn verdict_after(detector: &mut Detector, from: u64) -> u64 {
     let judged = |millis: &u64| {
         detector.tick(at(*millis), |_, _| ());
@@ -29,7 +29,7 @@ fn verdict_after(detector: &mut Detector, from: u64) -> u64 {
 #[test]
 fn phi_follows_the_tail_of_the_normal_distribution() {
     let accrual = Accrual::new(SETTINGS);
-    // The mean and the allowed pause make 500 ms, and one deviation is 50 ms.
+    // The mean plus the allowed pause is 500 ms, and the standard deviation is 50 ms.
     for deviations in [0.0, 1.0, 2.1, 3.3, 5.0, 7.6_f64] {
         let density = |step: u32| (-(deviations + (f64::from(step) + 0.5) / 1e3).powi(2) / 2.0).exp();
         let tail = (0..8_000).map(density).sum::<f64>() / 1e3 / core::f64::consts::TAU.sqrt();

@@ -1,12 +1,12 @@
-//! Which nodes belong to the cluster?
+//! Cluster bootstrap and admission of new nodes.
 //!
-//! A cluster begins with a [`Genesis`] that an operator writes. Its hash is the cluster's id. Nodes never found a
-//! cluster by discovery: four nodes that are cut two and two would found two.
+//! A cluster starts from a [`Genesis`] written by an operator, whose hash is the cluster ID. Clusters are never
+//! bootstrapped by discovery, because four nodes partitioned into two pairs would form two clusters.
 //!
-//! Every other node joins with a [`Token`]. A token names a one-time public key, and the invitation holds the secret
-//! half. The joining node signs its own key with that secret. So the log shows the token, but never the secret.
+//! Every other node joins with a [`Token`]. The token contains a one-time public key, and the invitation contains the
+//! matching secret key. The joining node signs its own key with that secret, so the secret never appears in the log.
 //!
-//! The [`Roster`] is part of the cluster group's state. It judges expiry by log time.
+//! The [`Roster`] is part of the cluster group's state. Token expiry is checked against log time.
 
 #[cfg(test)]
 mod tests;
@@ -24,19 +24,19 @@ use crate::rules::{Rule, Rules};
 use crate::topology::{Timing, Topology};
 use crate::types::{Kind, MAX_NODES, Profile, encode};
 
-/// A token lasts a day at most, which limits the harm of a lost one.
+/// The maximum lifetime of a token, which limits the damage from a leaked one.
 pub const MAX_TOKEN_LIFE: Span = Span::from_secs(24 * 3_600);
 
-/// The kinds of the two signed statements. The core numbers its own from 1.
+/// Domain-separation tags of the two signed statements. The core's own tags start at 1.
 const TOKEN: u8 = 200;
 const PROOF: u8 = 201;
 
-/// What a member may do, apart from observing.
+/// A member's permissions. A member without any can only observe.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Permissions {
-    /// It may run agents.
+    /// Whether the member may run agents.
     pub host: bool,
-    /// It may issue tokens, with the permissions that it has itself.
+    /// Whether the member may issue tokens that grant up to its own permissions.
     pub invite: bool,
 }
 
@@ -49,27 +49,27 @@ impl Permissions {
     }
 }
 
-/// What a node says about itself.
+/// The identity and properties with which a node asks to join.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Applicant {
-    /// Its number.
+    /// The node's ID.
     pub node: NodeId,
-    /// Its own key.
+    /// The node's public key.
     pub key: PublicKey,
-    /// Its machine.
+    /// The node's zone, kind and capacity.
     pub profile: Profile,
-    /// What it asks to do.
+    /// The requested permissions.
     pub permissions: Permissions,
 }
 
-/// The first state of a cluster.
+/// The initial configuration of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Genesis {
-    /// A random number. It tells two clusters of the same founders apart.
+    /// A random number that distinguishes clusters with the same founders.
     pub nonce: u64,
-    /// The first members.
+    /// The initial members.
     pub founders: Vec<Applicant>,
-    /// Who probes whom. `None` chooses by size.
+    /// The probe topology. `None` selects one by cluster size.
     pub topology: Option<Topology>,
 }
 
@@ -80,46 +80,46 @@ impl Genesis {
         Hash256::of(&encode(self))
     }
 
-    /// The time settings, by the number of founders. They never change, so all nodes agree on the length of a lease.
+    /// Returns the timing for this number of founders. It never changes, so all nodes agree on the lease duration.
     #[must_use]
     pub fn timing(&self) -> Timing {
         if Topology::for_size(self.founders.len()) == Topology::Gossip { Timing::LARGE } else { Timing::SMALL }
     }
 }
 
-/// What a token grants.
+/// The claims of a token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Grant {
     /// The cluster's id.
     pub cluster: Hash256,
-    /// The member that signs it.
+    /// The member that signs the token.
     pub issuer: NodeId,
-    /// The log time from which it is void.
+    /// The log time at which the token expires.
     pub expires: Wall,
-    /// The most that the joining node may ask for.
+    /// The maximum permissions that the joining node may request.
     pub permissions: Permissions,
 }
 
-/// The public half of an invitation.
+/// A join token: the public part of an invitation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Token {
-    /// What it grants.
+    /// The token's claims.
     pub grant: Grant,
-    /// The one-time key.
+    /// The one-time public key.
     pub key: PublicKey,
-    /// The issuer's signature of both.
+    /// The issuer's signature over `grant` and `key`.
     pub signature: Signature,
 }
 
 impl Token {
-    /// Signs a token. The caller draws `secret` and gives it to the invited node only.
+    /// Issues a token. The caller must generate `secret` randomly and share it only with the invited node.
     #[must_use]
     pub fn issue(grant: Grant, issuer: &dyn Signer, secret: [u8; 32]) -> Self {
         let key = Ed25519Signer::new(Identity::Node(grant.issuer), secret).public_key();
         Self { grant, key, signature: issuer.sign(&statement(TOKEN, &(grant, key))) }
     }
 
-    /// Makes the request to join, with the token's secret.
+    /// Creates a join request signed with the token's secret.
     #[must_use]
     pub fn redeem(self, secret: [u8; 32], applicant: Applicant) -> Application {
         let holder = Ed25519Signer::new(Identity::Node(applicant.node), secret);
@@ -130,77 +130,77 @@ impl Token {
 /// A request to join.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Application {
-    /// The token.
+    /// The token being redeemed.
     pub token: Token,
-    /// The node.
+    /// The joining node.
     pub applicant: Applicant,
-    /// The signature of both by the token's one-time key.
+    /// The signature over `token` and `applicant`, made with the token's one-time key.
     pub proof: Signature,
 }
 
-/// Why a node may not join.
+/// The reason a join request was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum JoinRefusal {
-    /// The token names another cluster's id.
+    /// The token is for a different cluster.
     #[error("the token is for another cluster: check the address, or ask this cluster for a token")]
     OtherCluster,
-    /// No member signed the token as it is.
+    /// The token's issuer is not a member, or its signature is invalid.
     #[error("no member of this cluster signed this token: copy it again, or ask for a new one")]
     Forged,
-    /// Its issuer is in quarantine.
+    /// The token's issuer is quarantined.
     #[error("the token's issuer {0} is in quarantine: ask another member for a token")]
     IssuerQuarantined(NodeId),
-    /// Its issuer may not invite, or grants more than it has.
+    /// The token's issuer may not invite, or grants permissions that it lacks.
     #[error("the token's issuer {0} may not grant these permissions: ask another member for a token")]
     IssuerNotEntitled(NodeId),
-    /// The applicant does not hold the secret.
+    /// The request is not signed with the token's secret.
     #[error("the request is not signed with the token's secret: use the whole invitation")]
     NoProof,
-    /// Another node has joined with it.
+    /// Another node has already joined with this token.
     #[error("{0} has used this token already: ask for a new one")]
     Reused(NodeId),
-    /// Log time has passed its expiry.
+    /// The token has expired, according to log time.
     #[error("the token has expired: ask for a new one")]
     Expired,
-    /// It lasts longer than [`MAX_TOKEN_LIFE`].
+    /// The token's remaining lifetime exceeds [`MAX_TOKEN_LIFE`].
     #[error("the token lasts longer than 24 hours: ask for a shorter one")]
     TooLong,
     /// The applicant asks for more than the token grants.
     #[error("the token does not grant the permissions that the node asks for: ask for less, or for another token")]
     NotPermitted,
-    /// Votes come by a change of the group's members.
+    /// The applicant asked to join as a voter, which requires a membership change instead.
     #[error("a token gives no vote: join as an observer or an edge")]
     NoVote,
-    /// A member has the applicant's number or key.
+    /// An existing member has the applicant's ID or key.
     #[error("the member {0} has this number or this key: choose another")]
     Taken(NodeId),
-    /// The cluster has [`MAX_NODES`].
+    /// The cluster already has [`MAX_NODES`] members.
     #[error("the cluster has its {MAX_NODES} nodes: found another cluster")]
     Full,
-    /// Its issuer has left.
+    /// The token's issuer has left the cluster.
     #[error("the token's issuer {0} has left the cluster: ask another member for a token")]
     IssuerLeft(NodeId),
 }
 
-/// How far a member has come on its way out.
+/// The decommissioning status of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Departure {
-    /// It gets no new copies, and its agents move away.
+    /// The member gets no new copies, and its agents are being migrated away.
     Leaving,
-    /// It has no copies. Its statements and its unused tokens are void.
+    /// The member has no copies left. Its commands and unused tokens are rejected.
     Left,
 }
 
-/// A member's admission.
+/// A member's entry in the roster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Admission {
-    /// What it was admitted as.
+    /// The member's identity and properties.
     pub applicant: Applicant,
-    /// The key of its token. A founder has none.
+    /// The key of the token that the member joined with. `None` for a founder.
     pub token: Option<PublicKey>,
-    /// Whether its statements and its unused tokens are void.
+    /// Whether the member is quarantined, in which case its commands and unused tokens are rejected.
     pub quarantined: bool,
-    /// Whether it leaves. The roster keeps a node that has left, so that its number and its token stay used.
+    /// The decommissioning status, if any. Departed nodes stay listed, so that their IDs and tokens cannot be reused.
     pub departure: Option<Departure>,
 }
 
@@ -218,7 +218,7 @@ pub struct Roster {
 }
 
 impl Roster {
-    /// The founders.
+    /// Creates a roster that contains the founders.
     #[must_use]
     pub fn new(genesis: &Genesis) -> Self {
         let admit = |founder: &Applicant| (founder.node, Admission::new(*founder, None));
@@ -231,10 +231,10 @@ impl Roster {
         &self.members
     }
 
-    /// Admits a node. A repeated request succeeds again, even after the token's expiry.
+    /// Admits a node. Repeating a successful request succeeds, even after the token has expired.
     ///
     /// # Errors
-    /// The first reason against it.
+    /// Returns the first check that fails.
     pub fn admit(&mut self, application: &Application, log_time: Wall, rules: Rules) -> Result<(), JoinRefusal> {
         let Application { token, applicant, proof } = *application;
         self.check_issuer(&token)?;
@@ -242,7 +242,7 @@ impl Roster {
             return Err(JoinRefusal::NoProof);
         }
         if let Some(user) = self.members.values().find(|member| member.token == Some(token.key)) {
-            // A promotion changes the kind.
+            // Ignore the kind, because the node may have been promoted since it joined.
             let profile = Profile { kind: user.applicant.profile.kind, ..applicant.profile };
             return if user.applicant == (Applicant { profile, ..applicant }) {
                 Ok(())
@@ -270,14 +270,14 @@ impl Roster {
         })
     }
 
-    /// Voids a member's statements and its unused tokens, for good. The nodes that it has invited stay.
+    /// Permanently bans a member and revokes its unused tokens. Nodes that it has already invited remain members.
     pub fn quarantine(&mut self, node: NodeId) {
         if let Some(member) = self.members.get_mut(&node) {
             member.quarantined = true;
         }
     }
 
-    /// Whether a member leaves or has left.
+    /// Returns the member's decommissioning status, if any.
     #[must_use]
     pub fn departure(&self, node: NodeId) -> Option<Departure> {
         self.members.get(&node)?.departure
@@ -306,7 +306,7 @@ impl Roster {
         if issuer.departure == Some(Departure::Left) {
             return Err(JoinRefusal::IssuerLeft(grant.issuer));
         }
-        // A voter may grant everything. Otherwise no node could invite once the founders are gone.
+        // A voter may grant any permission. Otherwise no node could invite once the founders are gone.
         let votes = issuer.applicant.profile.kind == Kind::Voter;
         if !votes && !issuer.applicant.permissions.include(Permissions { invite: true, ..grant.permissions }) {
             return Err(JoinRefusal::IssuerNotEntitled(grant.issuer));
@@ -315,7 +315,7 @@ impl Roster {
     }
 }
 
-/// The content names the cluster by its whole id, so the domain's numbers are zero.
+/// Builds a statement to sign. The content includes the full cluster ID, so the domain's numeric fields are zero.
 fn statement(kind: u8, content: &impl Serialize) -> Statement {
     let domain = Domain { cluster: 0, configuration: 0, instance: 0, family: Family::Session };
     Statement::new(&domain, kind).hash(&Hash256::of(&encode(content)))

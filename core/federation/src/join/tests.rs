@@ -1,4 +1,4 @@
-//! Tests of joining: one refusal for each way in which a token can be wrong.
+//! Tests of joining, with one rejection for each way in which a token can be invalid.
 
 use super::*;
 use crate::types::{Resources, Zone};
@@ -34,7 +34,7 @@ fn token(grant: Grant) -> Token {
     Token::issue(grant, &signer(grant.issuer.0 as u8), SECRET)
 }
 
-/// Asks a new cluster, and checks that only an admission changes it.
+/// Sends the request to a new cluster, and checks that the roster changes only on success.
 fn ask(application: Application) -> Result<(), JoinRefusal> {
     let mut roster = Roster::new(&genesis(1));
     let answer = roster.admit(&application, NOW, Rules::default());

@@ -1,10 +1,10 @@
-//! How does a host run one copy of an agent?
+//! The host-side state machine for one copy of an agent.
 //!
-//! A holder acquires its epoch, loads the history, and serves. It sends one record at a time, and changes its memory
-//! only when the data group has accepted that record. So the memory is always a prefix of the history.
+//! A holder acquires its epoch, loads the state, and then serves requests. It appends one record at a time, and updates
+//! its in-memory state only after the data group has accepted the record. The in-memory state therefore always reflects
+//! a prefix of the history.
 //!
-//! [`AgentCopy::drive`] looks at the assignment and does the next thing. It does not matter which views the host
-//! missed.
+//! [`AgentCopy::drive`] derives the next action from the current assignment, so a host can safely miss views.
 
 use std::collections::VecDeque;
 
@@ -20,12 +20,13 @@ use crate::data::{Command, Loaded, MAILBOX, Memory, Operation, Outcome, Receipt,
 use crate::rules::Rule;
 use crate::types::{Seq, decode};
 
-/// The most requests of clients that wait for one agent. An effect has one more place.
+/// The maximum number of queued client requests per agent. One extra slot is reserved for a mailbox message.
 const MAX_QUEUE: usize = 1_024;
-/// A target has caught up when a load brings no more than this. Clients wait for about as much after the quiesce.
+/// A target has caught up once a load returns at most this many bytes. About as much remains to be transferred after
+/// the source stops, while clients wait.
 const CAUGHT_UP_BYTES: usize = 64 << 10;
 
-/// What a copy needs from its node for one step.
+/// The parts of the node that a copy uses during one step.
 pub(super) struct Context<'a> {
     pub config: &'a Config,
     pub now: Mono,
@@ -36,7 +37,7 @@ pub(super) struct Context<'a> {
     pub out: &'a mut Vec<Effect>,
 }
 
-/// The open question to the data group.
+/// The in-flight request to the data group.
 #[derive(Clone, Debug)]
 enum Awaited {
     Acquire,
@@ -45,7 +46,7 @@ enum Awaited {
     Record(Request, Change),
 }
 
-/// What a copy has done in its present role and epoch.
+/// A copy's progress in its current role and epoch.
 #[derive(Clone, Debug, Default)]
 struct Progress {
     acquired: bool,
@@ -61,7 +62,7 @@ struct MoveProgress {
     checkpointed: bool,
     transferring: bool,
     caught_up: bool,
-    /// The last fact that went to the link, which repeats it until it is applied.
+    /// The last migration step reported. The link retries the report until it is applied.
     reported: Option<Fact>,
 }
 
@@ -92,7 +93,7 @@ impl AgentCopy {
         let old = core::mem::replace(&mut self.assignment, new);
         let Assignment { agent, role, epoch, reservation, holder, .. } = self.assignment;
         if (old.role, old.epoch, old.reservation) != (role, epoch, reservation) {
-            // An open record may still be accepted. The session then answers its repetition.
+            // Requeue the in-flight request. If its record is still accepted, the session deduplicates the retry.
             if let Some(Awaited::Record(request, _)) = self.awaited.take() {
                 self.queue.push_front(request);
             }
@@ -123,7 +124,7 @@ impl AgentCopy {
         self.drive(cx);
     }
 
-    /// A standby takes the next epoch if the holder seems `dead`. The rule `decide-by-log` keeps that list empty.
+    /// Promotes a standby locally if its holder is in `dead`. That list is empty unless `decide-by-log` is off.
     pub(super) fn take_over(&mut self, dead: &[NodeId], cx: &mut Context) {
         let Assignment { role, epoch, holder, .. } = self.assignment;
         if role == Role::Standby && holder.is_some_and(|holder| dead.contains(&holder)) {
@@ -132,9 +133,9 @@ impl AgentCopy {
     }
 
     pub(super) fn on_request(&mut self, request: Request, cx: &mut Context) {
-        // A repeated request keeps its place. Otherwise none would get through a queue that is longer than its patience.
+        // A retry keeps its queue position. Otherwise requests would starve if queueing took longer than their timeout.
         let place = self.queue.iter().position(|waiting| *waiting == request).unwrap_or(usize::MAX);
-        // A client that asks again no longer waits for its earlier request.
+        // A new request supersedes the same client's earlier ones.
         self.queue.retain(|waiting| waiting.client != request.client || waiting.number > request.number);
         if self.progress.fenced || matches!(self.assignment.role, Role::Standby | Role::Leaving) {
             let holder: Option<NodeId> = self.assignment.holder.filter(|holder| *holder != cx.config.id);
@@ -149,7 +150,7 @@ impl AgentCopy {
         }
     }
 
-    /// Takes the data group's answer. If it cannot be read, `drive` asks again.
+    /// Handles the data group's response. If it cannot be decoded, `drive` issues the next request.
     pub(super) fn on_answer(&mut self, bytes: &[u8], cx: &mut Context) {
         let was_loaded = self.progress.acquired && self.progress.loaded;
         match self.awaited.take() {
@@ -201,12 +202,12 @@ impl AgentCopy {
         }
     }
 
-    /// The receipt may be that of an earlier record of the same request, whose change the memory has already.
+    /// Handles a receipt. It may be for an earlier record of the same request, whose change was already applied.
     fn on_recorded(&mut self, receipt: Receipt, request: &Request, change: &Change, cx: &mut Context) {
         let Some(Memory { seq: last, state, .. }) = &mut self.memory else { return };
         let Receipt { epoch, seq, answer, .. } = receipt;
         if (epoch, seq) == (self.assignment.epoch, last.next()) || !cx.config.rules.on(Rule::AnswerNamesRecord) {
-            // The data group turns a record whose effects do not fit into a fault.
+            // The data group turns a record into a fault if its messages do not fit.
             if answer.is_ok() {
                 state.apply(change);
             }
@@ -215,7 +216,7 @@ impl AgentCopy {
         reply(request, Reply::Answered { answer, seq, epoch, stale: false }, cx);
     }
 
-    /// Whether an answer of the data group has reached its memory.
+    /// Returns whether any state has been loaded from the data group.
     fn has_begun(&self) -> bool {
         self.progress.loaded || self.memory.as_ref().is_some_and(|memory| memory.seq > Seq(0))
     }
@@ -257,7 +258,7 @@ impl AgentCopy {
     fn drive_holder(&mut self, cx: &mut Context) {
         let wants_checkpoint =
             self.assignment.moving.is_some_and(|moving| moving.mode == Mode::Live || moving.quiesced);
-        // Until the epoch is acquired the old host can still write, and a load would miss that.
+        // Acquire the epoch before loading. Until then the old host can still write, and a load would miss the write.
         if !self.progress.acquired && (self.progress.loaded || cx.config.rules.on(Rule::AcquireFirst)) {
             let begun = self.memory.as_ref().filter(|memory| memory.seq > Seq(0) && !self.progress.loaded);
             if cx.link.may_start() {
@@ -284,7 +285,7 @@ impl AgentCopy {
         }
     }
 
-    /// The fact that this node knows and the cluster group lacks.
+    /// Returns the migration step that this node has completed but the cluster group has not recorded.
     fn fact(&self) -> Option<Fact> {
         let (Assignment { role, epoch, reservation, .. }, done) = (&self.assignment, &self.progress.moving);
         match (role, self.assignment.moving) {
@@ -342,7 +343,7 @@ impl AgentCopy {
     }
 }
 
-/// No one waits for the answer to an effect.
+/// Replies to the client. Mailbox messages get no reply.
 pub(super) fn reply(request: &Request, reply: Reply, cx: &mut Context) {
     cx.out.extend((request.client != MAILBOX).then_some(Effect::Reply(request.client, request.number, reply)));
 }

@@ -1,7 +1,7 @@
-//! What does the data group's leader do beside leading?
+//! Message delivery, performed by the data group's leader.
 //!
-//! It sends the first effect of each mailbox to the receiver's host, as a request. It has applied the sender's record by
-//! then. It keeps nothing that a new leader needs, because the data group refuses an effect that has run.
+//! The leader sends the first message of each mailbox to the receiver's host as a request, after applying the sender's
+//! record. A new leader needs no state from the old one, because the data group rejects duplicate deliveries.
 
 use std::collections::BTreeMap;
 
@@ -12,21 +12,21 @@ use crate::data::{DataGroup, MAILBOX};
 use crate::rules::Rule;
 use crate::types::{AgentId, Epoch, Seq};
 
-/// An effect that has not run after this time goes out again.
+/// The timeout after which an undelivered message is sent again.
 const REPEAT: Span = Span::from_millis(500);
-/// One call sends at most this many effects. The next call begins after the last of them.
+/// The maximum number of messages sent per call. The next call resumes after the last receiver served.
 const WINDOW: usize = 128;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Deliveries {
-    /// For each receiver: the attempt that is under way, and the time of its repetition.
+    /// The in-flight attempt for each receiver, and when to retry it.
     sent: BTreeMap<AgentId, ((Epoch, Seq), Mono)>,
     last: AgentId,
 }
 
 impl Node {
-    /// Delivers effects. A voter of the data group calls it after each tick and after it has applied entries, with its
-    /// applied state while it leads, and with `None` otherwise.
+    /// Delivers mailbox messages. A voter of the data group calls this after each tick and after applying entries.
+    /// `data` is the applied state if this node is the leader, and `None` otherwise.
     pub fn deliver(&mut self, now: Mono, data: Option<&DataGroup>, out: &mut Vec<Effect>) {
         let (Deliveries { sent, last }, repeats) = (&mut self.deliveries, self.config.rules.on(Rule::RepeatEffects));
         sent.retain(|_, (_, repetition)| now < *repetition || !repeats);

@@ -1,9 +1,10 @@
-//! How does a region appear as one node of the global group?
+//! The gateway, which represents a region as a single node of the global group.
 //!
-//! Its *gateway* is a node of the global group that keeps no copies. It sends its region a [`Mirror`] of its view, and
-//! reports the steps of a move once the region has applied that. It stores nothing, so a restart changes nothing.
+//! A gateway hosts no copies itself. It forwards its assignments to the region as a [`Mirror`], and reports migration
+//! steps once the region has applied the mirror. A gateway persists nothing, so it can restart at any time.
 //!
-//! A gateway that hears nothing from its region's cluster group calls itself suspect, and stays down until it does.
+//! If the region's cluster group stops responding, the gateway reports itself as suspect and stays down until the group
+//! responds again.
 
 use quorumscope_core::types::{LogIndex, Mono, NodeId, Span};
 
@@ -16,19 +17,19 @@ use crate::types::decode;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Gateway {
-    /// What the region should run. `None` before the first view.
+    /// The agents that the region should run. `None` before the first view.
     mirror: Option<Mirror>,
-    /// Whether the region runs exactly that.
+    /// Whether the region has fully applied `mirror`.
     mirrored: bool,
     next_mirror: Mono,
-    /// The last answer of the region.
+    /// The time of the region's last response.
     heard: Mono,
     next_read: Mono,
 }
 
 impl Node {
-    /// Makes a new process of the global group the gateway of the region with these voters. The transport gives them
-    /// numbers that no gateway has.
+    /// Makes a newly started node of the global group the gateway of the region with these voters. The transport must
+    /// assign the voters IDs that differ from all gateway IDs.
     #[must_use]
     pub fn gateway_of(mut self, region_voters: Vec<NodeId>) -> Self {
         self.link.connect(region_voters, Vec::new());
@@ -44,7 +45,7 @@ impl Node {
 
     pub(super) fn tend_region(&mut self, now: Mono, out: &mut Vec<Effect>) {
         if self.standing == Standing::Refused {
-            // The region has left the global group, or is in quarantine. No view will come.
+            // The region has left the global group or is quarantined. No more views will arrive, so release all agents.
             self.set_mirror(Mirror { index: LogIndex::MAX, ..Mirror::default() });
         }
         let (Some(gateway), timing) = (&mut self.gateway, self.config.timing) else { return };
@@ -60,7 +61,7 @@ impl Node {
         }
     }
 
-    /// A gateway takes the assignments out of its view.
+    /// On a gateway, removes the assignments from `view` and forwards them to the region.
     pub(super) fn pass_on(&mut self, now: Mono, view: &mut View, out: &mut Vec<Effect>) {
         if self.gateway.is_none() {
             return;
@@ -90,7 +91,7 @@ impl Node {
         }
     }
 
-    /// Replaces the mirror if it has another index. The answer to the former one no longer counts.
+    /// Replaces the mirror if its index differs, and cancels the request for the previous one.
     fn set_mirror(&mut self, mirror: Mirror) {
         let Some(gateway) = &mut self.gateway else { return };
         if gateway.mirror.as_ref().is_none_or(|former| former.index != mirror.index) {
@@ -104,7 +105,8 @@ fn must_stop(assignment: &Assignment) -> bool {
     assignment.moving.is_some_and(|moving| moving.mode == Mode::StopStart || moving.ready)
 }
 
-/// What is true once the region has applied the mirror. A target loads only after it has the epoch, so it is ready.
+/// Returns the migration step to report once the region has applied the mirror. A target region loads the state only
+/// after it gets the epoch, so it is ready immediately.
 fn fact(assignment: &Assignment) -> Option<Fact> {
     match (assignment.role, assignment.moving) {
         (Role::Leaving, _) => Some(Fact::Cleaned(assignment.reservation)),

@@ -1,7 +1,7 @@
-//! What does the cluster group's leader do beside leading?
+//! The duties of the cluster group's leader.
 //!
-//! It turns verdicts into suspicions, waits out the lease of each suspect node, and tells nodes to read their views. It
-//! keeps nothing that a new leader needs: that one begins each wait anew.
+//! The leader proposes suspicions based on verdicts, waits for each suspect's lease to expire, and notifies nodes when
+//! their views change. A new leader needs no state from the old one; it simply restarts each wait.
 
 use std::collections::BTreeMap;
 
@@ -16,15 +16,15 @@ use crate::rules::Rule;
 #[derive(Clone, Debug)]
 pub(super) struct Leadership {
     since: Mono,
-    /// The nodes have had hints of the entries up to this one.
+    /// The index up to which nodes have been notified of changes.
     hinted: LogIndex,
-    /// For each suspect node: its suspicion, and the end of its lease at the latest.
+    /// For each suspect node, the index of the suspicion and the latest time at which its lease can expire.
     waits: BTreeMap<NodeId, (LogIndex, Mono)>,
 }
 
 impl Node {
-    /// Does the leader's work. A voter of the cluster group calls it after each tick and after it has applied entries,
-    /// with its applied state while it leads, and with `None` otherwise.
+    /// Performs the leader's duties. A voter of the cluster group calls this after each tick and after applying
+    /// entries. `cluster` is the applied state if this node is the leader, and `None` otherwise.
     pub fn lead(&mut self, now: Now, cluster: Option<&Cluster>, out: &mut Vec<Effect>) {
         let Some(cluster) = cluster else {
             if self.leadership.take().is_some() {
@@ -45,7 +45,7 @@ impl Node {
                 out.push(Effect::Send(node, Message::Hint));
             }
             let Health::Suspect(suspicion, log_time) = member.health else { continue };
-            // Every lease of the node was asked for before this replica applied the suspicion.
+            // Every lease that the node holds was requested before this replica applied the suspicion.
             let fresh = (suspicion, now.mono + timing.wait());
             let wait = leadership.waits.entry(node).or_insert(fresh);
             if wait.0 != suspicion && rules.on(Rule::ConfirmByIndex) {
@@ -62,13 +62,13 @@ impl Node {
             |node: &NodeId| cluster.members.get(node).is_some_and(|it| matches!(it.health, Health::Suspect(..)));
         leadership.waits.retain(|node, (_, end)| now.mono < *end || suspect(node));
 
-        // A leader that is down itself gets neither views nor rumours, so it watches all nodes.
+        // A leader that is itself marked down gets no peers from views or gossip, so it monitors all nodes directly.
         if cluster.members.get(&self.config.id).is_some_and(|member| member.health == Health::Down) {
             let up = cluster.members.iter().filter(|(_, member)| member.health == Health::Up);
             let watched: Vec<_> = up.map(|(node, member)| (*node, member.since)).collect();
             self.detector.watch(now.mono, &watched, &watched.iter().map(|(node, _)| *node).collect::<Vec<_>>());
         }
-        // While the group had no leader, no node could renew its lease.
+        // No node could renew its lease without a leader, so a new leader initially ignores `NoLease` verdicts.
         let leases_were_given = now.mono - leadership.since >= Span(timing.lease.0.saturating_mul(2));
         for verdict in self.detector.verdicts().chain(self.rumours.verdicts()) {
             let current = cluster.members.get(&verdict.node).is_some_and(|member| member.since == verdict.since);

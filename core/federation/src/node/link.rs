@@ -1,7 +1,7 @@
-//! How does a node get an answer from a group?
+//! A node's client for the consensus groups, with retries and leader discovery.
 //!
-//! It repeats the question until a voter answers, whichever node leads. A node has one open question for each
-//! [`Topic`]. A new question replaces it, and the late answer to the old one is dropped.
+//! Each request is retried until a voter returns a result. At most one request per [`Topic`] is in flight. A new
+//! request replaces the old one, whose late response is then dropped.
 
 use std::collections::BTreeMap;
 
@@ -15,19 +15,19 @@ use super::{Ask, Effect, Group};
 use crate::cluster::Chore;
 use crate::types::{AgentId, encode};
 
-/// After this long without an answer the question goes to the next voter.
+/// The timeout after which a request is retried on the next voter.
 const RETRY: Span = Span::from_millis(300);
-/// While this many questions about histories are open, a node starts only one agent a tick. It repeats at most as many
-/// in one tick. Otherwise a slow data group would get thousands of questions again and again, and never catch up.
+/// Backpressure limit. While this many history requests are in flight, a node starts only one agent per tick. It also
+/// retries at most this many per tick. Otherwise thousands of retries would keep a slow data group from catching up.
 const WINDOW: usize = 128;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Topic {
     /// The node's own `Join`, `Up` or `Refute`.
     Standing,
-    /// Its view, and with it the lease.
+    /// A read of the node's view, which renews the lease.
     View,
-    /// A fact about a move.
+    /// The report of a migration step.
     Report(AgentId),
     /// The leader's `Suspect` or `Confirm`.
     Health(NodeId),
@@ -37,26 +37,26 @@ pub(super) enum Topic {
     Version,
     /// A leader's read of the voters.
     Voters,
-    /// A leader's report about its group's members.
+    /// A leader's report that its group has applied a membership change.
     Aligned(u8),
-    /// The report of a chore.
+    /// The report that a `Chore` is done.
     Done(Chore),
-    /// An agent's history.
+    /// A command or read on an agent's history.
     History(AgentId),
-    /// A chore.
+    /// A decision forwarded to the data group.
     Chore(Chore),
-    /// An empty read that shows whether the data group answers.
+    /// An empty read that checks whether the data group is reachable.
     Reach,
-    /// A host's view of its region in the global group, and with it the lease of global agents.
+    /// A host's read of its region's view in the global group, which renews the lease for global agents.
     GlobalView,
     /// A gateway's `Mirror`.
     Mirror,
-    /// A gateway's empty read that shows whether its region's cluster group answers.
+    /// A gateway's empty read that checks whether its region's cluster group is reachable.
     Region,
 }
 
 impl Topic {
-    /// The kind of its group, and the place of that group in [`Link::groups`].
+    /// Returns the kind of group that handles this topic, and its index in [`Link::groups`].
     fn group(self) -> (Group, usize) {
         match self {
             Self::Standing
@@ -81,7 +81,7 @@ struct Question {
     first_sent: Mono,
     to: NodeId,
     retry: Mono,
-    /// It has followed one redirection since its last retry. Two voters that name each other must not cause a storm.
+    /// Whether a redirect was followed since the last retry. Prevents a loop if two voters redirect to each other.
     redirected: bool,
 }
 
@@ -102,9 +102,9 @@ impl Voters {
 pub(super) struct Link {
     start: Incarnation,
     asked: u64,
-    /// The agents that may start before the next tick.
+    /// The number of agents that may still start before the next tick.
     starts: usize,
-    /// Its own two groups, then those of the other level: a host's global groups, or a gateway's region.
+    /// The node's own cluster and data groups, then the remote ones: a host's global groups or a gateway's region.
     groups: [Voters; 4],
     open: BTreeMap<Topic, Question>,
 }
@@ -117,12 +117,12 @@ impl Link {
         Self { start, asked: 0, starts: WINDOW, groups, open: BTreeMap::new() }
     }
 
-    /// Names the voters of the other level's cluster group and data group.
+    /// Sets the voters of the remote cluster group and data group.
     pub(super) fn connect(&mut self, cluster: Vec<NodeId>, data: Vec<NodeId>) {
         (self.groups[2], self.groups[3]) = (Voters::of(cluster), Voters::of(data));
     }
 
-    /// Names the present voters of its own two groups.
+    /// Updates the voters of the node's own two groups.
     pub(super) fn replace_voters(&mut self, all: &[NodeId]) {
         for voters in self.groups.iter_mut().take(2) {
             let kept = Some(voters.guess).filter(|guess| all.contains(guess));
@@ -135,17 +135,17 @@ impl Link {
         self.open.contains_key(&topic)
     }
 
-    /// Whether the question of this number is open, and went to a group of the other level.
+    /// Returns whether request `number` is in flight to a remote group.
     pub(super) fn asks_other_level(&self, number: RequestNumber) -> bool {
         self.open.iter().any(|(topic, question)| question.ask.number == number && topic.group().1 >= 2)
     }
 
-    /// When it first sent the oldest open question to its own data group.
+    /// Returns when the oldest in-flight request to the node's own data group was first sent.
     pub(super) fn awaits_data_since(&self) -> Option<Mono> {
         self.open.iter().filter(|(topic, _)| topic.group().1 == 1).map(|(_, question)| question.first_sent).min()
     }
 
-    /// Gives up the questions of these topics. A command among them may still be applied.
+    /// Cancels the requests of the matching topics. A cancelled command may still be applied.
     pub(super) fn cancel(&mut self, topics: impl Fn(Topic) -> bool) {
         self.open.retain(|topic, _| !topics(*topic));
     }
@@ -158,7 +158,7 @@ impl Link {
         self.ask(now, topic, true, encode(query), out);
     }
 
-    /// Counts the start of an agent. If it is one too many, the agent tries again at the next tick.
+    /// Takes one agent start from this tick's budget. On `false`, the agent must try again at the next tick.
     pub(super) fn may_start(&mut self) -> bool {
         self.starts.checked_sub(1).map(|left| self.starts = left).is_some()
     }
@@ -181,7 +181,7 @@ impl Link {
         }
     }
 
-    /// Closes a question. Returns its topic, the time of its first sending, and the state machine's answer.
+    /// Handles a response. If it completes a request, returns the topic, the time of the first attempt, and the result.
     pub(super) fn on_told(
         &mut self,
         now: Mono,
@@ -200,7 +200,7 @@ impl Link {
                 (question.to, question.retry, question.redirected) = (leader, now + RETRY, true);
                 out.push(Effect::Ask(leader, question.ask.clone()));
             }
-            // The retry follows in its time.
+            // `tick` retries the request after its timeout.
             Outcome::NotLeader { .. }
             | Outcome::Unknown
             | Outcome::Overloaded

@@ -1,4 +1,4 @@
-//! What goes into a node, and what comes out?
+//! The messages, events and effects of a node.
 
 use bytes::Bytes;
 use quorumscope_core::entry::Proposal;
@@ -14,36 +14,36 @@ use crate::types::{AgentId, Epoch, Seq, sender};
 /// One of the consensus groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Group {
-    /// It decides nodes, placements and epochs.
+    /// The group that decides node health, placements and epochs.
     Cluster,
-    /// It holds the histories of agents.
+    /// The group that stores the agents' histories.
     Data,
-    /// It stores uploaded programs. A host asks it nothing.
+    /// The group that stores uploaded programs. Hosts never send it commands or reads.
     Programs,
 }
 
 impl Group {
-    /// All groups, in the order of their numbers.
+    /// All groups, in numeric order.
     pub const ALL: [Self; 3] = [Self::Cluster, Self::Data, Self::Programs];
 }
 
-/// A command or a linearizable read, on its way to a voter of a group.
+/// A command or linearizable read, sent to a voter of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ask {
-    /// The group.
+    /// The target group.
     pub group: Group,
-    /// The start of the asking process.
+    /// The sender's incarnation.
     pub start: Incarnation,
-    /// That process's number for the question. A repetition has the same.
+    /// The request number, unique within the incarnation. Retries use the same number.
     pub number: RequestNumber,
-    /// Whether it is a read.
+    /// Whether this is a read rather than a command.
     pub read: bool,
-    /// The command or the query.
+    /// The encoded command or query.
     pub bytes: Bytes,
 }
 
 impl Ask {
-    /// The input for the voter's protocol. The client's number names the asking process, for [`Message::told`].
+    /// Converts the request to protocol input. The client ID encodes the sender's process, for [`Message::told`].
     #[must_use]
     pub fn input<M>(self, from: NodeId) -> Input<M> {
         let client = ClientId(u64::from(from.0) << 20 | u64::from(self.start.0) & START_MASK);
@@ -54,60 +54,60 @@ impl Ask {
     }
 }
 
-/// A client's number has 52 bits: 32 for the node and 20 for its start. No answer outlives a million restarts.
+/// A client ID has 52 bits: 32 for the node and 20 for its incarnation. No response is delayed by a million restarts.
 pub(super) const START_MASK: u64 = (1 << 20) - 1;
 
 /// A message to a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
-    /// From another failure detector.
+    /// A message from another node's failure detector.
     Probe(Probe),
-    /// Verdicts, in the gossip topology.
+    /// Gossiped failure verdicts.
     Rumours(Vec<Verdict>),
-    /// The cluster group has decided something about the receiver, which should read its view now.
+    /// A notification that the receiver's view has changed and should be read now.
     Hint,
-    /// A client's request, from the client or from the agent's former host. Or an effect, from the data group's leader.
+    /// A request from a client or the agent's previous host, or a mailbox message from the data group's leader.
     Request(Request),
-    /// A voter's answer to an [`Ask`].
+    /// A voter's response to an [`Ask`].
     Told {
-        /// The low bits of the asking process's start.
+        /// The low 20 bits of the requester's incarnation.
         start: u32,
-        /// The number of the question.
+        /// The request number.
         number: RequestNumber,
-        /// The answer.
+        /// The result of the request.
         outcome: Outcome,
     },
-    /// The sender gets no answer from the data group. Does the receiver?
+    /// The sender cannot reach the data group and asks the receiver to try.
     TryData,
-    /// The data group has answered the sender.
+    /// The response to `TryData`: the sender has reached the data group.
     DataAnswers,
-    /// The latest decision about the voters that the sender knows. The process passes on only a voter's word.
+    /// The latest voter configuration known to the sender. The process filters out untrusted announcements.
     Voters(Voters),
 }
 
 impl Message {
-    /// Turns a protocol's answer to [`Ask::input`] into a message and its receiver.
+    /// Converts the protocol's response to [`Ask::input`] into a receiver and a message.
     #[must_use]
     pub fn told(client: ClientId, number: RequestNumber, outcome: Outcome) -> (NodeId, Self) {
         (sender(client), Self::Told { start: (client.0 & START_MASK) as u32, number, outcome })
     }
 }
 
-/// A client's request to an agent. The client repeats it, at any host, until it has the answer.
+/// A client's request to an agent. The client retries it, on any host, until it gets a response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {
-    /// The agent.
+    /// The target agent.
     pub agent: AgentId,
-    /// The client, or [`MAILBOX`](crate::data::MAILBOX) for an effect.
+    /// The client's ID, or [`MAILBOX`](crate::data::MAILBOX) for a mailbox message.
     pub client: ClientId,
-    /// It rises with each new request of the client.
+    /// The request number, which increases with each new request from the client.
     pub number: RequestNumber,
-    /// The latest record that any reply had named to the client before it first sent this request. It never falls. A
-    /// new client takes it from a read. `Seq(0)` is always safe, but is refused once a session has expired.
+    /// The highest record that the client had seen in any reply before first sending this request. Never decreases. A
+    /// new client obtains it with a read. `Seq(0)` is always safe, but is rejected once any session has expired.
     pub seen: Seq,
-    /// Whether the host answers from memory and discards any change.
+    /// Whether the request is read-only. The host serves it from memory and discards any writes.
     pub read: bool,
-    /// Bytes for the program.
+    /// The payload passed to the program.
     pub bytes: Bytes,
 }
 
@@ -116,29 +116,29 @@ pub struct Request {
 pub enum Reply {
     /// The program has run.
     Answered {
-        /// Its answer.
+        /// The program's response.
         answer: Answer,
-        /// The record of a write, or the last record that a read has seen.
+        /// For a write, its record. For a read, the last record that it observed.
         seq: Seq,
-        /// The epoch in which it ran.
+        /// The epoch in which the request ran.
         epoch: Epoch,
-        /// The host had no lease for this read, so the agent may have gone on elsewhere.
+        /// Whether the read was served without a lease, so that another host may have newer state.
         stale: bool,
     },
-    /// This node does not serve the agent. It names the holder if it knows one.
+    /// This node does not serve the agent. Contains the current holder, if known.
     Elsewhere(Option<NodeId>),
-    /// Too many requests wait.
+    /// The agent's request queue is full.
     Overloaded,
     /// The request is longer than [`MAX_MESSAGE_BYTES`](crate::agent::MAX_MESSAGE_BYTES).
     TooLarge,
-    /// The request may have run in a session that has expired, and it will not run now. The client's next request has
-    /// seen this record.
+    /// The request may have run in an expired session, and is not run again. The client should use this record as
+    /// `seen` in its next request.
     Expired(Seq),
-    /// The session has run a later request. This one will not run now, and the answer of an earlier attempt is gone.
+    /// The session has since run a later request. This one is not run, and any earlier response has been discarded.
     Outdated,
 }
 
-/// The six steps of a move. A live move does the first after the third.
+/// The six steps of a migration. In a live migration, `Quiesce` comes after `Transfer`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Step {
     /// The source stops serving.
@@ -149,7 +149,7 @@ pub enum Step {
     Transfer,
     /// The target acquires the next epoch.
     Resume,
-    /// The source passes its waiting requests on.
+    /// The source forwards its queued requests to the new holder.
     Reroute,
     /// The source deletes its copy.
     CleanUp,
@@ -161,33 +161,33 @@ impl Step {
         [Self::Quiesce, Self::Serialize, Self::Transfer, Self::Resume, Self::Reroute, Self::CleanUp];
 }
 
-/// What a node has done. Events are for people; no logic reads them.
+/// An event on a node. Events are informational only; no logic depends on them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// Its detector reached a verdict.
+    /// The node's failure detector issued a verdict.
     Judged(Verdict),
-    /// It heard a verdict for the first time.
+    /// The node received a new verdict by gossip.
     Heard(Verdict),
-    /// It learnt that it was confirmed down, and dropped its copies.
+    /// The node learned that it was declared down, and dropped its copies.
     FoundDead,
-    /// The cluster group refused it for good.
+    /// The cluster group rejected the node permanently.
     Refused(Refusal),
-    /// It began a step of a move.
+    /// The node started a migration step.
     Began(AgentId, Step),
-    /// It began to serve an agent, after this record.
+    /// The node started serving an agent, with the state as of this record.
     Serving(AgentId, Epoch, Seq),
-    /// The data group refused this epoch.
+    /// The data group rejected this epoch.
     Fenced(AgentId, Epoch),
-    /// It dropped its copies, because the data group answers others and not this node.
+    /// The node dropped its copies, because it cannot reach the data group while other nodes can.
     Stranded,
 }
 
-/// An action for the program that runs a node.
+/// An action that the node's caller must perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Send a message. It may be lost, late or repeated.
+    /// Send a message. It may be lost, delayed or duplicated.
     Send(NodeId, Message),
-    /// Pass a question to this voter's protocol, and bring the answer back.
+    /// Send a request to this voter's replica, and deliver the response to the node.
     Ask(NodeId, Ask),
     /// Reply to a client's request.
     Reply(ClientId, RequestNumber, Reply),

@@ -1,14 +1,14 @@
 //! One node of a federation, without I/O.
 //!
-//! A [`Node`] hosts agents, probes other nodes, and does the leader's work if it leads the cluster group. A
-//! [`Process`](crate::process::Process) runs it. That calls [`Node::tick`] when the node's clock reaches
+//! A [`Node`] hosts agents, probes other nodes, and performs the leader's duties if it leads the cluster group. It is
+//! driven by a [`Process`](crate::process::Process), which calls [`Node::tick`] when the clock reaches
 //! [`Node::next_tick`], passes messages to [`Node::receive`], calls [`Node::lead`], [`Node::deliver`] and
-//! [`Node::begin_turn`], and carries out the [`Effect`]s.
+//! [`Node::begin_turn`], and executes the resulting [`Effect`]s.
 //!
-//! A node stores nothing but the count of its starts. Its lease comes from a linearizable read of its [`View`], and it
-//! guards only reads from memory: the data group fences writes.
+//! A node persists only its incarnation number. It obtains its lease through a linearizable read of its [`View`]. The
+//! lease protects only local reads; writes are fenced by the data group.
 //!
-//! A node believes each message. The process decides whose messages reach it.
+//! A node trusts every message. The process is responsible for authorizing the senders.
 
 mod copy;
 mod deliver;
@@ -50,43 +50,43 @@ use voters::Electorate;
 /// The settings of a node.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Its number.
+    /// The node's ID.
     pub id: NodeId,
-    /// The first voters of the cluster group, sorted.
+    /// The initial voters of the cluster group, sorted.
     pub cluster_voters: Vec<NodeId>,
-    /// The first voters of the data group, sorted. After a change both groups have the same voters.
+    /// The initial voters of the data group, sorted. After a membership change, both groups have the same voters.
     pub data_voters: Vec<NodeId>,
-    /// Its request to join. A founder needs none.
+    /// The node's join request. `None` for a founder.
     pub application: Option<Box<Application>>,
-    /// The cluster's time settings.
+    /// The cluster's timing parameters.
     pub timing: Timing,
-    /// Which guards hold.
+    /// The enabled rules.
     pub rules: Rules,
-    /// It runs the programs of agents.
+    /// The runtime that executes agent programs.
     pub runtime: Arc<dyn Runtime>,
 }
 
-/// How far a node has come with the cluster group.
+/// The node's registration status with the cluster group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Standing {
     Joining,
     Starting,
     Started,
-    /// It has resigned, and waits for an answer of the data group.
+    /// The node has resigned and is waiting for the data group to become reachable.
     Stranded,
     Refused,
 }
 
-/// One process of a node.
+/// The in-memory state of a running node.
 #[derive(Clone, Debug)]
 pub struct Node {
     config: Config,
-    /// The latest version of the scheduler that its program knows. Only a simulation runs older programs.
+    /// The latest scheduler version that this node supports. Only simulations lower it.
     pub program: Version,
     process: ProcessId,
     standing: Standing,
     lease_end: Mono,
-    /// Whether the lease held at the last tick or renewal. It counts only without the rule `clock-per-read`.
+    /// Whether the lease was valid at the last tick or renewal. Only used if the rule `clock-per-read` is off.
     was_leased: bool,
     next_renewal: Mono,
     next_tick: Mono,
@@ -108,7 +108,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// Starts a process. `start` must be higher than at any earlier start of this node.
+    /// Starts the node. `start` must be higher than on any previous start of this node.
     #[must_use]
     pub fn start(config: Config, start: Incarnation, now: Mono) -> Self {
         Self {
@@ -136,42 +136,42 @@ impl Node {
         }
     }
 
-    /// Its present process.
+    /// Returns the node's current process ID.
     #[must_use]
     pub fn process(&self) -> ProcessId {
         self.process
     }
 
-    /// The agents of which it has a copy in memory.
+    /// Returns the agents that have a copy in this node's memory.
     pub fn copies(&self) -> impl Iterator<Item = AgentId> {
         self.copies.iter().filter(|(_, copy)| copy.has_memory()).map(|(agent, _)| *agent)
     }
 
-    /// The end of its latest lease.
+    /// Returns the expiry time of the node's latest lease.
     #[must_use]
     pub fn lease_end(&self) -> Mono {
         self.lease_end
     }
 
-    /// Its failure detector.
+    /// Returns the node's failure detector.
     #[must_use]
     pub fn detector(&self) -> &Detector {
         &self.detector
     }
 
-    /// When it needs its next tick. Ticks are periodic, because a missing one shows the node its own pause.
+    /// Returns when the next tick is due. Ticks are periodic, so that the node can detect its own pauses.
     #[must_use]
     pub fn next_tick(&self) -> Mono {
         self.next_tick
     }
 
-    /// The program of an agent of which it has a copy.
+    /// Returns the program name of `agent`, if this node has a copy of it.
     #[must_use]
     pub fn program_of(&self, agent: AgentId) -> Option<&str> {
         self.copies.get(&agent).map(AgentCopy::program)
     }
 
-    /// Does what is due.
+    /// Runs the periodic work: retries, probes, lease renewal and the hosted agents.
     pub fn tick(&mut self, now: Mono, out: &mut Vec<Effect>) {
         self.next_tick = now + self.config.timing.tick();
         self.was_leased = now < self.lease_end;
@@ -189,7 +189,7 @@ impl Node {
         }
     }
 
-    /// Handles a message. For a client's request `from` does not matter.
+    /// Handles a message. `from` is ignored for client requests.
     pub fn receive(&mut self, now: Mono, from: NodeId, message: Message, out: &mut Vec<Effect>) {
         match message {
             Message::Probe(probe) => {
@@ -246,7 +246,7 @@ impl Node {
             if !self.judged.contains(&verdict.node) {
                 out.push(Effect::Note(Event::Judged(*verdict)));
             }
-            // A verdict that the log has not taken up may have been lost on its way to the leader.
+            // Gossip the verdict again while it is not in the log, since it may not have reached the leader.
             if !self.gossip_peers.is_empty() && !self.rumours.hear(*verdict) && now >= self.next_renewal {
                 self.rumours.repeat(verdict.node);
             }
@@ -261,7 +261,8 @@ impl Node {
         self.renew(now, out);
     }
 
-    /// Asks the next question on the way to a lease. One read at a time keeps the views in their order.
+    /// Sends the next request needed for a lease: `Join`, `Up` or a view read. Only one read is in flight at a time, so
+    /// that views arrive in order.
     fn renew(&mut self, now: Mono, out: &mut Vec<Effect>) {
         let topic = if self.standing == Standing::Started { Topic::View } else { Topic::Standing };
         if now < self.next_renewal || self.link.is_open(topic) {
@@ -307,7 +308,8 @@ impl Node {
             return self.become_new_process(now, Standing::Starting);
         }
         match view.health {
-            // The answer may be old. The leader can rely only on the read coming after its sending.
+            // Start the lease at the send time. The response may be delayed, and the leader can only assume that the
+            // read happened after the request was sent.
             Health::Up if self.config.rules.on(Rule::LeaseFromSend) => self.lease_end = sent + self.config.timing.lease,
             Health::Up => self.lease_end = now + self.config.timing.lease,
             Health::Suspect(suspicion, _) if !view.quarantined && !self.region_is_silent(now) => {
@@ -336,7 +338,7 @@ impl Node {
         );
     }
 
-    /// The node is down. Its reservations are gone, so it starts empty.
+    /// Resets the node after it was declared down. Its reservations were released, so it discards all copies.
     fn become_new_process(&mut self, now: Mono, standing: Standing) {
         self.copies.clear();
         self.link.cancel(|topic| !matches!(topic, Topic::Health(_) | Topic::Aligned(_)));
@@ -349,7 +351,7 @@ impl Node {
         now: Mono,
         out: &'a mut Vec<Effect>,
     ) -> (&'a mut BTreeMap<AgentId, AgentCopy>, Context<'a>) {
-        // A process that wakes from a pause may see a request before its next tick.
+        // Check the clock, because a process that resumes from a pause may handle a request before its next tick.
         let leased = if self.config.rules.on(Rule::ClockPerRead) { now < self.lease_end } else { self.was_leased };
         let Self { copies, config, global_lease, link, turn, .. } = self;
         (copies, Context { config, now, leased, global_lease, link, turn, out })

@@ -1,10 +1,10 @@
-//! What does a node do about the data group, beside the histories of its agents?
+//! Forwards cluster decisions to the data group, and checks that the data group is reachable.
 //!
-//! A voter tells it the cluster group's [`Chore`]s. And a host that gets no answer from it gives up its agents.
+//! Voters forward the cluster group's [`Chore`]s. A host that cannot reach the data group gives up its agents.
 //!
-//! A host cannot tell its own cut from an outage of the group, so it asks the cluster group's voters to try. If one of
-//! them gets an answer, and the host gets none for a further lease's length, the host resigns. It begins its next
-//! process when the data group answers again.
+//! A host cannot distinguish being partitioned from an outage of the whole group, so it asks the cluster group's voters
+//! to try as well. If one of them succeeds and the host still gets no response for another lease duration, the host
+//! resigns. It rejoins as a new process once it can reach the data group again.
 
 use std::collections::BTreeSet;
 
@@ -17,15 +17,15 @@ use crate::data::{Command, Operation, Outcome};
 use crate::rules::Rule;
 use crate::types::{AgentId, Epoch, MAX_NODES, decode};
 
-/// What a node knows about its way to the data group.
+/// The state of the data group reachability check.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Reach {
-    /// The last answer to its empty read.
+    /// When this node's last check succeeded.
     answered: Mono,
     next_try: Mono,
-    /// When it first heard, in the present silence, that the group answers another node.
+    /// When this node first learned, during the current outage, that another node can reach the group.
     others_answered: Option<Mono>,
-    /// The nodes that wait for the result of its empty read.
+    /// The nodes that are waiting for the result of this node's check.
     askers: BTreeSet<NodeId>,
 }
 

@@ -1,8 +1,9 @@
-//! How does a host of a region run a global agent?
+//! Hosting of global agents within a region.
 //!
-//! It keeps the agent's history in the global data group. And it needs two leases for a read from memory. Its region's
-//! lease says that no other host of the region has the agent. But a region that is cut off goes on giving leases, while
-//! the global group gives the agent to another region. So the host also reads its region's view in the global group.
+//! A global agent's history is stored in the global data group, and a local read requires two leases. The regional
+//! lease guarantees that no other host in the region serves the agent. However, a partitioned region keeps granting
+//! leases while the global group reassigns the agent to another region. The host therefore also obtains a global lease,
+//! by reading its region's view in the global group.
 
 use std::collections::BTreeMap;
 
@@ -14,16 +15,16 @@ use crate::cluster::{Health, Role, View};
 use crate::topology::Timing;
 use crate::types::{AgentId, Epoch, decode};
 
-/// What a host knows about the global level.
+/// A regional host's configuration for reaching the global groups.
 #[derive(Clone, Debug)]
 pub struct Global {
-    /// Its region's number in the global group.
+    /// The region's node ID in the global group.
     pub region: NodeId,
-    /// The voters of the global cluster group. The transport gives them numbers that no node of the region has.
+    /// The voters of the global cluster group. The transport must assign them IDs that are unused in the region.
     pub cluster_voters: Vec<NodeId>,
-    /// The voters of the global data group, likewise.
+    /// The voters of the global data group, with the same restriction on IDs.
     pub data_voters: Vec<NodeId>,
-    /// The global group's time settings.
+    /// The global group's timing parameters.
     pub timing: Timing,
 }
 
@@ -37,14 +38,14 @@ pub(super) struct GlobalLease {
 }
 
 impl GlobalLease {
-    /// Whether no other region can have this agent.
+    /// Returns whether it is guaranteed that no other region serves `agent`.
     pub(super) fn covers(&self, now: Mono, agent: AgentId, epoch: Epoch) -> bool {
         !agent.is_global() || now < self.end && self.epochs.get(&agent) == Some(&epoch.parts().0)
     }
 }
 
 impl Node {
-    /// Lets a new process host global agents.
+    /// Enables a newly started node to host global agents.
     #[must_use]
     pub fn in_region(mut self, global: Global) -> Self {
         self.link.connect(global.cluster_voters, global.data_voters);
@@ -52,8 +53,8 @@ impl Node {
         self
     }
 
-    /// Whether it waits for this answer from the other level: a host from the global groups, or a gateway from its
-    /// region. The transport must drop all other answers from there.
+    /// Returns whether request `number` is in flight to the other level: from a host to the global groups, or from a
+    /// gateway to its region. The transport must drop all other responses from that level.
     #[must_use]
     pub fn asks_other_level(&self, number: RequestNumber) -> bool {
         self.link.asks_other_level(number)

@@ -1,8 +1,8 @@
-//! How long may agents keep a node's thread?
+//! Limits how long agent programs can occupy a node's event loop.
 //!
-//! Programs run on the thread that also runs Raft and renews the lease. So each turn of that thread gives all agents
-//! together a budget of fuel. When it is spent, requests wait in their agents' queues. The next turns serve those agents
-//! in a circle, so an agent with costly requests delays the others but does not starve them.
+//! Programs run on the thread that also runs Raft and renews the lease. Each iteration of the loop (a *turn*) therefore
+//! has one fuel budget shared by all agents. Once it is used up, requests stay in their agents' queues. Later turns
+//! serve those agents round-robin, so an agent with expensive requests delays the others but cannot starve them.
 
 use core::ops::Bound::{Excluded, Unbounded};
 use std::collections::BTreeSet;
@@ -15,7 +15,7 @@ use crate::types::AgentId;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Turn {
-    /// What is left. `None` means that the node's program makes no turns.
+    /// The fuel left in this turn. `None` (unlimited) if `begin_turn` was never called.
     fuel: Option<u64>,
     /// The agents whose requests wait for fuel.
     waiting: BTreeSet<AgentId>,
@@ -23,7 +23,7 @@ pub(super) struct Turn {
 }
 
 impl Turn {
-    /// Whether a request may begin. If not, a later turn drives this agent.
+    /// Returns whether a request may start. If not, schedules `agent` for a later turn.
     pub(super) fn admits(&mut self, agent: AgentId) -> bool {
         self.waiting.extend((self.fuel == Some(0)).then_some(agent));
         self.fuel != Some(0)
@@ -41,9 +41,9 @@ impl Turn {
 }
 
 impl Node {
-    /// Begins a turn. Until the next one, requests begin only while they have used less than [`FUEL`] together.
+    /// Begins a turn. Until the next turn, new requests start only while less than [`FUEL`] has been used in total.
     ///
-    /// Without this call nothing limits them. That suits a simulation, in which they take no time.
+    /// If this is never called, there is no limit. That suits simulations, where requests take no time.
     pub fn begin_turn(&mut self, now: Mono, out: &mut Vec<Effect>) {
         let (copies, mut cx) = self.context(now, out);
         cx.turn.fuel = Some(FUEL);
@@ -52,7 +52,7 @@ impl Node {
         }
     }
 
-    /// Whether requests wait for the next turn, which should then begin at once.
+    /// Returns whether requests are waiting for fuel, in which case the caller should begin the next turn immediately.
     #[must_use]
     pub fn wants_turn(&self) -> bool {
         !self.turn.waiting.is_empty()
@@ -115,13 +115,13 @@ mod tests {
         node
     }
 
-    /// A read whose number is that of its agent.
+    /// Returns a read whose request number equals the agent ID.
     fn read(client: u64, agent: u64) -> Message {
         let (agent, client, number) = (AgentId(agent), ClientId(client), RequestNumber(agent));
         Message::Request(Request { agent, client, number, seen: Seq(0), read: true, bytes: Bytes::new() })
     }
 
-    /// Sends a read to each of these agents in one turn. Returns the agents that answer in each turn.
+    /// Sends a read to each of `agents` in one turn. Returns the agents that responded in each turn.
     fn turns(mut node: Node, agents: &[u64]) -> Vec<Vec<u64>> {
         let (mut turns, mut out) = (Vec::<Vec<u64>>::new(), Vec::new());
         node.begin_turn(NOW, &mut out);

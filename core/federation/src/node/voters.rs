@@ -1,14 +1,15 @@
-//! How do the groups and the nodes follow a change of the voters?
+//! Applies membership changes to the groups, and announces them to all nodes.
 //!
-//! The leader of each group compares its members with the log's decision. It removes the demoted nodes, adds the
-//! promoted ones as learners, and gives them the vote when they have caught up (Ongaro's thesis, §4.2.1). Then it
-//! reports to the cluster group. It keeps nothing that the next leader needs.
+//! The leader of each group compares its configuration with the voters recorded in the cluster log. It removes demoted
+//! nodes, adds promoted ones as learners, and makes them voters once they have caught up (Ongaro's thesis, §4.2.1). It
+//! then reports to the cluster group. A new leader needs no state from the old one.
 //!
-//! A node stores no list of the voters, so it starts with the founders. Each node that votes or has voted announces
-//! the latest decision that it knows. An announcement is only a hint: a leader reads the log before it acts on one.
+//! A node does not persist the list of voters, so it starts with the founders. Every current or former voter announces
+//! the latest configuration that it knows. Announcements are only hints: a leader confirms them with a linearizable
+//! read before acting.
 //!
-//! A voter that has lost its disk has forgotten its promises. The log knows each node's disk, and a replica without a
-//! term stays silent until the log has accepted its node.
+//! A voter that has lost its disk has lost its votes and log. The cluster log therefore records each node's disk ID,
+//! and a replica at term 0 stays silent until the cluster group has accepted its node.
 
 use std::collections::BTreeMap;
 
@@ -24,19 +25,19 @@ use crate::cluster::{Command, Voters};
 use crate::rules::Rule;
 use crate::types::decode;
 
-/// What a node knows about the voters.
+/// A node's knowledge of the current voters.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Electorate {
-    /// The latest decision that it has heard of.
+    /// The latest known configuration.
     voters: Voters,
-    /// When it last heard of a decision without a read.
+    /// When a configuration was last learned other than by a linearizable read.
     heard: Mono,
-    /// When it sent its latest answered read of them.
+    /// The send time of the latest completed read of the voters.
     read: Mono,
     next_announcement: Mono,
-    /// The latest term in which it has led each group.
+    /// The latest term in which this node led each group.
     terms: BTreeMap<u8, Tenure>,
-    /// Whether the log has accepted an `Up` of this process.
+    /// Whether the cluster group has accepted this process's `Up` command.
     pub(super) accepted: bool,
 }
 
@@ -44,14 +45,14 @@ pub(super) struct Electorate {
 struct Tenure {
     term: Term,
     since: Mono,
-    /// The decision that it has reported.
+    /// The index of the last configuration reported as applied.
     reported: LogIndex,
 }
 
-/// Whether a replica may take a message before the log has accepted its node's disk.
+/// Returns whether a replica may process `message` before the cluster group has accepted its node's disk.
 ///
-/// A replica without a term belongs to a new cluster, or its node has lost its disk. So it takes part only in an
-/// election among logs that no leader has written to. They are empty, or begin from a backup.
+/// A replica at term 0 either belongs to a new cluster or has lost its disk. It therefore only takes part in an
+/// election among logs that no leader has written to, which are empty or restored from a backup.
 #[must_use]
 pub fn counts_before_up(raft: &Raft, message: &raft::Message) -> bool {
     use raft::Message::{PreVote, PreVoteReply, RequestVote};
@@ -61,26 +62,26 @@ pub fn counts_before_up(raft: &Raft, message: &raft::Message) -> bool {
 }
 
 impl Node {
-    /// Names the disk of a new process. Each formatting must draw another number.
+    /// Sets the disk ID of a newly started node. The ID must change whenever the disk is formatted.
     #[must_use]
     pub fn on_disk(mut self, disk: u32) -> Self {
         self.process.disk = disk;
         self
     }
 
-    /// Whether its replicas may take every message. Until then they take those that [`counts_before_up`].
+    /// Returns whether the replicas may process all messages, rather than only those that pass [`counts_before_up`].
     #[must_use]
     pub fn is_accepted(&self) -> bool {
         self.electorate.accepted || !self.config.rules.on(Rule::EmptyStoreWaits)
     }
 
-    /// The latest decision about the voters that this process has heard of. It is empty before the first.
+    /// Returns the latest voter configuration known to this node. Empty until the first one is learned.
     #[must_use]
     pub fn voters(&self) -> &Voters {
         &self.electorate.voters
     }
 
-    /// A message for all other nodes, if one is due. The program asks after each tick.
+    /// Returns the voter announcement to broadcast, if one is due. Call this after each tick.
     pub fn announcement(&mut self, now: Mono) -> Option<Message> {
         let Electorate { voters, next_announcement, .. } = &mut self.electorate;
         let is_due = now >= *next_announcement && voters.of(self.config.id).is_some();
@@ -90,9 +91,9 @@ impl Node {
         })
     }
 
-    /// The next change of a group's members, if this node leads it. The program asks after each tick, for each replica,
-    /// and passes the change to Raft. It may ignore a refusal. Group 0 is the cluster group, and each other one begins
-    /// with the data group's voters.
+    /// Returns the next membership change for `group`, if this node leads it. Call this for each replica after each
+    /// tick and propose the change to Raft; a rejection can be ignored. Group 0 is the cluster group. All other groups
+    /// start with the data group's voters.
     pub fn align(&mut self, now: Mono, group: u8, raft: &Raft, out: &mut Vec<Effect>) -> Option<MembershipChange> {
         if raft.role() != Role::Leader {
             return None;
@@ -108,7 +109,7 @@ impl Node {
         if change.is_none() && (!voters.are_changing() || tenure.reported == voters.index) {
             return None;
         }
-        // An earlier leader may have followed a later decision than this node knows.
+        // Read the voters first, because a previous leader may have acted on a newer decision than this node knows.
         if *read < tenure.since.max(*heard) && self.config.rules.on(Rule::ReadVotersFirst) {
             if !self.link.is_open(Topic::Voters) {
                 self.link.read(now, Topic::Voters, &(), out);
@@ -122,7 +123,7 @@ impl Node {
         change
     }
 
-    /// A read replaces all that the node has heard before, also a false announcement with a higher index.
+    /// A read overrides all earlier announcements, even a false one with a higher index.
     pub(super) fn on_voters_read(&mut self, sent: Mono, answer: &[u8]) {
         if let Some(voters) = decode::<Voters>(answer).filter(|_| sent >= self.electorate.heard) {
             self.electorate.read = sent;
@@ -146,7 +147,7 @@ impl Node {
     }
 }
 
-/// Removals come first, because a dead voter weakens the group and a learner may take long.
+/// Removals come first, because a failed voter reduces fault tolerance and a learner may take long to catch up.
 fn next_change(members: &Membership, wanted: &[NodeId]) -> Option<MembershipChange> {
     if members.voters == wanted && members.learners.is_empty() {
         return None;
@@ -157,7 +158,8 @@ fn next_change(members: &Membership, wanted: &[NodeId]) -> Option<MembershipChan
     Some(MembershipChange { add, promote, remove, ..MembershipChange::default() })
 }
 
-/// Until a leader has committed in its term, an earlier leader's change may still come back.
+/// Returns whether the configuration is final. Until a leader has committed an entry in its own term, a previous
+/// leader's uncommitted change may still take effect.
 fn members_are_committed(raft: &Raft) -> bool {
     let (log, commit) = (raft.log(), raft.commit_index());
     let mut open = log.between(commit.next(), log.last_index());

@@ -1,10 +1,10 @@
-//! What passes between a region and the global level?
+//! Authorizes and routes the traffic between a region and the global level.
 //!
-//! Each region is a federation, and the gateways form one more. A region's node has links to all gateways, and none to
-//! other regions. Packets between the two levels come here, and the rest of the process never sees them.
+//! Each region is a federation, and the gateways form another. A regional node is connected to all gateways but not to
+//! other regions. Packets between the two levels are handled here and never reach the rest of the process.
 //!
-//! The global level trusts a region as a whole: each node with a certificate of the region speaks for the agents that
-//! the region holds, and for no others. A region takes its list of global agents from its own gateway only.
+//! The global level trusts a region as a whole: any node with one of the region's certificates may act for the agents
+//! that the region holds, and for no others. A region accepts its list of global agents only from its own gateway.
 
 use std::collections::BTreeMap;
 
@@ -17,14 +17,14 @@ use crate::node::{Ask, Global, Group, Message, Node, Reply, Request};
 use crate::rules::Rule;
 use crate::types::{AgentId, Epoch, decode};
 
-/// The part of a process between the levels.
+/// The role of a process in a multi-region deployment.
 #[derive(Clone, Debug)]
 pub enum Level {
-    /// Its federation has no regions.
+    /// The federation has no regions.
     Alone,
-    /// It is the gateway of the region with these first voters.
+    /// The gateway of the region with these initial voters.
     Gateway(Vec<NodeId>),
-    /// It is a node of a region, and reaches these gateways. The nearest comes first.
+    /// A node of a region that connects to these gateways, nearest first.
     Region(Global, Vec<NodeId>),
 }
 
@@ -38,11 +38,11 @@ impl Level {
     }
 }
 
-/// A process's knowledge of the other level.
+/// The routing state for the other level.
 #[derive(Debug)]
 pub(super) struct Border {
     level: Level,
-    /// On a gateway: the node that last said that it leads a region, by the region.
+    /// On a gateway, the last node that announced itself as the leader of each region.
     leaders: BTreeMap<NodeId, NodeId>,
 }
 
@@ -51,7 +51,8 @@ impl Border {
         Self { level, leaders: BTreeMap::new() }
     }
 
-    /// A gateway reaches a region and each of its nodes at the region's leader. Other processes reach the node itself.
+    /// Returns the next hop towards `node`. A gateway sends all of a region's traffic to that region's leader; other
+    /// processes send directly.
     pub(super) fn entrance(&self, node: NodeId, platform: &dyn Platform) -> NodeId {
         let (Origin::Region(region) | Origin::Gateway(region)) = platform.origin(node) else {
             return self.leaders.get(&node).copied().unwrap_or(node);
@@ -59,7 +60,7 @@ impl Border {
         self.leaders.get(&region).copied().unwrap_or(node)
     }
 
-    /// The gateways of a region's node.
+    /// Returns the gateways, or an empty slice if this is not a regional node.
     pub(super) fn gateways(&self) -> &[NodeId] {
         match &self.level {
             Level::Region(_, gateways) => gateways,
@@ -69,7 +70,7 @@ impl Border {
 }
 
 impl Process {
-    /// A region's leader makes itself known to the gateways, so they need no list of the region's voters.
+    /// Announces the region's leader to the gateways, so that they need not track the region's voters.
     pub(super) fn tell_gateways(&mut self, cx: &mut Context) {
         if cx.leads(Group::Cluster) {
             self.border.gateways().to_vec().into_iter().for_each(|gateway| self.send(gateway, Packet::Leads, cx));
@@ -120,7 +121,7 @@ impl Process {
         }
     }
 
-    /// An answer counts only for a question to the other level, so it cannot give a lease of this one.
+    /// Accepts a response only if the request went to the other level, so that it cannot forge a lease at this level.
     fn on_answer_from_abroad(&mut self, from: NodeId, message: Message, cx: &Context) {
         if let Message::Told { number, .. } = message
             && self.guard(Rule::AnswersByLevel, self.node.asks_other_level(number))
@@ -129,7 +130,7 @@ impl Process {
         }
     }
 
-    /// A voter passes a gateway's call on to the host, which replies to the gateway.
+    /// Forwards a gateway's call from this voter to the host, which replies directly to the gateway.
     fn relay(&mut self, gateway: NodeId, request: Request, cx: &mut Context) {
         match self.holder(request.agent, cx) {
             None => self.on_call(gateway, request, cx),
@@ -139,7 +140,7 @@ impl Process {
     }
 }
 
-/// Whether a node of this region may ask the global groups. `held` gives the global epoch of each agent that it holds.
+/// Authorizes a request from `region` to the global groups. `held` returns the global epoch of an agent that it holds.
 pub(super) fn region_may_ask(region: NodeId, held: impl Fn(AgentId) -> Option<Epoch>, ask: &Ask) -> bool {
     match (ask.group, ask.read) {
         (Group::Cluster, true) => decode(&ask.bytes) == Some(region),
@@ -156,7 +157,7 @@ pub(super) fn region_may_ask(region: NodeId, held: impl Fn(AgentId) -> Option<Ep
     }
 }
 
-/// Whether a region's own gateway may ask this of the region's groups.
+/// Authorizes a request from a region's own gateway to the region's groups.
 fn gateway_may_ask(ask: &Ask) -> bool {
     let fits = if ask.read { ask.bytes.is_empty() } else { matches!(decode(&ask.bytes), Some(Command::Mirror(_))) };
     ask.group == Group::Cluster && fits

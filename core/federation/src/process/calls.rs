@@ -1,7 +1,7 @@
-//! How does a client's request reach the agent's host?
+//! Routes client requests to the agent's host.
 //!
-//! The voter that holds the client's connection sends the request to the holder that its replica names. It sends it
-//! again when the holder changes, when the host refuses, and when no reply comes. The session makes each repetition safe.
+//! The voter that the client is connected to sends the request to the holder according to its replica. It retries if
+//! the holder changes, the host rejects the request, or no reply arrives. Client sessions make the retries safe.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,13 @@ use crate::node::{Message, Reply, Request};
 use crate::rules::Rule;
 use crate::types::{AgentId, Epoch};
 
-/// The pause after a refusal, and after a packet that found no link.
+/// The retry delay after a rejection, or if the holder is unknown or not connected.
 const SOON: Span = Span::from_millis(20);
 
-/// A request without a reply goes out again after this time.
+/// The timeout after which a request without a reply is retried.
 const SILENCE: Span = Span::from_secs(1);
 
-/// A host remembers for so long which voter sent a request. A voter that still waits has repeated it by then.
+/// How long a host remembers which voter sent a request. A voter that is still waiting retries within this time.
 const REMEMBERED: Span = Span::from_secs(3);
 
 type Key = (ClientId, RequestNumber);
@@ -27,24 +27,24 @@ type Key = (ClientId, RequestNumber);
 #[derive(Debug)]
 struct Open {
     request: Request,
-    /// Whether the client takes a read from a host without a lease.
+    /// Whether the client accepts a read from a host without a lease.
     takes_stale: bool,
-    /// The holder and the epoch that the replica named at the last look.
+    /// The holder and epoch according to the local replica when the request was last routed.
     holder: Option<(NodeId, Epoch)>,
     sent: u32,
-    /// It has followed a host's word since its last retry. Two hosts that name each other must not cause a storm.
+    /// Whether a redirect was followed since the last retry. Prevents a loop if two hosts redirect to each other.
     redirected: bool,
     retry: Mono,
 }
 
-/// The API's limit on connections bounds both tables.
+/// The in-flight calls. Both maps are bounded by the API's connection limit.
 #[derive(Debug, Default)]
 pub(super) struct Calls {
     /// The requests of this node's clients.
     open: BTreeMap<Key, Open>,
-    /// No retry is due before this.
+    /// A lower bound on the time of the next retry.
     next_retry: Option<Mono>,
-    /// The requests that this host has taken, each with its voter and the time of its arrival.
+    /// The requests received by this host, each with its sender and arrival time.
     callers: BTreeMap<Key, (NodeId, Mono)>,
 }
 
@@ -53,7 +53,7 @@ impl Calls {
         self.next_retry
     }
 
-    /// The agent of an open call.
+    /// Returns the target agent of an in-flight call.
     pub(super) fn agent(&self, key: Key) -> Option<AgentId> {
         self.open.get(&key).map(|open| open.request.agent)
     }
@@ -75,7 +75,7 @@ impl Calls {
 impl Process {
     pub(super) fn call(&mut self, request: Request, takes_stale: bool, cx: &mut Context) {
         let key = (request.client, request.number);
-        // The call that this one replaces may still run.
+        // Keep the attempt count, because the call that this one replaces may still run.
         let sent = self.calls.open.get(&key).map_or(0, |earlier| earlier.sent);
         let open = Open { request, takes_stale, holder: None, sent, redirected: false, retry: Mono(0) };
         self.calls.open.insert(key, open);
@@ -91,17 +91,17 @@ impl Process {
         }
     }
 
-    /// The cluster group has applied entries.
+    /// Reroutes the calls whose holder has changed. Called after the cluster group has applied entries.
     pub(super) fn follow_holders(&mut self, cx: &mut Context) {
         let moved = self.calls.open.iter().filter(|(_, open)| open.holder != self.holder(open.request.agent, cx));
         moved.map(|(key, _)| *key).collect::<Vec<_>>().into_iter().for_each(|key| self.route(key, None, cx));
     }
 
-    /// A voter's request, or an effect, arrives at this host.
+    /// Handles a forwarded client request or a mailbox message on the host.
     pub(super) fn on_call(&mut self, from: NodeId, request: Request, cx: &mut Context) {
         let (key, now) = ((request.client, request.number), cx.now.mono);
         self.calls.callers.extend((request.client != MAILBOX).then_some((key, (from, now))));
-        // Without its program the request would fail, and the session would keep that answer.
+        // Without its program the request would fail, and the session would cache that failure.
         let is_missing = |program: &&str| !cx.platform.can_run(program) && self.rules.on(Rule::WaitForProgram);
         match self.node.program_of(request.agent).filter(is_missing).map(str::to_owned) {
             Some(program) => {
@@ -112,7 +112,7 @@ impl Process {
         }
     }
 
-    /// This host replies to the voter that sent the request last.
+    /// Sends the host's reply to the voter that most recently sent the request.
     pub(super) fn reply(&mut self, key: Key, reply: Reply, cx: &mut Context) {
         if let Some((voter, _)) = self.calls.callers.remove(&key) {
             self.send(voter, Packet::Reply(key.0, key.1, reply), cx);
@@ -125,7 +125,7 @@ impl Process {
             Reply::Elsewhere(Some(holder)) if !open.redirected => return self.route(key, Some(holder), cx),
             Reply::Elsewhere(_) => false,
             Reply::Answered { stale, .. } => !stale || open.takes_stale,
-            // An earlier attempt may still run, so a refusal would be a lie.
+            // Only final on the first attempt. Otherwise an earlier attempt may still run despite the rejection.
             Reply::Overloaded => open.sent == 1,
             Reply::TooLarge | Reply::Expired(_) | Reply::Outdated => true,
         };
@@ -141,7 +141,7 @@ impl Process {
         self.cluster(cx.platform)?.agents.get(&agent).and_then(|agent| Some((agent.holder()?, agent.epoch)))
     }
 
-    /// Sends a request to the node that a host has named, or else to the holder.
+    /// Sends a request to the redirect target `named`, if any, or else to the holder.
     fn route(&mut self, key: Key, named: Option<NodeId>, cx: &mut Context) {
         let holder = self.calls.agent(key).and_then(|agent| self.holder(agent, cx));
         let to = named.or(holder.map(|(node, _)| self.border.entrance(node, cx.platform)));

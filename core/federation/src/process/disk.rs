@@ -1,8 +1,9 @@
-//! What does a node with a slow disk do?
+//! Takes a node with a slow disk out of service.
 //!
-//! It answers no probe and asks nothing of the cluster group. So it becomes suspect, cannot refute that, and its agents
-//! move away. Only the cluster group's leader turns verdicts into entries, and it never judges itself. So a leader with
-//! a slow disk first hands that group over. Raft does not: it sees only its own group's writes, and there may be none.
+//! Such a node ignores probes and sends no requests to the cluster group. It therefore becomes suspect, cannot refute
+//! the suspicion, and loses its agents. Only the cluster group's leader proposes suspicions, and never against itself,
+//! so a leader with a slow disk first transfers leadership. Raft cannot do this itself, because it only observes its
+//! own group's writes, and there may be none.
 
 use std::collections::BTreeSet;
 
@@ -14,10 +15,10 @@ use crate::detector::Probe;
 use crate::node::{Ask, Group, Message};
 use crate::rules::Rule;
 
-/// A write that waits this long marks a slow disk.
+/// The disk is considered slow once a write has been pending for this long.
 pub const SLOW_DISK: Span = Span::from_secs(1);
 
-/// The voters that have answered a probe since this leader's disk became slow. So their disks keep up.
+/// The voters that have acked a probe since this leader's disk became slow, which shows that their disks are healthy.
 #[derive(Debug, Default)]
 pub(super) struct Handover(BTreeSet<NodeId>);
 
@@ -26,12 +27,12 @@ impl Process {
         is_slow(cx) && self.rules.on(Rule::SlowDiskIsSilent)
     }
 
-    /// Whether the host's question stays here.
+    /// Returns whether to drop the host's request because the disk is slow.
     pub(super) fn withholds(&self, ask: &Ask, cx: &Context) -> bool {
         ask.group == Group::Cluster && is_slow(cx) && self.rules.on(Rule::SlowDiskNoLease)
     }
 
-    /// Follows each tick. With gossip the detector does not probe all voters.
+    /// Probes potential successors after each tick, since the detector does not probe all voters in a gossip topology.
     pub(super) fn seek_successor(&mut self, cx: &mut Context) {
         if !self.must_hand_over(cx) {
             return self.handover.0.clear();
@@ -43,7 +44,8 @@ impl Process {
         }
     }
 
-    /// The leader stays unless the others can elect a successor without its vote, which may never reach its disk.
+    /// Transfers leadership once the healthy voters form a majority without this node, which may fail to persist a
+    /// vote.
     pub(super) fn on_probe_answered(&mut self, from: NodeId, cx: &mut Context) {
         let platform = cx.platform;
         let Some(raft) = platform.raft(Group::Cluster).filter(|_| self.must_hand_over(cx)) else { return };

@@ -1,19 +1,19 @@
 //! One process of a federation, without I/O.
 //!
-//! A [`Process`] stands between the links, the replicas of the three groups and the host, which is a [`Node`]. The
-//! native node and the simulation both run it. The program that runs it repeats three things:
+//! A [`Process`] connects the network, the replicas of the three groups, and the agent host (a [`Node`]). Both the
+//! native node and the simulation run it. The caller repeats three steps:
 //!
-//! 1. It passes an [`Input`] and the time to [`Process::step`]. The process reads its machine through a [`Platform`].
-//! 2. It carries out each [`Output`].
-//! 3. It runs the replicas, and gives them the Raft messages that [`Process::admits`].
+//! 1. Pass an [`Input`] and the time to [`Process::step`], which reads local state through a [`Platform`].
+//! 2. Execute each [`Output`].
+//! 3. Run the replicas, passing them only the Raft messages that [`Process::admits`].
 //!
-//! The program must authenticate the sender of each packet. The process decides all else:
+//! The caller must authenticate the sender of each packet. The process handles everything else:
 //!
-//! - `trust` decides whose packets count, and `voters` who counts as a voter.
-//! - `border` decides what passes between a region and the global level.
-//! - `calls` carries a client's request to the agent's host and back.
-//! - `programs` brings programs to the hosts.
-//! - `disk` has the rules for a slow disk.
+//! - `trust` authorizes packets, and `voters` tracks which nodes are treated as voters.
+//! - `border` filters the traffic between a region and the global level.
+//! - `calls` routes client requests to the agent's host, and the replies back.
+//! - `programs` distributes programs to the hosts.
+//! - `disk` handles a slow disk.
 
 mod border;
 mod calls;
@@ -45,25 +45,25 @@ use calls::Calls;
 use disk::Handover;
 use programs::Fetches;
 
-/// The process looks for missing programs and forgets old calls this often.
+/// The interval for fetching missing programs and removing stale calls.
 const SWEEP_EVERY: Span = Span::from_millis(200);
 
-/// A node between its start and its end.
+/// A running node, from startup to shutdown.
 #[derive(Debug)]
 pub struct Process {
     id: NodeId,
     rules: Rules,
     node: Node,
-    /// The first voters of the cluster group, and those of the other groups.
+    /// The initial voters of the cluster group and of the other groups.
     founders: [Vec<NodeId>; 2],
-    /// The nodes whose word counts as a voter's, sorted.
+    /// The nodes that are trusted as voters, sorted.
     voters: Vec<NodeId>,
     border: Border,
     calls: Calls,
     fetches: Fetches,
     handover: Handover,
     next_sweep: Mono,
-    /// The host's effects and the packets to this node. Both are empty between two steps.
+    /// The host's pending effects and the loopback packets. Both are empty between steps.
     effects: Vec<Effect>,
     local: VecDeque<Packet>,
 }
@@ -76,8 +76,8 @@ struct Context<'a> {
 }
 
 impl Process {
-    /// Starts a process after its replicas. `start` must be higher than at any earlier start of this node, and each
-    /// formatting must draw another `disk`.
+    /// Starts a process. The replicas must already be running. `start` must be higher than on any previous start of
+    /// this node, and `disk` must change whenever the disk is formatted.
     #[must_use]
     pub fn start(
         config: Config,
@@ -106,26 +106,26 @@ impl Process {
         process
     }
 
-    /// Sets the latest scheduler that its program knows. Only a simulation runs older programs.
+    /// Sets the latest scheduler version that this node supports. Used to simulate older builds.
     #[must_use]
     pub fn with_scheduler(mut self, version: Version) -> Self {
         self.node.program = version;
         self
     }
 
-    /// Its host.
+    /// Returns the agent host.
     #[must_use]
     pub fn node(&self) -> &Node {
         &self.node
     }
 
-    /// This node's replica of the cluster group's state. Only a voter's counts.
+    /// Returns the local replica of the cluster state, or `None` if this node is not a voter.
     #[must_use]
     pub fn cluster<'a>(&self, platform: &'a dyn Platform) -> Option<&'a Cluster> {
         platform.cluster().filter(|_| self.votes(platform))
     }
 
-    /// When it needs [`Input::Time`].
+    /// Returns when the process next needs [`Input::Time`].
     #[must_use]
     pub fn next_deadline(&self) -> Mono {
         let tick = self.node.next_tick();
@@ -185,7 +185,7 @@ impl Process {
         self.node.lead(cx.now, cx.platform.cluster().filter(|_| cx.leads(Group::Cluster)), &mut self.effects);
     }
 
-    /// An effect may add data, as a call does. Without room it waits in its mailbox.
+    /// Delivers mailbox messages. They may add data, so they stay queued while disk space is low.
     fn deliver(&mut self, cx: &Context) {
         let data = cx.platform.data().filter(|_| cx.leads(Group::Data) && cx.platform.has_room());
         self.node.deliver(cx.now.mono, data, &mut self.effects);
@@ -196,7 +196,7 @@ impl Process {
             Effect::Send(to, Message::Request(effect)) if effect.client == MAILBOX => {
                 self.send(to, Packet::Call(effect), cx);
             }
-            // The voter that holds the client's connection sends the request again, and gets the reply directly.
+            // Redirect instead of forwarding, so that the client's voter resends and gets the reply directly.
             Effect::Send(to, Message::Request(request)) => {
                 self.reply((request.client, request.number), Reply::Elsewhere(Some(to)), cx);
             }
@@ -205,7 +205,7 @@ impl Process {
             Effect::Ask(to, ask) if cx.platform.origin(to) != Origin::Home => {
                 self.send(self.border.entrance(to, cx.platform), Packet::Ask(ask), cx);
             }
-            // A voter knows the leader better than the host's guess does.
+            // Prefer the leader known to the local replica over the host's guess.
             Effect::Ask(guess, ask) => self.send(cx.leader(ask.group).unwrap_or(guess), Packet::Ask(ask), cx),
             Effect::Reply(client, number, reply) => self.reply((client, number), reply, cx),
             Effect::Note(event) => cx.out.push(Output::Note(event)),
@@ -216,7 +216,7 @@ impl Process {
         if to == self.id { self.local.push_back(packet) } else { cx.out.push(Output::Send(to, packet)) }
     }
 
-    /// Whether a packet to this node can leave.
+    /// Returns whether `node` is this node or a connected peer.
     fn reaches(&self, node: NodeId, cx: &Context) -> bool {
         node == self.id || cx.platform.is_linked(node)
     }

@@ -1,7 +1,8 @@
-//! How does a program reach its hosts?
+//! Stores uploaded programs and distributes them to the hosts.
 //!
-//! A Raft group stores each uploaded program under its SHA-256. A host that lacks one takes it from its own replica or
-//! from any voter. The name proves the bytes, so no read needs the leader. Left out: deleting a program.
+//! A Raft group stores each program under its SHA-256 hash. A host fetches a missing program from its own replica or
+//! from any voter. Programs are content-addressed, so reads need not go through the leader. Deleting programs is not
+//! supported.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,13 +19,13 @@ use super::{Context, Output, Packet, Process};
 use crate::rules::Rule;
 use crate::types::{decode, digest, encode};
 
-/// All programs together. Each voter keeps them in memory.
+/// The maximum total size of all programs. Each voter keeps them in memory.
 pub const MAX_STORED_BYTES: usize = 256 << 20;
 
-/// A program counts as at least this long, which bounds their number.
+/// The minimum size charged per program, which bounds the number of programs.
 const LEAST_BYTES: usize = 64 << 10;
 
-/// A host asks for a missing program this often.
+/// The retry interval for fetching a missing program.
 const FETCH_EVERY: Span = Span::from_millis(500);
 
 /// The name of an uploaded program: its SHA-256, in 64 hexadecimal digits.
@@ -33,8 +34,8 @@ pub fn program_name(program: &[u8]) -> String {
     Hash256::of(program).0.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The state of the programs' group: each program under its name. A command is a program, and its answer says whether
-/// it is stored.
+/// The state machine of the programs group: a map from name to program. A command is the program itself, and the result
+/// says whether it is now stored.
 #[derive(Clone, Debug, Default)]
 pub struct Programs(pub BTreeMap<String, Bytes>);
 
@@ -69,12 +70,12 @@ impl Machine for Programs {
     }
 }
 
-/// The uploaded programs that a host has needed.
+/// Tracks the programs that this host has requested.
 #[derive(Debug, Default)]
 pub(super) struct Fetches {
-    /// Each missing program, with the time and the number of the last try.
+    /// For each missing program, the time and number of the last attempt.
     missing: BTreeMap<String, (Mono, usize)>,
-    /// The programs that have gone to the compiler.
+    /// The programs that have been passed to the compiler.
     found: BTreeSet<String>,
 }
 
@@ -85,14 +86,14 @@ impl Process {
         }
     }
 
-    /// A standby needs its program before its first request.
+    /// Prefetches the programs of all local copies, so that a standby has its program before its first request.
     pub(super) fn fetch_missing(&mut self, cx: &mut Context) {
         let programs: BTreeSet<_> = self.node.copies().filter_map(|agent| self.node.program_of(agent)).collect();
         let missing: Vec<_> = programs.into_iter().filter(|it| !cx.platform.can_run(it)).map(str::to_owned).collect();
         missing.iter().for_each(|program| self.fetch(program, cx));
     }
 
-    /// Asks for a program that the runtime lacks, unless it is on its way.
+    /// Requests a missing program, unless it was requested recently or is already being compiled.
     pub(super) fn fetch(&mut self, name: &str, cx: &mut Context) {
         let (now, last) = (cx.now.mono, self.fetches.missing.get(name).copied());
         if self.fetches.found.contains(name) || last.is_some_and(|(since, _)| now - since < FETCH_EVERY) {
@@ -109,7 +110,7 @@ impl Process {
         }
     }
 
-    /// Compiling takes time and memory, so a host takes only a program that it has asked for.
+    /// Installs a program only if this host requested it, because compilation costs time and memory.
     pub(super) fn install(&mut self, program: Bytes, cx: &mut Context) {
         let name = program_name(&program);
         let is_wanted = self.fetches.missing.remove(&name).is_some();

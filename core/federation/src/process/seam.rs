@@ -1,4 +1,4 @@
-//! What goes into a process, what does it read, and what comes out?
+//! The interface between a process and its caller: inputs, outputs and the `Platform` trait.
 
 use bytes::Bytes;
 use quorumscope_core::protocol::{self, Outcome};
@@ -11,93 +11,94 @@ use crate::cluster::Cluster;
 use crate::data::DataGroup;
 use crate::node::{Ask, Event, Group, Message, Reply, Request};
 
-/// The packets between nodes, beside Raft's messages. New variants go last.
+/// A packet between nodes, other than a Raft message. New variants must be added at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Packet {
     /// A message for the host.
     Node(Message),
-    /// A question for a group.
+    /// A command or read for a group.
     Ask(Ask),
-    /// A voter passes a client's request or an effect to the host.
+    /// A client request or mailbox message, sent by a voter to the agent's host.
     Call(Request),
     /// The host's reply to a call.
     Reply(ClientId, RequestNumber, Reply),
-    /// A host asks for the program of this name.
+    /// A host's request for the program with this name.
     Fetch(String),
-    /// The answer to a fetch.
+    /// The response to `Fetch`.
     Program(Bytes),
     /// The sender leads its region's cluster group.
     Leads,
-    /// A region's voter passes this gateway's call to the host.
+    /// A call from this gateway, forwarded to the host by one of the region's voters.
     Relayed(NodeId, Request),
 }
 
-/// An input of a process.
+/// An input to a process.
 #[derive(Clone, Debug)]
 pub enum Input {
     /// A packet from this authenticated peer.
     Packet(NodeId, Packet),
-    /// A replica answers a question that the process has submitted.
+    /// A local replica's response to a request that the process submitted.
     Answer(ClientId, RequestNumber, Outcome),
     /// A replica has applied entries or restored a snapshot.
     Applied(Group),
-    /// A client's request. The process repeats it until a host answers. It replaces an open call of the same number.
+    /// A client request, which is retried until a host responds. Replaces an in-flight call with the same number.
     Call {
         /// The request.
         request: Request,
-        /// Whether the client takes a read from a host without a lease.
+        /// Whether the client accepts a read from a host without a lease.
         takes_stale: bool,
     },
-    /// The client of this call has gone.
+    /// Cancels a call whose client is no longer waiting.
     Cancel(ClientId, RequestNumber),
-    /// A request for this host alone, whose sender the program has authorized. The reply goes to this address.
+    /// A request for this host only, from a sender that the caller has authorized. The reply goes to this node ID.
     Request(NodeId, Request),
-    /// A turn of the thread begins, and agents get new fuel. See [`Node::begin_turn`](crate::node::Node::begin_turn).
+    /// Starts an event loop iteration with a new fuel budget. See [`Node::begin_turn`](crate::node::Node::begin_turn).
     Turn,
-    /// The process does what is due. An early one does no harm.
+    /// Fires the timers that are due. Harmless if sent early.
     Time,
 }
 
-/// An action for the program that runs a process.
+/// An action that the caller of a process must perform.
 #[derive(Clone, Debug)]
 pub enum Output {
-    /// Send a packet. It may be lost, late or repeated.
+    /// Send a packet. It may be lost, delayed or duplicated.
     Send(NodeId, Packet),
     /// Pass an input to this node's replica of a group.
     Submit(Group, protocol::Input<raft::Message>),
-    /// Answer a client's call.
+    /// Respond to a client's call.
     Answered(ClientId, RequestNumber, Answered),
-    /// Compile the program of this name. That may take time.
+    /// Compile the program with this name. This may complete asynchronously.
     Install(String, Bytes),
-    /// An event for observers. After [`Event::Refused`] the process should end.
+    /// An event for observers. The process should shut down after [`Event::Refused`].
     Note(Event),
-    /// The process counts other nodes as voters than before. This is for observers too.
+    /// The set of nodes trusted as voters has changed. Informational only.
     VotersChanged,
 }
 
-/// The end of a call.
+/// The final result of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answered {
     /// The node that has replied.
     pub host: NodeId,
-    /// Its reply.
+    /// The host's reply.
     pub reply: Reply,
 }
 
-/// The federation of a node, as its certificate proves it. A region has the number of its gateway in the global group.
+/// The federation that a node belongs to, according to its certificate. A region is identified by its gateway's ID in
+/// the global group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// It belongs to the federation of this process.
+    /// The node is in the same federation as this process.
     Home,
-    /// It is the gateway of this region, and this process is no gateway.
+    /// The node is the gateway of this region, and this process is not a gateway.
     Gateway(NodeId),
-    /// It is a node of this region, and this process is not.
+    /// The node belongs to this region, and this process does not.
     Region(NodeId),
 }
 
-/// The machine of a process: its replicas, its disk, its links and its runtime.
+/// Read-only access to a process's environment: its replicas, disk, connections and runtime.
 pub trait Platform {
-    /// The replica of a group. A node that has never been a member may have none.
+    /// Returns the local replica of `group`. May be `None` if this node has never been a member.
     fn raft(&self, group: Group) -> Option<&Raft>;
 
     /// The applied state of the cluster group's replica.
@@ -106,22 +107,22 @@ pub trait Platform {
     /// The applied state of the data group's replica.
     fn data(&self) -> Option<&DataGroup>;
 
-    /// The applied state of the programs' replica.
+    /// The applied state of the programs group's replica.
     fn programs(&self) -> Option<&Programs>;
 
     /// How long the oldest unfinished write of any replica has waited.
     fn disk_wait(&self) -> Span;
 
-    /// Whether this node and a quorum of the data group have room on their disks.
+    /// Returns whether this node and a quorum of the data group have enough free disk space.
     fn has_room(&self) -> bool;
 
-    /// Whether it has a link to this peer.
+    /// Returns whether `node` is connected.
     fn is_linked(&self, node: NodeId) -> bool;
 
-    /// The peers to which it has a link.
+    /// Returns the connected peers.
     fn links(&self) -> Vec<NodeId>;
 
-    /// The federation of a node.
+    /// Returns the federation that `node` belongs to.
     fn origin(&self, node: NodeId) -> Origin;
 
     /// Whether the runtime has this program.

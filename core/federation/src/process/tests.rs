@@ -1,4 +1,4 @@
-//! Whose packets count? One process on real replicas gets each kind of packet from each kind of sender.
+//! Authorization tests: one process with real replicas receives each kind of packet from each kind of sender.
 
 use std::sync::Arc;
 
@@ -29,11 +29,11 @@ const MEMBER: NodeId = NodeId(2);
 const BANNED: NodeId = NodeId(3);
 const LEFT: NodeId = NodeId(4);
 const STRANGER: NodeId = NodeId(9);
-/// Abroad, n11 and n12 are the gateways of the regions 1 and 2, and n21 and n22 are nodes of these regions.
+/// Remote nodes: n11 and n12 are the gateways of regions 1 and 2, and n21 and n22 are nodes in those regions.
 const GATEWAYS: [NodeId; 2] = [NodeId(11), NodeId(12)];
 const REGIONAL: [NodeId; 2] = [NodeId(21), NodeId(22)];
 
-/// The voter comes last, because its packets change the node.
+/// The voter comes last, because its packets change the node's state.
 const SENDERS: [NodeId; 5] = [STRANGER, LEFT, BANNED, MEMBER, VOTER];
 const MEMBERS: [bool; 5] = [false, false, false, true, true];
 const VOTERS: [bool; 5] = [false, false, false, false, true];
@@ -86,12 +86,12 @@ impl Platform for Replicas {
     }
 }
 
-/// The only voter of four nodes. The others do not run.
+/// The only voter in a cluster of four nodes. The other nodes are not running.
 struct Site {
     process: Process,
     replicas: Replicas,
     now: Now,
-    /// The packets that it has sent by itself.
+    /// The packets that the process has sent during `run`.
     sent: Vec<(NodeId, Packet)>,
 }
 
@@ -160,14 +160,14 @@ impl Site {
         }
     }
 
-    /// One step, whose outputs have no effect.
+    /// Runs one step and returns its outputs without executing them.
     fn step(&mut self, input: Input) -> Vec<Output> {
         let mut out = Vec::new();
         self.process.step(self.now, input, &self.replicas, &mut out);
         out
     }
 
-    /// Whether the process does anything about a packet.
+    /// Returns whether the packet causes any output or effect.
     fn reacts(&mut self, from: NodeId, packet: Packet) -> bool {
         let mut cx = Context { now: self.now, platform: &self.replicas, out: &mut Vec::new() };
         self.process.on_packet(from, packet, &mut cx);
@@ -177,7 +177,7 @@ impl Site {
         reacts
     }
 
-    /// Whether this reply ends a new call.
+    /// Starts a call and returns whether `reply` completes it.
     fn ends_call(&mut self, from: NodeId, request: Request, reply: Reply) -> bool {
         let Request { client, number, .. } = request;
         self.step(Input::Cancel(client, number));
@@ -185,14 +185,14 @@ impl Site {
         matches!(self.step(Input::Packet(from, Packet::Reply(client, number, reply)))[..], [Output::Answered(..)])
     }
 
-    /// Whether the node believes that the member takes the place of the voter.
+    /// Returns whether the node accepts an announcement from `from` that `MEMBER` replaces `VOTER`.
     fn believes(&mut self, from: NodeId) -> bool {
         let voters = Voters { index: LogIndex(1_000), votes: [(MEMBER, Vote::Held), (VOTER, Vote::Losing)].into() };
         self.step(Input::Packet(from, Packet::Node(Message::Voters(voters))));
         self.process.node.voters().index == LogIndex(1_000)
     }
 
-    /// Begins a read of its view, and returns the number of that question.
+    /// Triggers a view read and returns its request number.
     fn open_read(&mut self) -> RequestNumber {
         match &self.step(Input::Packet(VOTER, Packet::Node(Message::Hint)))[..] {
             [Output::Submit(_, protocol::Input::Read(reads))] => reads[0].number,
@@ -200,7 +200,7 @@ impl Site {
         }
     }
 
-    /// Whether this answer ends the open read, so that the next one begins.
+    /// Returns whether a response from `from` completes the in-flight read, allowing the next one to start.
     fn ends_read(&mut self, from: NodeId, number: RequestNumber) -> bool {
         !self.step(Input::Packet(from, told(number, encode(&None::<View>)))).is_empty()
             || self.reacts(VOTER, Packet::Node(Message::Hint))
@@ -229,7 +229,7 @@ fn in_region() -> Site {
 #[test]
 fn a_peer_speaks_only_for_itself_and_within_its_role() {
     let (own, other) = (NodeId(4), NodeId(5));
-    // Whether a voter, a member without a vote, and a stranger may ask it.
+    // Whether the request is allowed from a voter, a non-voting member and a non-member.
     let allowed = |group, read, bytes| {
         let ask = ask(group, read, bytes);
         [(true, true), (false, true), (false, false)].map(|(votes, trusted)| may_ask(own, votes, trusted, &ask))
@@ -270,7 +270,7 @@ fn only_members_probe_and_reply_and_only_voters_pass_calls_on() {
     assert_eq!(reactions(Packet::Relayed(MEMBER, request())), VOTERS);
     assert_eq!(reactions(Packet::Node(Message::Request(request()))), [false; 5]);
     assert_eq!(SENDERS.map(|from| site.ends_call(from, request(), Reply::TooLarge)), MEMBERS);
-    // A voter in quarantine keeps its vote for a moment.
+    // A quarantined voter briefly remains a voter.
     site.process.voters.push(BANNED);
     assert!(!site.reacts(BANNED, Packet::Call(request())));
 }
@@ -293,7 +293,7 @@ fn only_voters_send_hints_and_answers_and_name_the_voters() {
     let mut site = Site::start(Level::Alone);
     let number = site.open_read();
     assert_eq!(SENDERS.map(|from| site.ends_read(from, number)), VOTERS);
-    // The voter leads, so it does not believe a node that it takes for another voter either.
+    // This node is the leader, so it also ignores announcements from other voters.
     site.process.voters.push(MEMBER);
     assert_eq!(SENDERS.map(|from| site.believes(from)), VOTERS);
 }

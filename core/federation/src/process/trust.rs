@@ -1,8 +1,8 @@
-//! Whose packets count?
+//! Authorizes incoming packets.
 //!
-//! A certificate proves the sender's number, and nothing more. The node may be a voter, a member without a vote, a
-//! member in quarantine, or a stranger. The state machines believe the node number in a command, so [`may_ask`]
-//! compares it with the sender's.
+//! A certificate proves only the sender's node ID. The sender may be a voter, a non-voting member, a quarantined member
+//! or a non-member. The state machines trust the node ID inside a command, so [`may_ask`] checks it against the
+//! sender's.
 
 use quorumscope_core::protocols::raft::{self, Raft};
 use quorumscope_core::types::NodeId;
@@ -17,7 +17,7 @@ use crate::rules::Rule;
 use crate::types::decode;
 
 impl Process {
-    /// Whether a replica may take this message. Raft believes every sender.
+    /// Returns whether a Raft message may be passed to the replica. Raft itself trusts every sender.
     #[must_use]
     pub fn admits(&self, from: NodeId, raft: &Raft, message: &raft::Message) -> bool {
         self.guard(Rule::RaftFromVoters, self.voters.contains(&from))
@@ -32,17 +32,17 @@ impl Process {
         }
     }
 
-    /// Whether a packet passes the check of a rule.
+    /// Returns whether a check passes, or is skipped because its rule is disabled.
     pub(super) fn guard(&self, rule: Rule, holds: bool) -> bool {
         holds || !self.rules.on(rule)
     }
 
     fn on_packet_from_home(&mut self, from: NodeId, packet: Packet, cx: &mut Context) {
         let votes = self.voters.contains(&from);
-        // A node without a vote knows no roster. It believes each certified node's probes, which decide nothing.
+        // A non-voter has no roster, so it accepts probes from any authenticated node. Probes cannot decide anything.
         let is_member = self.cluster(cx.platform).map(|cluster| is_trusted(&cluster.roster, from));
         let trusted = is_member != Some(false);
-        // Only a voter checks the tokens of clients.
+        // Accept calls only from voters, because only they verify client tokens.
         let may_call = self.guard(Rule::CallsFromVoters, votes && trusted);
         match packet {
             Packet::Node(Message::Probe(Probe::Ping { .. })) if self.ignores_probes(cx) => {}
@@ -66,7 +66,7 @@ impl Process {
             Packet::Ask(ask) if self.guard(Rule::MayAsk, may_ask(from, votes, trusted, &ask)) => cx.submit(from, ask),
             Packet::Call(request) if may_call => self.on_call(from, request, cx),
             Packet::Relayed(gateway, request) if may_call => self.on_call(gateway, request, cx),
-            // A node that has just lost its vote may still have open calls.
+            // A node that was just demoted may still have calls in flight.
             Packet::Reply(client, number, reply) if self.guard(Rule::RepliesFromMembers, is_member == Some(true)) => {
                 self.on_reply(from, (client, number), reply, cx);
             }
@@ -89,9 +89,9 @@ fn is_trusted(roster: &Roster, node: NodeId) -> bool {
     roster.members().get(&node).is_some_and(|it| !it.quarantined && it.departure != Some(Departure::Left))
 }
 
-/// Whether a peer may ask this. A node speaks only for itself, and an operator's commands come only through the API.
+/// Authorizes a peer's request to a group. A node may act only for itself, and operator commands must use the API.
 ///
-/// A node that is not trusted may still ask about itself, so that it learns why the cluster refuses it.
+/// An untrusted node may still send requests about itself, so that it learns why the cluster rejects it.
 pub(super) fn may_ask(from: NodeId, votes: bool, trusted: bool, ask: &Ask) -> bool {
     match (ask.group, ask.read) {
         (Group::Cluster, true) => decode(&ask.bytes) == Some(from) || votes && ask.bytes.is_empty(),
@@ -102,7 +102,7 @@ pub(super) fn may_ask(from: NodeId, votes: bool, trusted: bool, ask: &Ask) -> bo
             | Command::Resign(node, _)
             | Command::Knows(node, _)
             | Command::Done(node, _) => node == from,
-            // A gateway whose region is silent suspects itself.
+            // A gateway reports itself as suspect if its region is unresponsive.
             Command::Suspect(verdict) => votes || (verdict.node, verdict.by) == (from, from),
             Command::Confirm(..) => votes,
             Command::Aligned(node, ..) => votes && node == from,

@@ -1,7 +1,7 @@
-//! Whom does a process take for a voter, while the voters change?
+//! Tracks which nodes a process treats as voters during membership changes.
 //!
-//! A node's replicas stay empty until a leader adds the node. The host decides each step of a change. This file passes
-//! the steps to the groups, and decides whose word counts.
+//! A node's replicas stay empty until a leader adds the node. `Node` computes each step of a membership change. This
+//! module submits the steps to the groups and decides which peers to trust as voters.
 
 use quorumscope_core::protocol::Input;
 use quorumscope_core::types::{LogIndex, NodeId, Span};
@@ -11,23 +11,23 @@ use crate::cluster::{Vote, Voters};
 use crate::node::{Group, Message};
 use crate::rules::Rule;
 
-/// A node that has just started needs this long to reach the voters that it knows.
+/// The grace period that a newly started node gets to connect to the voters that it knows.
 const LOST_AFTER: Span = Span::from_secs(2);
 
 impl Process {
-    /// The nodes whose word counts as a voter's, sorted.
+    /// Returns the nodes that are trusted as voters, sorted.
     #[must_use]
     pub fn voters(&self) -> &[NodeId] {
         &self.voters
     }
 
-    /// Whether this node votes in the cluster group. Otherwise its replicas are empty or out of date.
+    /// Returns whether this node is a voter of the cluster group. If not, its replicas are empty or stale.
     #[must_use]
     pub fn votes(&self, platform: &dyn Platform) -> bool {
         platform.raft(Group::Cluster).is_some_and(|raft| raft.membership().is_voter(self.id)) && !self.is_demoted()
     }
 
-    /// Follows each tick of the host.
+    /// Advances membership changes and announces the voters. Called after each tick.
     pub(super) fn tend_voters(&mut self, cx: &mut Context) {
         let (now, platform) = (cx.now.mono, cx.platform);
         for group in Group::ALL {
@@ -44,8 +44,8 @@ impl Process {
         self.review_voters(cx);
     }
 
-    /// A voter that knows its leader believes only that one, so a false announcement does not spread. Other nodes believe
-    /// each voter. No node believes one that it knows to be in quarantine.
+    /// Handles a voter announcement. A voter that knows its leader trusts only that leader, so that a false
+    /// announcement does not spread. Other nodes trust any voter. Nodes known to be quarantined are never trusted.
     pub(super) fn on_announcement(&mut self, from: NodeId, voters: Voters, cx: &mut Context) {
         let is_believed = match cx.leader(Group::Cluster).filter(|_| self.votes(cx.platform)) {
             Some(leader) => from == leader,
@@ -58,7 +58,8 @@ impl Process {
         }
     }
 
-    /// A replica's own log may name voters that no announcement has brought, and needs them for an election.
+    /// Computes the trusted voters. Includes those in the local Raft configurations, which may be needed for an
+    /// election before any announcement names them.
     pub(super) fn count_voters(&self, platform: &dyn Platform) -> Vec<NodeId> {
         let known = self.node.voters();
         let (mut voters, has_heard) = (known.counted(), known.index > LogIndex::ZERO);
@@ -84,8 +85,8 @@ impl Process {
         }
     }
 
-    /// If a node has long had no lease and reaches no majority, most voters that it knows may have been replaced. Then
-    /// it believes each certified node.
+    /// Returns whether the node has had no lease for a while and cannot reach a majority. Most of the voters that it
+    /// knows may have been replaced, so it then accepts announcements from any authenticated node.
     fn is_lost(&self, cx: &Context) -> bool {
         let reached = || self.voters.iter().filter(|voter| self.reaches(**voter, cx)).count();
         self.rules.on(Rule::LostNodeListens)
@@ -93,7 +94,7 @@ impl Process {
             && 2 * reached() <= self.voters.len()
     }
 
-    /// A node that was down during its demotion still finds itself in its own log.
+    /// A node that was down while it was demoted is still a voter according to its own Raft log.
     fn is_demoted(&self) -> bool {
         self.node.voters().of(self.id) == Some(Vote::Lost)
     }

@@ -1,14 +1,15 @@
-//! Where does a copy of an agent go, and why?
+//! The scheduler, which chooses a node for each copy of an agent.
 //!
-//! The scheduler is a pure function in integers, so each replica of the cluster group computes the same answer.
+//! Scheduling is a pure function that uses only integers, so every replica of the cluster group gets the same result.
 //!
-//! 1. Filter: the node is up, stays, may host, is of an allowed kind, has no copy of the agent yet, and has room.
+//! 1. Filter: keep nodes that are up, not leaving, allowed to host and of the right kind, with capacity and no copy.
 //! 2. Keep the nodes whose zone has the fewest copies of the agent.
-//! 3. Take the highest [`Score`]. The lowest node number breaks a tie.
+//! 3. Take the highest [`Score`]. Ties go to the lowest node ID.
 //!
-//! [`Board::explain`] judges each node and is the definition. [`Board::choose`] gives the same answer from an index.
+//! [`Board::explain`] evaluates every node and is the reference implementation. [`Board::choose`] computes the same
+//! result using an index.
 //!
-//! Left out: preemption.
+//! Preemption is not supported.
 
 #[cfg(test)]
 mod tests;
@@ -22,27 +23,27 @@ use serde::{Deserialize, Serialize};
 use crate::rules::{Rule, Rules};
 use crate::types::{Kind, Profile, Resources, Zone};
 
-/// The score for a node that has the agent's data. No other single reason outweighs it.
+/// The score for a node that has the agent's data. No other single component exceeds it.
 const DATA: u32 = 1_000;
 /// The score for a node that runs a related agent.
 const AFFINITY: u32 = 500;
 /// The score for a node in the preferred zone.
 const ZONE: u32 = 400;
-/// The score for an empty node. It falls with the free share of the scarcest resource.
+/// The score for an empty node. It is scaled by the free fraction of the node's scarcest resource.
 const LOAD: u64 = 1_000;
 
 /// A node, as the scheduler sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Candidate {
-    /// Its zone, kind and capacity.
+    /// The node's zone, kind and total capacity.
     pub profile: Profile,
     /// The capacity that is not reserved.
     pub free: Resources,
-    /// Whether it is up and not suspect.
+    /// Whether the node is up and not suspect.
     pub up: bool,
-    /// Whether it has the permission to host.
+    /// Whether the node has permission to host agents.
     pub hosts: bool,
-    /// Whether it leaves the cluster.
+    /// Whether the node is leaving the cluster.
     pub leaves: bool,
 }
 
@@ -58,60 +59,60 @@ impl Candidate {
     }
 }
 
-/// What one more copy of an agent asks for.
+/// The placement requirements and preferences for one new copy of an agent.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Demand<'a> {
-    /// What the copy reserves.
+    /// The resources to reserve.
     pub need: Resources,
-    /// The only kind of node that it runs on.
+    /// If set, restricts the copy to nodes of this kind.
     pub kind: Option<Kind>,
-    /// The zone that it prefers.
+    /// The preferred zone.
     pub zone: Option<Zone>,
-    /// The nodes that have its input data.
+    /// The nodes that store the agent's input data.
     pub data: &'a [NodeId],
     /// The nodes that run related agents.
     pub related: &'a [NodeId],
-    /// The nodes that have a copy already, even one that is to be deleted.
+    /// The nodes that already have a copy, including one that is awaiting deletion.
     pub taken: &'a [NodeId],
-    /// The zone of each copy that stays.
+    /// The zone of each copy that will be kept.
     pub zones: &'a [Zone],
 }
 
-/// Why a node cannot take a copy.
+/// The reason a node is not eligible for a copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, thiserror::Error)]
 pub enum Filtered {
-    /// It is down, suspect or unknown.
+    /// The node is down, suspect or unknown.
     #[error("is not up")]
     NotUp,
-    /// Its token did not permit hosting.
+    /// The node lacks permission to host agents.
     #[error("may not host")]
     NoPermission,
-    /// The agent asks for another kind.
+    /// The agent requires a different kind of node.
     #[error("is of another kind")]
     Kind,
-    /// A node holds one copy of an agent at most.
+    /// The node already has a copy of the agent.
     #[error("has a copy already")]
     HasCopy,
-    /// One resource is short.
+    /// The node has insufficient CPU or memory.
     #[error("has no room")]
     Full,
-    /// It leaves the cluster.
+    /// The node is leaving the cluster.
     #[error("is leaving")]
     Leaving,
 }
 
-/// The merits of a node that passed the filter.
+/// The score of an eligible node, by component.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Score {
-    /// The copies that its zone has already. Fewer beats any sum.
+    /// The number of copies already in the node's zone. A lower count takes precedence over any total.
     pub copies_in_zone: u32,
-    /// For having the agent's data.
+    /// The score for data locality.
     pub data: u32,
-    /// For being in the preferred zone.
+    /// The score for being in the preferred zone.
     pub zone: u32,
-    /// For running a related agent.
+    /// The score for running a related agent.
     pub affinity: u32,
-    /// For free capacity.
+    /// The score for free capacity, from 0 to 1,000.
     pub load: u32,
 }
 
@@ -133,16 +134,16 @@ impl Score {
     }
 }
 
-/// The judgement of every node for one placement.
+/// The evaluation of every node for one placement.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Explanation {
-    /// The nodes that passed the filter, best first. The first gets the copy.
+    /// The eligible nodes, best first. The first one gets the copy.
     pub ranked: Vec<(NodeId, Score)>,
-    /// The other nodes.
+    /// The ineligible nodes, each with the reason.
     pub filtered: Vec<(NodeId, Filtered)>,
 }
 
-/// The nodes of a cluster, with an index by load.
+/// The scheduler's view of all nodes, indexed by load.
 #[derive(Clone, Debug)]
 pub struct Board {
     rules: Rules,
@@ -154,14 +155,14 @@ pub struct Board {
 type EmptiestFirst = BTreeSet<(Reverse<u32>, NodeId)>;
 
 impl Board {
-    /// A board of these nodes.
+    /// Creates a board with the given nodes.
     pub fn new(nodes: impl IntoIterator<Item = (NodeId, Candidate)>, rules: Rules) -> Self {
         let mut board = Self { rules, nodes: BTreeMap::new(), by_load: BTreeMap::new() };
         nodes.into_iter().for_each(|(id, node)| board.set(id, node));
         board
     }
 
-    /// One node.
+    /// Returns the node with this ID.
     #[must_use]
     pub fn get(&self, id: NodeId) -> Option<Candidate> {
         self.nodes.get(&id).copied()
@@ -179,10 +180,10 @@ impl Board {
         }
     }
 
-    /// Judges one node.
+    /// Filters and scores one node.
     ///
     /// # Errors
-    /// The first filter that the node fails.
+    /// Returns the first filter that the node fails.
     pub fn judge(&self, id: NodeId, demand: &Demand) -> Result<Score, Filtered> {
         let node = self.nodes.get(&id).filter(|node| node.up).ok_or(Filtered::NotUp)?;
         if node.leaves {
@@ -203,13 +204,13 @@ impl Board {
         Ok(Score::of(id, node, demand))
     }
 
-    /// The score that a node would get for the copy that it has.
+    /// Returns the score of a node that already hosts the copy, as if the copy's reservation were free.
     #[must_use]
     pub fn score_in_place(&self, id: NodeId, demand: &Demand) -> Option<Score> {
         self.get(id).map(|node| Score::of(id, &Candidate { free: node.free.more(demand.need), ..node }, demand))
     }
 
-    /// Judges every node.
+    /// Filters and ranks every node.
     #[must_use]
     pub fn explain(&self, demand: &Demand) -> Explanation {
         let mut explanation = Explanation::default();
@@ -223,10 +224,10 @@ impl Board {
         explanation
     }
 
-    /// The best node, if any fits.
+    /// Returns the best eligible node, if any.
     ///
-    /// Within one zone only load, data and affinity differ. So the best node is one that the demand names, or the
-    /// emptiest of its zone that fits.
+    /// Within a zone, scores differ only in load, data locality and affinity. The best node is therefore either named
+    /// in `demand` or the least loaded eligible node of its zone.
     #[must_use]
     pub fn choose(&self, demand: &Demand) -> Option<(NodeId, Score)> {
         let judged = |id: &NodeId| Some((*id, self.judge(*id, demand).ok()?));
@@ -236,21 +237,22 @@ impl Board {
         emptiest.chain(named).min_by_key(|entry| self.rank(entry))
     }
 
-    /// Takes `need` from a node's free capacity.
+    /// Subtracts `need` from a node's free capacity.
     pub fn reserve(&mut self, id: NodeId, need: Resources) {
         if let Some(node) = self.get(id) {
             self.set(id, Candidate { free: node.free.less(need), ..node });
         }
     }
 
-    /// Gives `need` back to a node.
+    /// Adds `need` back to a node's free capacity.
     pub fn release(&mut self, id: NodeId, need: Resources) {
         if let Some(node) = self.get(id) {
             self.set(id, Candidate { free: node.free.more(need), ..node });
         }
     }
 
-    /// Lower is better. As one more term of the sum, the zone would lose against data locality.
+    /// Returns the sort key; lower is better. Zone spread is compared first, because as a mere term of the sum it would
+    /// be outweighed by data locality.
     fn rank(&self, (id, score): &(NodeId, Score)) -> (u32, Reverse<u32>, NodeId) {
         if self.rules.on(Rule::ZoneFirst) {
             (score.copies_in_zone, Reverse(score.total()), *id)
