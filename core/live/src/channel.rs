@@ -1,8 +1,8 @@
-//! A sealed channel between two parties, over a relay that may lose, alter, repeat or misroute packets.
+//! An encrypted, authenticated channel over a relay that may drop, modify, replay or misroute packets.
 //!
-//! The handshake is Noise NN (Noise specification §7.5), followed by a signature of each end over the handshake's hash.
-//! Each packet is then sealed alone, with a rising counter. Noise's own transport would fail for good after one lost
-//! packet. Read `endpoint` next, which keeps one channel for each peer.
+//! The handshake is Noise NN (Noise specification §7.5), after which each side signs the handshake hash. Each packet is
+//! then encrypted individually with an explicit counter, because Noise's own transport mode would fail permanently
+//! after one lost packet. See `endpoint`, which manages one channel per peer.
 
 use bytes::Bytes;
 use chacha20poly1305::aead::{Aead as _, KeyInit as _};
@@ -20,28 +20,28 @@ use crate::trust::{self, Address, Credential, Key, Room};
 
 const PATTERN: &str = "Noise_NN_25519_ChaChaPoly_SHA256";
 
-/// The longest message: an append, a part of a snapshot, or a node's state.
+/// The maximum size of a message, such as an AppendEntries request, a snapshot chunk or a node's state.
 pub(crate) const MAX_MESSAGE_BYTES: usize = MAX_FRAME_BYTES;
 
-/// Names a frame of a tab's store. The start is a random number, so two copies of a store differ in it.
+/// Identifies a frame in a tab's store. `start` is random for each startup, so that diverged copies of a store differ.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Mark {
     pub(crate) frame: u64,
     pub(crate) start: u64,
 }
 
-/// What the relay carries.
+/// A packet of the channel protocol, as forwarded by the relay.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Packet {
-    /// The first message of Noise.
+    /// The first Noise handshake message.
     Open(Bytes),
-    /// The second message of Noise, and the responder's hello.
+    /// The second Noise handshake message and the responder's hello.
     Accept(Bytes, Sealed),
     /// The initiator's hello.
     Finish(Sealed),
-    /// A part of a message.
+    /// One encrypted fragment of a message.
     Sealed(Sealed),
-    /// The receiver lacks this session, so the sender must open another.
+    /// Reports an unknown session ID. The peer that used it must start a new handshake.
     Unknown(u32),
 }
 
@@ -53,13 +53,13 @@ pub(crate) struct Sealed {
     bytes: Bytes,
 }
 
-/// Each end sends one, under the session's keys.
+/// The authentication message that each side sends, encrypted with the session keys.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Hello {
     pub(crate) credential: Credential,
-    /// Whom the sender believes that it talks to.
+    /// The intended recipient.
     pub(crate) to: Address,
-    /// The last frame of the receiver's store that the sender has heard of.
+    /// The latest frame of the recipient's store that the sender knows of.
     pub(crate) seen: Mark,
     signature: Signature,
 }
@@ -72,13 +72,13 @@ struct Part {
     bytes: Bytes,
 }
 
-/// A handshake that waits for its answer.
+/// The initiator's side of a handshake that is waiting for a response.
 pub(crate) struct Opening {
     state: HandshakeState,
     pub(crate) message: Bytes,
 }
 
-/// The keys and counters of one handshake.
+/// The keys and counters of a session, derived from one handshake.
 pub(crate) struct Session {
     pub(crate) id: u32,
     hash: Vec<u8>,
@@ -92,11 +92,11 @@ pub(crate) struct Session {
 struct Counters {
     sent: u64,
     received: u64,
-    /// The parts of a message so far, unless one of them was lost.
+    /// The fragments of the current message received so far. Reset if a fragment is lost.
     parts: Option<Vec<u8>>,
 }
 
-/// Gives Noise its one ephemeral key, because this crate has no entropy of its own.
+/// Supplies Noise with its single ephemeral key, because this crate has no source of randomness.
 #[derive(Clone)]
 struct Seeded([u8; 32]);
 
@@ -142,7 +142,7 @@ impl Opening {
         Some(Self { message: next_message(&mut state)?, state })
     }
 
-    /// Reads the answer. After a wrong one it can still read the right one.
+    /// Processes the handshake response. After an invalid response, a valid one can still be processed.
     pub(crate) fn finish(&mut self, answer: &[u8]) -> Option<Session> {
         self.state.read_message(answer, &mut []).ok()?;
         Session::of(&mut self.state)
@@ -150,7 +150,7 @@ impl Opening {
 }
 
 impl Session {
-    /// Answers the first message of a handshake.
+    /// Responds to the first handshake message.
     pub(crate) fn accept(first: &[u8], random: [u8; 32]) -> Option<(Self, Bytes)> {
         let mut state = builder(random)?.build_responder().ok()?;
         state.read_message(first, &mut []).ok()?;
@@ -172,13 +172,14 @@ impl Session {
         })
     }
 
-    /// Signs the handshake. A party in the middle has two handshakes with different hashes, so it cannot pass this on.
+    /// Signs the handshake hash. A man in the middle has two handshakes with different hashes, so it cannot forward
+    /// this.
     pub(crate) fn hello(&mut self, key: &Key, credential: Credential, to: Address, seen: Mark) -> Sealed {
         let signature = key.sign("hello", &(&self.hash, self.is_initiator, credential, to, seen));
         self.seal(Lane::Control, &frame::write(&Hello { credential, to, seen, signature }))
     }
 
-    /// Returns the other end's hello, if that end belongs to the room and is `from`, and if it meant `own`.
+    /// Verifies the peer's hello: it must be signed by `from`, be valid in `room`, and be addressed to `own`.
     pub(crate) fn check(&mut self, sealed: &Sealed, room: &Room, from: Address, own: Address) -> Option<Hello> {
         let hello: Hello = frame::read(&self.unseal(sealed)?)?;
         let Hello { credential, to, seen, signature } = &hello;
@@ -189,7 +190,7 @@ impl Session {
         holds.then_some(hello)
     }
 
-    /// Seals a message in one or more parts.
+    /// Encrypts a message as one or more fragments.
     pub(crate) fn send(&mut self, lane: Lane, mark: Mark, message: &Bytes) -> Vec<Sealed> {
         let seal = |start: usize| {
             let end = message.len().min(start + PART_BYTES);
@@ -200,7 +201,7 @@ impl Session {
         (0..message.len()).step_by(PART_BYTES).map(seal).collect()
     }
 
-    /// Takes one part, and returns the message that it completes. A message may have `limit` bytes.
+    /// Decrypts one fragment and returns the message if it is now complete. Drops messages longer than `limit` bytes.
     pub(crate) fn receive(&mut self, sealed: &Sealed, limit: usize) -> Option<(Mark, Vec<u8>)> {
         let Part { mark, is_first, is_last, bytes } = frame::read(&self.unseal(sealed)?)?;
         let parts = &mut self.lanes[sealed.lane as usize].parts;

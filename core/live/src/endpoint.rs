@@ -1,7 +1,6 @@
-//! One party's side of a room: its entrance at the relay, and a sealed channel to each peer.
+//! One participant's connection to a room: its registration with the relay and an encrypted channel to each peer.
 //!
-//! Sending opens a channel if there is none. The endpoint repeats handshakes, and no message: its users repeat what
-//! they need.
+//! Sending opens a channel on demand. The endpoint retransmits handshakes but not messages; callers must retry those.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,37 +12,37 @@ use crate::frame::{self, Down, Entrance, Lane, Refusal, Up};
 use crate::message::Message;
 use crate::trust::{Address, Credential, Entropy, Key, Room};
 
-/// A party pings its relay this often.
+/// The interval between pings to the relay.
 pub const PING_EVERY: Span = Span::from_secs(5);
 
-/// An unanswered handshake is repeated after this time.
+/// The retransmission timeout of a handshake.
 const REOPEN_AFTER: Span = Span::from_millis(400);
 
-/// The newest messages for one peer wait for its handshake.
+/// The number of messages buffered per peer during its handshake. The oldest is dropped first.
 const MAX_WAITING: usize = 4;
 
-/// The peers of one endpoint. One more replaces the guest that has been silent for longest.
+/// The maximum number of peers. When the table is full, the longest-idle guest is evicted.
 const MAX_PEERS: usize = 4_096;
 
-/// A guest's message holds a secret and a name.
+/// The maximum size of a guest's message, which only needs to hold a secret and a name.
 const MAX_GUEST_BYTES: usize = 256;
 
-/// A packet costs its sender this much of its allowance, and a handshake more. The host and voters pay only for handshakes.
+/// The rate-limit cost of a packet and of a handshake. The host and voters are charged only for handshakes.
 const COSTS: (Span, Span) = (Span::from_millis(1), Span::from_millis(50));
 
-/// A peer may spend this much at a stretch. Without a limit, one learner could keep a leader busy, or make it answer
-/// faster than the relay allows.
+/// The burst size of the per-peer rate limit. Without the limit, one learner could overload a leader, or make it
+/// respond faster than the relay allows.
 const ALLOWANCE: Span = Span::from_secs(1);
 
-/// What a frame meant.
+/// The result of handling a frame.
 #[derive(Debug)]
 #[allow(clippy::large_enum_variant, reason = "nearly all events are messages, and none is stored")]
 pub(crate) enum Event {
     /// The relay has admitted this endpoint.
     Entered,
-    /// A message of the party with this credential.
+    /// A message from the peer with this credential.
     Message(Credential, Message),
-    /// A peer has heard of this frame of our store.
+    /// A peer reports the latest frame of our store that it knows of.
     Seen(Credential, Mark),
     Broadcast(Bytes),
     Gone(Address),
@@ -51,9 +50,9 @@ pub(crate) enum Event {
 }
 
 pub(crate) struct Endpoint {
-    /// Frames for the relay.
+    /// Outgoing frames for the relay.
     pub(crate) frames: Vec<Bytes>,
-    /// The frame of a tab's store on which the next messages rest.
+    /// The frame of a tab's store that the next outgoing messages depend on.
     pub(crate) mark: Mark,
     pub(crate) room: Room,
     pub(crate) key: Key,
@@ -68,15 +67,15 @@ pub(crate) struct Endpoint {
 
 #[derive(Default)]
 struct Peer {
-    /// The newest first. There are two if both ends opened at once.
+    /// The established sessions, newest first. Two are kept, in case both sides started a handshake at once.
     sessions: VecDeque<(Session, Credential)>,
     opening: Option<(Opening, Mono)>,
-    /// A handshake that lacks the initiator's hello: its first message, our answer, and its session.
+    /// An inbound handshake that awaits the initiator's hello: its first message, our response, and the session.
     accepted: Option<(Bytes, Bytes, Session)>,
     waiting: VecDeque<(Lane, Bytes)>,
     seen: Mark,
     heard: Mono,
-    /// When its allowance is whole again.
+    /// The time at which the peer's rate-limit allowance is fully replenished.
     paid_until: Mono,
 }
 
@@ -101,7 +100,7 @@ impl Endpoint {
         self.is_entered
     }
 
-    /// Takes another identity. Peers learn of it in new handshakes.
+    /// Switches to a new identity. Drops all sessions, so that peers learn of it through new handshakes.
     pub(crate) fn set_credential(&mut self, key: Key, credential: Credential) {
         (self.key, self.credential, self.is_entered) = (key, credential, false);
         self.peers.values_mut().for_each(|peer| *peer = Peer { seen: peer.seen, ..Peer::default() });
@@ -120,7 +119,7 @@ impl Endpoint {
         }
     }
 
-    /// Handles a frame of the relay. It drops the packets of addresses that it does not `hear`.
+    /// Handles a frame from the relay. Drops packets from addresses for which `hears` returns false.
     pub(crate) fn on_frame(&mut self, now: Mono, bytes: &[u8], hears: impl Fn(Address) -> bool) -> Option<Event> {
         match frame::decode(bytes).unwrap_or(Down::Refused(Refusal::Malformed)) {
             Down::Challenge(challenge) => {
@@ -140,7 +139,7 @@ impl Endpoint {
         }
     }
 
-    /// Returns `false` if the message is lost already.
+    /// Sends a message on a best-effort basis. Returns `false` if it was dropped immediately.
     pub(crate) fn send(&mut self, now: Mono, to: Address, message: &Message) -> bool {
         let (lane, bytes) = (message.lane(), frame::write(message));
         if !self.is_entered || bytes.len() > MAX_MESSAGE_BYTES {
@@ -182,7 +181,7 @@ impl Endpoint {
         self.peers.entry(address).or_default()
     }
 
-    /// Sends what waits for a peer, or else the first message of a handshake.
+    /// Sends the messages buffered for a peer, or starts a handshake if there is no session.
     fn flush(&mut self, now: Mono, to: Address) {
         let Some(peer) = self.peers.get_mut(&to) else { return };
         if let Some((session, _)) = peer.sessions.front_mut() {
@@ -239,7 +238,7 @@ impl Endpoint {
         }
     }
 
-    /// A repeated first message gets the same answer, because the initiator may be reading that one.
+    /// A retransmitted first message gets the same response, because the initiator may already be using that response.
     fn on_open(&mut self, now: Mono, from: Address, first: Bytes) -> Option<()> {
         let peer = self.peer(from);
         peer.heard = now;

@@ -1,8 +1,8 @@
-//! The WebSocket protocol between the parties of a room and a relay.
+//! The WebSocket protocol between a room's participants and the relay.
 //!
-//! One frame is one binary message: a version byte, then postcard. The relay sends [`Down::Challenge`], the party
-//! answers [`Up::Enter`], and the relay answers [`Down::Entered`]. A party enters again when it has a new credential.
-//! The relay may lose any other frame.
+//! Each frame is one binary message: a version byte followed by postcard data. The relay sends [`Down::Challenge`], the
+//! participant responds with [`Up::Enter`], and the relay confirms with [`Down::Entered`]. A participant enters again
+//! when its credential changes. The relay may drop any other frame.
 
 use bytes::Bytes;
 use quorumscope_core::crypto::Signature;
@@ -11,90 +11,90 @@ use serde::{Deserialize, Serialize};
 
 use crate::trust::{self, Address, Credential, Key, Room};
 
-/// The relay's path for this protocol.
+/// The URL path at which the relay serves this protocol.
 pub const PATH: &str = "/tab";
 
-/// The first byte of every frame. It rises when a frame or a sealed message changes.
+/// The first byte of every frame. Incremented whenever the format of a frame or encrypted message changes.
 pub const VERSION: u8 = 1;
 
-/// A sealed message travels in parts of this size, so a relay needs no large buffer for a stranger.
+/// The fragment size of encrypted messages, so that a relay needs only small buffers for untrusted clients.
 pub const PART_BYTES: usize = 32 << 10;
 
-/// The largest frame.
+/// The maximum size of a frame.
 pub const MAX_FRAME_BYTES: usize = PART_BYTES + 256;
 
-/// The order of a frame. Frames keep their order only within a lane.
+/// A traffic class. Frames are ordered only within a lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Lane {
-    /// Votes, appends and orders.
+    /// Latency-sensitive traffic, such as RequestVote, AppendEntries and the host's commands.
     Control,
     /// Records and snapshots, which must not delay a heartbeat.
     Bulk,
 }
 
-/// From a party to the relay.
+/// A frame from a participant to the relay.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Up {
-    /// Takes an address.
+    /// Registers the sender under its credential's address.
     Enter(Box<Entrance>),
-    /// For one party.
+    /// Sends a packet to one participant.
     Send {
         /// The receiver.
         to: Address,
-        /// The lane.
+        /// The traffic class.
         lane: Lane,
-        /// A packet of a sealed channel.
+        /// A packet of an encrypted channel.
         packet: Bytes,
     },
-    /// From the host, for all parties.
+    /// Sends a payload to all participants. Only the host may broadcast.
     Broadcast(Bytes),
-    /// Shows that the party's script runs. A browser answers the WebSocket's own pings for a frozen page too.
+    /// An application-level keepalive. Browsers respond to WebSocket pings even if the page is frozen.
     Ping,
 }
 
-/// From the relay to a party.
+/// A frame from the relay to a participant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Down {
-    /// Random bytes for this connection.
+    /// A random nonce for this connection, which the participant must sign.
     Challenge([u8; 32]),
-    /// The party has this address now.
+    /// Confirms that the participant is registered under this address.
     Entered(Address),
-    /// From one party, as the relay says.
+    /// A packet from another participant.
     Deliver {
-        /// The sender.
+        /// The sender according to the relay, which is not trusted.
         from: Address,
-        /// A packet of a sealed channel.
+        /// A packet of an encrypted channel.
         packet: Bytes,
     },
-    /// From the host, as the relay says.
+    /// A broadcast that, according to the relay, comes from the host.
     Broadcast(Bytes),
-    /// For the host: this node's connection has ended.
+    /// Notifies the host that this node has disconnected.
     Gone(Address),
-    /// Answers a ping.
+    /// The response to a ping.
     Pong,
     /// The relay closes the connection after this frame.
     Refused(Refusal),
 }
 
-/// Why a relay ends a connection.
+/// The reason a relay closes a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    /// The bytes are no frame of this version, or the sender may not send this frame.
+    /// The frame is malformed, has another version, or is not allowed from this sender.
     #[error("the relay speaks another version; use the same release on both ends")]
     Malformed,
-    /// The room has another token, or a signature does not hold.
+    /// The room was created with a different token, or a signature is invalid.
     #[error("the relay does not know this room; give it and the host the same token")]
     NotAdmitted,
-    /// The relay has no room for another connection.
+    /// The relay has reached its connection limit.
     #[error("the relay has as many connections as it takes; raise --max-connections")]
     Full,
-    /// A later start of this node has its address.
+    /// A newer instance of this node has taken over its address.
     #[error("a later start of this node is connected; run each node once")]
     Replaced,
-    /// The party exceeded its rate.
+    /// The participant exceeded the rate limit.
     #[error("frames came faster than the relay takes them")]
     TooFast,
-    /// The party did not read, or did not ping.
+    /// The participant stopped reading or pinging.
     #[error("the connection was silent for too long")]
     TooSlow,
     /// The relay is stopping.
@@ -102,26 +102,26 @@ pub enum Refusal {
     Stopping,
 }
 
-/// A party's claim to an address, for one connection.
+/// A signed request to register an address, valid for one connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entrance {
-    /// The room.
+    /// The room to enter.
     pub room: Room,
-    /// Who enters.
+    /// The participant's identity.
     pub credential: Credential,
-    /// Rises with each start of the party. A connection replaces that of an earlier or the same start.
+    /// Increases with each restart of the participant. A connection replaces one with the same or a lower value.
     pub start: u64,
     signature: Signature,
 }
 
 impl Entrance {
-    /// Answers a challenge.
+    /// Creates the signed response to a relay's challenge.
     #[must_use]
     pub fn new(challenge: &[u8; 32], room: Room, credential: Credential, start: u64, key: &Key) -> Self {
         Self { room, credential, start, signature: key.sign("enter", &(challenge, room, credential, start)) }
     }
 
-    /// Whether a relay with this token admits it, on the connection with this challenge.
+    /// Verifies the room against the relay's `token`, the credential, and the signature over `challenge`.
     #[must_use]
     pub fn holds(&self, challenge: &[u8; 32], token: &str) -> bool {
         let Self { room, credential, start, signature } = self;
@@ -131,13 +131,13 @@ impl Entrance {
     }
 }
 
-/// A frame as one binary message.
+/// Encodes a frame as one binary message.
 #[must_use]
 pub fn encode(frame: &impl Serialize) -> Bytes {
     postcard::to_extend(frame, vec![VERSION]).expect("a growing list takes any frame").into()
 }
 
-/// Reads one frame of this version. Returns `None` for all other bytes.
+/// Decodes a frame. Returns `None` if it is malformed or has another version.
 #[must_use]
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     read(bytes.strip_prefix(&[VERSION])?)

@@ -1,9 +1,10 @@
-//! A tab's store: frames under rising keys, each written once.
+//! A tab's persistent store: an append-only journal of frames with increasing keys.
 //!
-//! A write fails if its key is taken. A start writes the next key, so the tab that ran before fails at its next frame
-//! and can promise nothing more. Pruning therefore keeps all start frames. A retired identity keeps them too.
+//! A write fails if its key already exists, which provides fencing: a starting tab writes the next key, so the previous
+//! tab fails on its next write and cannot acknowledge anything more. For this reason start frames are never pruned,
+//! even when the identity is retired.
 //!
-//! A store that cannot be read is a lost one: the tab applies for a new id. Keeping the id would let it vote twice.
+//! An unreadable store is treated as lost, and the tab applies for a new ID. With the old ID it could vote twice.
 
 use bytes::Bytes;
 use quorumscope_core::protocols::raft::HardState;
@@ -14,28 +15,28 @@ use crate::channel::Mark;
 use crate::frame;
 use crate::message::Admission;
 
-/// The first byte of a frame. It rises when the frames change.
+/// The format version, stored as the first byte of each frame.
 const FORMAT: u8 = 1;
 
-/// An empty frame takes about this much of the browser's storage.
+/// The approximate browser storage overhead per frame.
 const FRAME_BYTES: usize = 64;
 
-/// A checkpoint follows once the frames since the last one take this much, and more than that one.
+/// A checkpoint is due once the frames since the last checkpoint exceed both this size and that checkpoint's size.
 const CHECKPOINT_AFTER_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Frame {
-    /// A start, with its random number.
+    /// Marks a startup, identified by a random number.
     Start(u64),
-    /// The whole node. It replaces all frames before it.
+    /// The node's complete state, which supersedes all earlier frames.
     Checkpoint(Box<Saved>),
-    /// The writes of one turn, perhaps none.
+    /// The writes of one turn. May be empty.
     Turn(Vec<Write<HardState>>),
     /// The node has given up its id.
     Retired,
 }
 
-/// Identity and state are one value, so no loss can keep one without the other.
+/// The node's identity and state, stored as one value so that neither can survive without the other.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Saved {
     pub(crate) secret: [u8; 32],
@@ -43,14 +44,14 @@ pub(crate) struct Saved {
     pub(crate) image: DiskImage<HardState>,
 }
 
-/// A frame that the owner must store.
+/// A frame that the caller must persist.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Store {
-    /// Its key. The write must fail if the key is taken.
+    /// The frame's key. The write must fail if the key already exists.
     pub key: u64,
-    /// Its bytes.
+    /// The encoded frame.
     pub bytes: Bytes,
-    /// The owner may delete these ranges of keys once the frame is durable. Both ends belong to a range.
+    /// Inclusive key ranges that the caller may delete once the frame is durable.
     pub prune: Vec<(u64, u64)>,
 }
 
@@ -58,14 +59,14 @@ pub struct Store {
 pub(crate) struct Journal {
     last: u64,
     starts: Vec<Mark>,
-    /// The frames that the next checkpoint replaces.
+    /// The key ranges that the next checkpoint supersedes.
     replaced: Vec<(u64, u64)>,
     /// The size of the last checkpoint, and of the frames after it.
     bytes: (usize, usize),
 }
 
 impl Journal {
-    /// Reads frames in the order of their keys. Also returns the node that they hold, if any.
+    /// Replays frames in key order. Returns the journal and the recovered node state, if any.
     pub(crate) fn recover(frames: impl IntoIterator<Item = (u64, Vec<u8>)>) -> (Self, Option<Box<Saved>>) {
         let (mut journal, mut saved) = (Self::default(), None::<Box<Saved>>);
         for (key, bytes) in frames {
@@ -74,7 +75,7 @@ impl Journal {
                 saved = None;
             }
             journal.last = key;
-            // Another release may have written a start frame that this one cannot read, so that frame stays.
+            // Never prune an unreadable frame: it may be a start frame written by another release.
             let Some(frame) = frame else {
                 saved = None;
                 continue;
@@ -92,7 +93,7 @@ impl Journal {
         (journal, saved)
     }
 
-    /// The next frame.
+    /// Appends a frame and returns the write that the caller must persist.
     pub(crate) fn append(&mut self, frame: &Frame) -> Store {
         let bytes: Bytes = postcard::to_extend(frame, vec![FORMAT]).expect("a growing list takes any frame").into();
         let replaces = matches!(frame, Frame::Checkpoint(_) | Frame::Retired);
@@ -102,17 +103,17 @@ impl Journal {
         Store { key: self.last, bytes, prune }
     }
 
-    /// The last frame, and the start that wrote it.
+    /// Returns the mark of the last frame.
     pub(crate) fn last(&self) -> Mark {
         Mark { frame: self.last, start: self.start().start }
     }
 
-    /// The frame of the latest start.
+    /// Returns the mark of the latest start frame.
     pub(crate) fn start(&self) -> Mark {
         self.starts.last().copied().unwrap_or_default()
     }
 
-    /// A random number that stays the same for as long as the store exists.
+    /// Returns a random ID that is stable for the lifetime of the store.
     pub(crate) fn name(&self) -> u64 {
         u64::from_le_bytes(crate::trust::digest("store", &self.starts.first()))
     }
@@ -125,7 +126,8 @@ impl Journal {
         self.bytes.1 > self.bytes.0.max(CHECKPOINT_AFTER_BYTES)
     }
 
-    /// Whether this store has held the frame. A count of starts would miss a start that has lost its last frames.
+    /// Returns whether the marked frame was written to this store. Merely counting startups would not detect that one
+    /// of them lost its last frames.
     pub(crate) fn has_held(&self, mark: Mark) -> bool {
         let writer = self.starts.iter().rfind(|start| start.frame <= mark.frame);
         mark == Mark::default() || (mark.frame <= self.last && writer.is_some_and(|start| start.start == mark.start))

@@ -1,17 +1,17 @@
 //! Browser tabs as nodes of a Raft cluster.
 //!
-//! Nothing here does I/O. The tab's worker, the native node and `quorumscope serve` each own one of these types, give it
-//! frames and time, and carry out what it returns:
+//! This crate does no I/O. The tab's worker, the native node and `quorumscope serve` each own one of the following
+//! types, feed it frames and the time, and execute its output:
 //!
-//! - [`tab::Tab`] is a node in a browser. It stores one frame for each turn (`journal`).
-//! - [`member::Member`] joins any node to the room: a tab, or a native node that takes tabs.
+//! - [`tab::Tab`] is a node in a browser. It persists one frame per turn of its event loop (`journal`).
+//! - [`member::Member`] connects a node to the room. The node is a tab, or a native node that accepts tabs as peers.
 //! - [`host::Host`] admits tabs and decides who votes ([`policy`]).
 //!
-//! All three talk through a relay that they do not trust. [`trust`] says who is who, [`frame`] is what the relay sees,
-//! `channel` seals what it carries, and [`message`] is what the seals hold.
+//! All three communicate through an untrusted relay. [`trust`] defines identities, [`frame`] the relay protocol,
+//! `channel` the end-to-end encryption, and [`message`] the encrypted payloads.
 //!
-//! Caveats: Raft believes its voters, so a tab that was given a vote can harm the cluster. A tab notices a rollback of
-//! its store only if a running peer remembers a later frame. Read `trust` next.
+//! Caveats: Raft trusts its voters, so a malicious voting tab can harm the cluster. A tab detects a rollback of its
+//! store only if a running peer remembers a later frame. Read `trust` next.
 
 mod channel;
 pub mod client;

@@ -1,7 +1,7 @@
-//! What the parties of a room say to each other, under seal.
+//! The messages that a room's participants exchange over encrypted channels.
 //!
-//! A tab applies, and the host grants it an id. From then on the host sends each node a notice every second, and the
-//! node answers with a report. Both hold a whole state, so a lost one does no harm.
+//! A tab applies, and the host grants it an ID. The host then sends each node a notice every second, and the node
+//! responds with a report. Both carry complete state rather than deltas, so losing one is harmless.
 
 use bytes::Bytes;
 use quorumscope_core::crypto::{PublicKey, Signature};
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::frame::{self, Lane};
 use crate::trust::{self, Grant, Key, Room};
 
-/// A tab's snapshots keep its log far below what one record of its state can hold.
+/// A tab's snapshot settings, which keep its log small enough to fit easily in one state record.
 const SNAPSHOTS: Snapshots = Snapshots {
     threshold: 1_024,
     threshold_bytes: 1 << 20,
@@ -26,12 +26,12 @@ const SNAPSHOTS: Snapshots = Snapshots {
     max_bytes: 64 << 20,
 };
 
-/// The characters of a name. A longer one does not fit beside a node.
+/// The maximum length of a display name in characters, so that it fits next to a node in the live view.
 pub const MAX_NAME_CHARS: usize = 16;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Message {
-    /// A guest asks for an id. The host knows a native node by its key.
+    /// A guest requests an ID. Native nodes are recognized by their key instead of the secret.
     Apply {
         secret: [u8; 16],
     },
@@ -40,14 +40,15 @@ pub(crate) enum Message {
     Notice(Box<Notice>),
     Report(Box<Report>),
     Order(Order),
-    /// The name that a tab wants.
+    /// Sets the tab's display name.
     Name(String),
     /// A tab gives up its id.
     Leave,
-    /// A prediction. A follower has no id, so it shows its invitation.
+    /// A user's prediction for a lesson's question. Includes the invitation secret, because spectators have no ID.
     Predict {
         secret: [u8; 16],
-        /// Names the phone's store. A follower has a new key after each lock of its phone.
+        /// Identifies the phone's store. The key cannot be used, since a spectator gets a new one after each screen
+        /// lock.
         ballot: u64,
         question: u64,
         choice: u8,
@@ -56,15 +57,15 @@ pub(crate) enum Message {
         question: u64,
         choice: u8,
     },
-    /// A tab's encoded records. `is_whole` says that they begin with its whole state.
+    /// A batch of a tab's encoded records. `is_whole` is set if the batch starts with the tab's full state.
     Records {
         number: u64,
         is_whole: bool,
         records: Bytes,
     },
-    /// A message of Raft, and the number of the record that sent it.
+    /// A Raft message, with the sequence number of the record that logged its sending.
     Raft(u64, raft::Message),
-    /// A command. The host's client names the record that asked.
+    /// A client proposal. The host's client includes the ID of the record that logged the request.
     Propose(Option<RecordId>, Proposal),
     Read(Option<RecordId>, ReadRequest),
     Answer(Answer),
@@ -77,34 +78,35 @@ impl Message {
     }
 }
 
-/// What a node needs to start.
+/// The grant and cluster parameters that a node needs in order to start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Admission {
     pub(crate) grant: Grant,
     pub(crate) terms: Terms,
 }
 
-/// What all nodes of a room share.
+/// The cluster parameters shared by all nodes of a room.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Terms {
     /// The cluster's id.
     pub cluster: u64,
-    /// The voters with which the cluster began.
+    /// The cluster's initial voters.
     pub first_voters: Vec<NodeId>,
-    /// Native nodes have lower ids than this, and tabs this or a higher one.
+    /// The lowest ID of a tab. All native nodes have lower IDs.
     pub first_tab: NodeId,
     /// The shortest election timeout of the native nodes.
     pub election_timeout: Span,
-    /// Their heartbeat interval.
+    /// The heartbeat interval of the native nodes.
     pub heartbeat: Span,
-    /// Whether the room is a class. A tab of a class crashes when it is hidden.
+    /// Whether the room is in classroom mode, in which hiding a tab crashes its node.
     pub is_class: bool,
 }
 
 impl Terms {
-    /// A tab's settings: the `wan` profile, adapted to the native nodes.
+    /// Returns a tab's Raft configuration: the `wan` profile, adapted to the native nodes.
     ///
-    /// A shorter timeout than theirs would break their leases, and slower heartbeats would cost a tab its leadership.
+    /// A shorter election timeout than theirs would break their leases, and slower heartbeats would cost a tab its
+    /// leadership.
     #[must_use]
     pub fn config(&self) -> Config<AllOn> {
         let wan = Config::wan(self.first_voters.clone(), AllOn);
@@ -114,7 +116,7 @@ impl Terms {
     }
 }
 
-/// Why the host has no place for a tab.
+/// The reason the host rejects a tab.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Rejection {
     /// The invitation has expired, or a newer one has replaced it.
@@ -122,58 +124,58 @@ pub(crate) enum Rejection {
     Full {
         is_class: bool,
     },
-    /// The host has not heard of a leader since it started, so it does not know which ids are free.
+    /// The host has not heard from a leader since it started, so it does not know which IDs are free.
     NoLeader,
-    /// The node's id is not in use any more. It may apply again.
+    /// The node's ID is no longer in use. The tab may apply again.
     Unknown,
-    /// The node's round is over. It may apply with this secret, whatever link it was opened with.
+    /// A new round has started. The tab may apply with this secret, regardless of its original invitation.
     NewRound {
         secret: [u8; 16],
     },
-    /// The presenter has removed the node. It must not apply again by itself.
+    /// The presenter removed the node. The tab must not reapply automatically.
     Removed,
 }
 
-/// The host's state, as far as one node needs it.
+/// The host's periodic status update to one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Notice {
-    /// The host's clocks. A phone's own wall clock could expire keys early.
+    /// The host's clocks. A phone's own wall clock may be wrong and could expire keys early.
     pub(crate) wall: Wall,
     pub(crate) at: Time,
-    /// The tabs that have a place. A lower id than `next_id` that is not among them has lost its grant.
+    /// The admitted tabs. A tab ID below `next_id` that is not listed has been revoked.
     pub(crate) tabs: Vec<NodeId>,
     pub(crate) next_id: NodeId,
-    /// The tabs that the live view draws. They publish their records.
+    /// The tabs shown in the live view. Only these publish their records.
     pub(crate) shown: Vec<NodeId>,
-    /// Changes when the host needs the node's whole state.
+    /// Changes whenever the host needs the node to resend its full state.
     pub(crate) resync: u64,
-    /// The nodes that it must not reach, and those that it must not hear.
+    /// The simulated partition: the nodes to which, and from which, messages must be dropped.
     pub(crate) cut_to: Vec<NodeId>,
     pub(crate) cut_from: Vec<NodeId>,
-    /// Its own name, and those of the shown tabs.
+    /// The display names of this node and of the shown tabs.
     pub(crate) names: Vec<(NodeId, String)>,
 }
 
-/// A node's state, as far as the host needs it.
+/// A node's periodic status update to the host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Report {
     pub(crate) role: Role,
     pub(crate) term: Term,
     pub(crate) commit: LogIndex,
-    /// From a leader: its configuration, and whether it has applied that one.
+    /// Set by a leader: its latest configuration, and whether that configuration is applied.
     pub(crate) members: Option<(Membership, bool)>,
 }
 
-/// What the host asks of a node.
+/// A command from the host to a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Order {
-    /// Change the members, if they still are those for which the host decided.
+    /// Propose this membership change, but only if the current configuration equals the given one.
     Change(Box<(Membership, MembershipChange)>),
     /// Transfer leadership.
     Transfer(NodeId),
-    /// Fire the timer.
+    /// Make the node's timer expire immediately.
     Timeout,
-    /// Make a snapshot.
+    /// Take a snapshot.
     Snapshot,
 }
 
@@ -181,18 +183,18 @@ pub enum Order {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Slide {
-    /// The fragment that opens it: `#learn=…`.
+    /// The URL fragment that opens the page: `#learn=…`.
     pub link: String,
-    /// The choices of its question.
+    /// The possible answers to the slide's question.
     pub choices: Vec<String>,
-    /// Whether the question takes predictions. Afterwards the run plays.
+    /// Whether the question is open for predictions. The run plays once it closes.
     pub asks: bool,
 }
 
-/// What the host tells all parties at once. It is signed and not sealed, so a relay can copy it to thousands.
+/// The host's broadcast to all participants. It is signed but not encrypted, so that a relay can fan it out cheaply.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Bulletin {
-    /// Rises with each change, so an old bulletin cannot replace a newer one.
+    /// Increases with each change, so that an old bulletin cannot replace a newer one.
     pub(crate) number: u64,
     /// The slide, and the number of its question.
     pub(crate) slide: Option<(u64, Slide)>,
@@ -209,7 +211,7 @@ impl Bulletin {
     }
 }
 
-/// A name as the host keeps it: one line, without invisible characters, of at most [`MAX_NAME_CHARS`].
+/// Sanitizes a display name: one line, no invisible characters, and at most [`MAX_NAME_CHARS`] characters.
 pub(crate) fn tidy(name: &str) -> String {
     let is_invisible = |letter: char| {
         letter.is_control()

@@ -1,68 +1,68 @@
-//! Which tabs vote?
+//! The host's policy for choosing which tabs are voters.
 //!
-//! [`next`] is a pure function from the members and what the host has heard to one step. Every step is an ordinary
-//! membership change (Raft paper §6). The host never forces a configuration, because the old majority could wake and
-//! decide too.
+//! [`next`] is a pure function that maps the current configuration and the nodes' status to one step. All changes are
+//! ordinary membership changes (Raft paper §6). The host never forces a configuration, because the old majority could
+//! come back and commit conflicting entries.
 
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::types::{NodeId, Span};
 
-/// Beside native nodes, a tab loses its vote after this much silence.
+/// In a cluster with native nodes, a tab is demoted after being unresponsive for this long.
 pub const DEMOTE_AFTER: Span = Span::from_secs(10);
 
-/// In a class, a seat goes to a learner after this much silence.
+/// In classroom mode, a voter is replaced by a learner after being unresponsive for this long.
 pub const SWAP_AFTER: Span = Span::from_secs(30);
 
-/// A learner loses its place after this much silence.
+/// A learner is removed after being unresponsive for this long.
 pub const REMOVE_AFTER: Span = Span::from_secs(600);
 
-/// Who holds the votes.
+/// Determines which nodes are the voters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// Native nodes are a majority of every configuration, so all tabs may vanish.
+    /// Native nodes form a majority of every configuration, so the cluster survives the loss of all tabs.
     Natives,
-    /// Tabs hold this many seats. One native node leads until enough of them have come, and then leaves.
+    /// Classroom mode, in which tabs are the voters. A native node leads until enough tabs have joined, then leaves.
     Class {
-        /// The number of seats.
+        /// The number of voters (seats).
         seats: usize,
     },
 }
 
-/// What the host knows of one node.
+/// The host's view of one node's status.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Seen {
-    /// The node.
+    /// The node's ID.
     pub node: NodeId,
-    /// Whether it is a native node.
+    /// Whether the node is a native node rather than a tab.
     pub is_native: bool,
-    /// Whether it answers.
+    /// Whether the node is responsive.
     pub is_awake: bool,
-    /// The time since its last answer.
+    /// The time since the node's last report.
     pub silent_for: Span,
-    /// Whether it has nearly all of the leader's log.
+    /// Whether the node has nearly all of the leader's log.
     pub is_caught_up: bool,
-    /// Whether it has stored a grant that lets it vote.
+    /// Whether the node has persisted a grant that allows it to vote.
     pub may_vote: bool,
-    /// Whether the presenter wants it to get a vote. In a class this puts it first in line.
+    /// Whether the presenter asked to promote the node. In classroom mode, this makes it the first candidate.
     pub is_wanted: bool,
-    /// Whether the presenter wants it to lose its vote.
+    /// Whether the presenter asked to demote the node.
     pub is_dismissed: bool,
-    /// How often it has held a seat.
+    /// The number of times that the node has been a voter.
     pub turns: u32,
 }
 
-/// What the host does next.
+/// The host's next action.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Grant these tabs the right to vote. They must have stored it before they get a vote.
+    /// Grant these tabs the right to vote. They must persist the grant before they are promoted.
     Trust(Vec<NodeId>),
     /// Ask the leader for this change.
     Change(MembershipChange),
 }
 
-/// The next step for a leader's configuration.
+/// Returns the next action for the leader's configuration `members`, if any.
 ///
-/// `nodes` are the native nodes and the tabs with a place. `starts_early` seats a class that has fewer tabs than seats.
+/// `nodes` are the native nodes and the admitted tabs. `starts_early` starts a class with fewer tabs than seats.
 #[must_use]
 pub fn next(mode: Mode, members: &Membership, nodes: &[Seen], starts_early: bool) -> Option<Step> {
     if members.is_joint() {
@@ -76,7 +76,7 @@ pub fn next(mode: Mode, members: &Membership, nodes: &[Seen], starts_early: bool
     })
 }
 
-/// The most tabs that may vote beside this many native voters.
+/// Returns the maximum number of voting tabs that leaves `natives` native voters in the majority.
 #[must_use]
 pub fn votes_beside(natives: usize) -> usize {
     natives.saturating_sub(1)
@@ -88,7 +88,7 @@ struct Room<'a> {
 }
 
 impl Room<'_> {
-    /// A tab that has lost its place is silent for ever.
+    /// Returns a node's status. A tab that is no longer admitted counts as permanently unresponsive.
     fn seen(&self, node: NodeId) -> Seen {
         let gone = Seen { node, silent_for: Span(u64::MAX), is_dismissed: true, ..Seen::default() };
         self.nodes.iter().find(|seen| seen.node == node).copied().unwrap_or(gone)
@@ -98,7 +98,7 @@ impl Room<'_> {
         self.members.voters.iter().map(|node| self.seen(*node))
     }
 
-    /// The learners that could take a vote now, the first in line first.
+    /// Returns the learners that are eligible for promotion, in priority order.
     fn ready(&self) -> Vec<Seen> {
         let learners = self.members.learners.iter().map(|node| self.seen(*node));
         let mut ready: Vec<Seen> = learners.filter(|it| !it.is_native && it.is_awake && it.is_caught_up).collect();
@@ -106,7 +106,7 @@ impl Room<'_> {
         ready
     }
 
-    /// Adds new tabs as learners, and removes the learners that have lost their place. No quorum changes.
+    /// Adds new tabs as learners and removes learners that are no longer admitted. Does not affect any quorum.
     fn learners(&self) -> Option<Step> {
         let is_new = |it: &&Seen| !it.is_native && it.is_awake && !self.members.contains(it.node);
         let add: Vec<NodeId> = self.nodes.iter().filter(is_new).map(|it| it.node).collect();
@@ -116,7 +116,7 @@ impl Room<'_> {
             .then(|| Step::Change(MembershipChange { add, remove, ..MembershipChange::default() }))
     }
 
-    /// With two tabs asleep, three native nodes no longer survive one crash. So silent tabs lose their votes.
+    /// Demotes unresponsive tabs. With two such voters, three native nodes could no longer tolerate a crash.
     fn beside_natives(&self) -> Option<Step> {
         let (natives, tabs): (Vec<Seen>, Vec<Seen>) = self.voters().partition(|it| it.is_native);
         let most = votes_beside(natives.len());
@@ -128,15 +128,16 @@ impl Room<'_> {
         self.exchange(&[wanted], &[])
     }
 
-    /// The native node leaves in the change that seats the tabs, so they hold an election of their own.
+    /// Replaces the native node with the tabs in a single change, so that the tabs hold their own election.
     fn founding(&self, seats: usize, starts_early: bool) -> Option<Step> {
         let (mut ready, founders): (_, Vec<Seen>) = (self.ready(), self.voters().collect());
         ready.truncate(seats);
         (ready.len() == seats || starts_early).then(|| self.exchange(&ready, &founders))?
     }
 
-    /// Swaps one seat at a time. A swap of a silent seat lowers the number awake in neither half. An awake seat changes
-    /// only while all answer: if two slept and the newcomer fell asleep, the joint configuration would be stuck.
+    /// Replaces one voter at a time. Replacing an unresponsive voter weakens neither half of the joint configuration. A
+    /// responsive voter is replaced only while all voters respond: with two of them down, a failure of the new voter
+    /// would block the joint configuration.
     fn seated(&self, seats: usize) -> Option<Step> {
         let newcomer = *self.ready().first()?;
         let is_overdue = |it: &Seen| !it.is_awake && (it.is_dismissed || it.silent_for >= SWAP_AFTER);
@@ -153,7 +154,7 @@ impl Room<'_> {
         }
     }
 
-    /// Changes the voters, if a majority of both halves is awake. Otherwise the change itself would stop the cluster.
+    /// Changes the voters if both the old and new sets have a responsive majority. Otherwise the cluster would stall.
     fn exchange(&self, entering: &[Seen], leaving: &[Seen]) -> Option<Step> {
         let old: Vec<Seen> = self.voters().collect();
         let new: Vec<Seen> = old.iter().filter(|it| !leaving.contains(it)).chain(entering).copied().collect();

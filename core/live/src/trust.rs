@@ -1,7 +1,7 @@
-//! Who is who: keys, rooms, invitations and grants.
+//! Identities and credentials: keys, rooms, invitations and grants.
 //!
-//! A room is named after its host's key, so all trust follows from the invitation. The host signs a [`Grant`] for each
-//! node. The relay and the peers check a [`Credential`] in the same way, and neither keeps a list.
+//! A room's ID is derived from its host's key, so the invitation is the root of trust. The host signs a [`Grant`] for
+//! each node. The relay and the peers verify a [`Credential`] in the same way, without keeping a list of members.
 
 use core::fmt;
 
@@ -14,18 +14,18 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use subtle::ConstantTimeEq as _;
 
-/// The first bytes of a hash over a purpose and a value. No two purposes share a hash.
+/// Returns the first `N` bytes of the SHA-256 hash of `value`, domain-separated by `purpose`.
 pub(crate) fn digest<const N: usize>(purpose: &str, value: &impl Serialize) -> [u8; N] {
     let hash = Sha256::digest(statement(purpose, value));
     core::array::from_fn(|at| hash[at])
 }
 
-/// A native node signs other statements with the same key. None of them begins with these bytes.
+/// Encodes a value for signing. The prefix separates it from other statements that a native node signs with its key.
 fn statement(purpose: &str, value: &impl Serialize) -> Vec<u8> {
     postcard::to_extend(&(purpose, value), b"quorumscope live\0".to_vec()).expect("a growing list takes any value")
 }
 
-/// Random bytes from one seed, which the owner takes from its system.
+/// A deterministic random byte generator. The caller obtains its seed from the system.
 #[derive(Clone)]
 pub struct Entropy {
     seed: [u8; 32],
@@ -33,19 +33,19 @@ pub struct Entropy {
 }
 
 impl Entropy {
-    /// A source that is as secret as its seed. Never use a seed twice.
+    /// Creates a generator whose output is as secret as `seed`. Never reuse a seed.
     #[must_use]
     pub fn new(seed: [u8; 32]) -> Self {
         Self { seed, drawn: 0 }
     }
 
-    /// The next bytes, 32 at most.
+    /// Returns the next `N` random bytes. `N` must be at most 32.
     pub fn bytes<const N: usize>(&mut self) -> [u8; N] {
         self.drawn += 1;
         digest("entropy", &(self.seed, self.drawn))
     }
 
-    /// The next number.
+    /// Returns a random `u64`.
     pub fn number(&mut self) -> u64 {
         u64::from_le_bytes(self.bytes())
     }
@@ -56,13 +56,13 @@ impl Entropy {
 pub struct Key(SigningKey);
 
 impl Key {
-    /// The key of these secret bytes.
+    /// Creates a key from its secret bytes.
     #[must_use]
     pub fn new(secret: [u8; 32]) -> Self {
         Self(SigningKey::from_bytes(&secret))
     }
 
-    /// Its public half.
+    /// Returns the public key.
     #[must_use]
     pub fn public(&self) -> PublicKey {
         PublicKey(self.0.verifying_key().to_bytes())
@@ -89,7 +89,7 @@ pub(crate) fn verify(key: &PublicKey, purpose: &str, value: &impl Serialize, sig
     VerifyingKey::from_bytes(&key.0).is_ok_and(|key| key.verify_strict(&statement(purpose, value), &signature).is_ok())
 }
 
-/// The name of a room. It proves to each relay with the same token that the host knows the token.
+/// A room's ID. It also proves to any relay with the same token that the host knows that token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Room {
     pass: [u8; 8],
@@ -98,7 +98,7 @@ pub struct Room {
 }
 
 impl Room {
-    /// The room of this host on relays with this token.
+    /// Derives the room ID from the relay token and the host's key.
     #[must_use]
     pub fn new(token: &str, host: &PublicKey) -> Self {
         let host = digest("host", host);
@@ -116,24 +116,24 @@ impl Room {
     }
 }
 
-/// 32 hexadecimal digits. They do not admit anyone to the room.
+/// Formats the host key's hash as 32 hexadecimal digits, which are not sufficient to join the room.
 impl fmt::Display for Room {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.host.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
     }
 }
 
-/// The right to apply for a place. The host knows when it expires.
+/// Allows its holder to apply to join a room. The host tracks its expiry.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Invitation {
-    /// The room.
+    /// The room to join.
     pub room: Room,
-    /// The host learns it through a sealed channel, so a relay never sees it.
+    /// The shared secret. It is sent to the host over an encrypted channel, so a relay never sees it.
     pub secret: [u8; 16],
 }
 
 impl Invitation {
-    /// Reads a link that ends in `#join=…`. Returns `None` for any other text.
+    /// Parses a link that ends in `#join=…`. Returns `None` if the link is invalid.
     #[must_use]
     pub fn from_link(link: &str) -> Option<Self> {
         let bytes = URL_SAFE_NO_PAD.decode(link.trim().split_once("#join=")?.1).ok()?;
@@ -141,7 +141,7 @@ impl Invitation {
         rest.is_empty().then_some(Self { room, secret })
     }
 
-    /// The link to the tab's page on a relay, such as `http://192.168.1.7:8080`.
+    /// Returns the invitation link, given a relay's base URL such as `http://192.168.1.7:8080`.
     #[must_use]
     pub fn link(&self, relay: &str) -> String {
         let bytes = [self.room.pass.as_slice(), &self.room.host, &self.secret].concat();
@@ -149,36 +149,36 @@ impl Invitation {
     }
 }
 
-/// Whom a frame is from or for, within a room.
+/// The address of a participant within a room.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Address {
     /// The host.
     Host,
     /// A tab or a native node.
     Node(NodeId),
-    /// An applicant or a follower, by the hash of its key.
+    /// An applicant or spectator, identified by the hash of its key.
     Guest(u64),
 }
 
-/// What a node is and may do.
+/// A node's identity and permissions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rights {
-    /// Its cluster.
+    /// The cluster ID.
     pub cluster: u64,
-    /// Its id. The host never gives a tab's id twice.
+    /// The node ID. The host never reuses a tab's ID.
     pub node: NodeId,
-    /// Its key.
+    /// The node's public key.
     pub key: PublicKey,
-    /// Whether it may campaign and lead. The cluster's log says whether it has a vote now.
+    /// Whether the node may campaign and lead. The cluster's log determines whether it is currently a voter.
     pub may_vote: bool,
-    /// Whether it may propose commands.
+    /// Whether the node may propose commands.
     pub may_write: bool,
 }
 
-/// Rights with the host's signature.
+/// A node's `Rights`, signed by the host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
-    /// The rights.
+    /// The signed identity and permissions.
     pub rights: Rights,
     host: PublicKey,
     signature: Signature,
@@ -192,19 +192,19 @@ impl Grant {
     }
 }
 
-/// Who a party says that it is. It must also prove that it has the key.
+/// A participant's claimed identity. The participant must also prove possession of the key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Credential {
     /// The room's host.
     Host(PublicKey),
     /// A node.
     Node(Grant),
-    /// Any other party. It can reach only the host.
+    /// Any other participant. A guest can only communicate with the host.
     Guest(PublicKey),
 }
 
 impl Credential {
-    /// Its key.
+    /// Returns the participant's public key.
     #[must_use]
     pub fn key(&self) -> &PublicKey {
         match self {
@@ -213,7 +213,7 @@ impl Credential {
         }
     }
 
-    /// Its address.
+    /// Returns the participant's address.
     #[must_use]
     pub fn address(&self) -> Address {
         match self {
@@ -223,7 +223,7 @@ impl Credential {
         }
     }
 
-    /// Whether it holds in this room.
+    /// Returns whether the credential is valid in `room`.
     pub(crate) fn holds_in(&self, room: &Room) -> bool {
         match self {
             Self::Host(key) => room.has_host(key),
@@ -234,7 +234,7 @@ impl Credential {
         }
     }
 
-    /// Whether it is the host or a node that may vote.
+    /// Returns whether this is the host or a node that is allowed to vote.
     pub(crate) fn is_trusted(&self) -> bool {
         match self {
             Self::Host(_) => true,

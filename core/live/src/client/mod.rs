@@ -1,7 +1,7 @@
-//! The client of the host and of each tab.
+//! The key-value client used by the host and by each tab.
 //!
-//! The client opens a session, then numbers its requests. A retry keeps its number, so the cluster executes it once.
-//! The client does no I/O: it takes the time and incoming answers, and returns an [`Act`].
+//! The client opens a session and numbers its requests. Retries reuse the number, so the cluster executes each request
+//! at most once. The client does no I/O: it takes the time and incoming responses, and returns an [`Act`].
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,53 +13,53 @@ use quorumscope_core::protocol::{Outcome, ReadHow, ReadRequest};
 use quorumscope_core::record::Verdict;
 use quorumscope_core::types::{ClientId, LogIndex, Mono, NodeId, RequestNumber, Span};
 
-/// How long an answer may take before the next node is asked.
+/// The response timeout, after which the request is retried on the next node.
 const TIMEOUT: Span = Span::from_millis(500);
 
-/// How long a refused request rests: an election takes about as long.
+/// The backoff after a rejection, which is roughly the duration of an election.
 const PAUSE: Span = Span::from_millis(100);
 
-/// After this many tries the client gives up.
+/// The number of attempts after which the client gives up.
 const MAX_ATTEMPTS: u32 = 40;
 
-/// Requests that are not answered, and those that wait for the session: people click no faster.
+/// The limit on in-flight requests plus those waiting for the session. Sufficient for interactive use.
 const MAX_WAITING: usize = 64;
 
-/// What the client wants done.
+/// An action that the client's caller must perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Act {
     /// Send a request.
     Ask {
-        /// To whom.
+        /// The destination node.
         to: NodeId,
-        /// As people read it.
+        /// A human-readable description of the request.
         text: String,
-        /// 1 for the first try.
+        /// The attempt number, starting at 1.
         attempt: u32,
-        /// What.
+        /// The request to send.
         request: RequestKind,
     },
-    /// The client has made up its mind.
+    /// Report the final outcome of a request.
     Tell {
-        /// About which request.
+        /// The request number.
         number: RequestNumber,
-        /// The caller's number for the operation. `None` for the request that opens the session.
+        /// The caller's tag for the operation. `None` for the request that opens the session.
         tag: Option<u64>,
-        /// The store's answer, if one came.
+        /// The key-value store's response, if any.
         answer: Option<Answer>,
-        /// What it believes.
+        /// Whether the request succeeded, failed, or has an unknown outcome.
         verdict: Verdict,
-        /// The result, as people read it.
+        /// A human-readable description of the result.
         result: String,
     },
 }
 
-/// What a request asks for.
+/// The kind and content of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RequestKind {
-    /// A command, through the log.
+    /// A command, which is replicated through the log.
     Propose(Proposal),
-    /// A question beside it.
+    /// A read, which needs no log entry.
     Read(ReadRequest),
 }
 
@@ -79,59 +79,59 @@ pub struct Client {
 enum Session {
     Closed,
     Opening,
-    /// By this entry, which is its name.
+    /// The session is open. It is identified by the index of the entry that opened it.
     Open(LogIndex),
 }
 
-/// A request without an outcome.
+/// A pending request.
 #[derive(Clone, Debug)]
 struct Open {
     /// `None` for the request that opens the session.
     tag: Option<u64>,
-    /// How it is read beside the log; `None` where it goes through the log.
+    /// The consistency mode of a read, or `None` for a command that goes through the log.
     how: Option<ReadHow>,
     payload: Bytes,
     text: String,
     to: NodeId,
     attempt: u32,
-    /// Whether an answer is awaited, or a pause is.
+    /// Whether the request is in flight, as opposed to backing off.
     asked: bool,
-    /// Whether every try so far was refused: then it has certainly not happened.
+    /// Whether every attempt so far was rejected, in which case the request definitely had no effect.
     refused: bool,
     due: Mono,
 }
 
 impl Client {
-    /// A client of these nodes, of which there is at least one.
+    /// Creates a client for `nodes`, which must not be empty.
     pub fn new(id: ClientId, nodes: Vec<NodeId>) -> Self {
         let believed = nodes.first().copied().unwrap_or_default();
         let session = Session::Closed;
         Self { id, nodes, believed, session, last: RequestNumber(0), wishes: VecDeque::new(), open: BTreeMap::new() }
     }
 
-    /// Its id.
+    /// Returns the client's ID.
     #[must_use]
     pub fn id(&self) -> ClientId {
         self.id
     }
 
-    /// Replaces the sorted nodes that it tries in turn.
+    /// Replaces the nodes that the client tries round-robin. `nodes` must be sorted.
     pub fn set_nodes(&mut self, nodes: Vec<NodeId>) {
         self.nodes = nodes;
     }
 
-    /// The tags of the operations that have no outcome yet.
+    /// Returns the tags of the pending operations.
     #[must_use]
     pub fn tags(&self) -> Vec<u64> {
         self.open.values().filter_map(|open| open.tag).chain(self.wishes.iter().map(|(.., tag)| *tag)).collect()
     }
 
-    /// Whether one more operation may wait.
+    /// Returns whether the client can accept another operation.
     pub fn has_room(&self) -> bool {
         self.wishes.len() + self.open.len() < MAX_WAITING
     }
 
-    /// Submits an operation to this node, or else to the presumed leader. Its outcome carries `tag`.
+    /// Submits an operation to `to`, or to the presumed leader if `None`. The outcome is reported with `tag`.
     pub fn wish(&mut self, now: Mono, to: Option<NodeId>, operation: Operation, tag: u64) -> Vec<Act> {
         match self.session {
             Session::Open(session) => vec![self.propose(now, to, session, &operation, tag)],
@@ -148,7 +148,7 @@ impl Client {
         }
     }
 
-    /// Reads a key at this node, or else at the presumed leader. The read bypasses the log and needs no session.
+    /// Reads a key from `to`, or from the presumed leader if `None`. The read bypasses the log and needs no session.
     pub fn read(&mut self, now: Mono, to: Option<NodeId>, key: &str, how: ReadHow, tag: u64) -> Act {
         let operation = Operation::Get { key: key.into() };
         let way = match how {
@@ -160,19 +160,19 @@ impl Client {
         self.begin(now, to.unwrap_or(self.believed), operation.encode(), text, Some(tag), Some(how))
     }
 
-    /// When it wants to be woken.
+    /// Returns when `on_wake` must next be called, if any request is pending.
     pub fn next_deadline(&self) -> Option<Mono> {
         self.open.values().map(|open| open.due).min()
     }
 
-    /// Answers that have not come in time, and pauses that are over.
+    /// Retries or fails the requests whose timeout or backoff has expired.
     pub fn on_wake(&mut self, now: Mono) -> Vec<Act> {
         let due: Vec<RequestNumber> =
             self.open.iter().filter(|(_, open)| open.due <= now).map(|(number, _)| *number).collect();
         due.into_iter().flat_map(|number| self.again(now, number)).collect()
     }
 
-    /// An answer arrived. A late one, to a request whose outcome is known, changes nothing.
+    /// Handles a response. Responses to requests that have already completed are ignored.
     pub fn on_answer(&mut self, now: Mono, number: RequestNumber, outcome: Outcome) -> Vec<Act> {
         match outcome {
             Outcome::Applied { result, .. } => self.on_result(now, number, &result, ""),
@@ -191,11 +191,11 @@ impl Client {
                 self.rest(now, number, None, false);
                 Vec::new()
             }
-            // What it asks is never relaxed; the answer that counts still comes.
+            // This client never uses relaxed commits, so wait for the final response.
             Outcome::Accepted { .. } => Vec::new(),
-            // One replica's reply proves nothing, and Raft nodes send no such replies.
+            // A single replica's reply is not conclusive, and Raft nodes never send one.
             Outcome::Replied(_) => Vec::new(),
-            // Every node would refuse it, so a retry is pointless.
+            // Every node would reject the request, so do not retry.
             Outcome::TooLarge { bytes, limit } => {
                 let Some(open) = self.open.remove(&number) else { return Vec::new() };
                 let verdict = if open.refused { Verdict::Failed } else { Verdict::Unknown };
@@ -205,10 +205,10 @@ impl Client {
         }
     }
 
-    /// A result came; `remark` says what it rests on.
+    /// Completes a request. `remark` is appended to a read's result to show its consistency mode.
     fn on_result(&mut self, now: Mono, number: RequestNumber, result: &[u8], remark: &str) -> Vec<Act> {
         let Some(open) = self.open.remove(&number) else { return Vec::new() };
-        // A read that any node could answer says nothing about who leads.
+        // Any node can serve these reads, so they do not identify the leader.
         if !matches!(open.how, Some(ReadHow::Index | ReadHow::Stale)) {
             self.believed = open.to;
         }
@@ -230,7 +230,7 @@ impl Client {
                 Some(Answer::Malformed) | None => (Verdict::Unknown, "unreadable answer".into()),
             },
             Some(SessionAnswer::NoSession) => {
-                self.session = Session::Closed; // evicted: the next wish opens a new one
+                self.session = Session::Closed; // Evicted; the next operation opens a new session.
                 (Verdict::Unknown, "no session".into())
             }
             Some(SessionAnswer::Forgotten) => (Verdict::Unknown, "answered before and forgotten".into()),
@@ -251,7 +251,7 @@ impl Client {
     }
 
     fn propose(&mut self, now: Mono, to: Option<NodeId>, session: LogIndex, operation: &Operation, tag: u64) -> Act {
-        // Everything below the oldest open request is answered.
+        // All requests below the oldest pending one have completed.
         let oldest = self.open.keys().next().map_or(self.last.0 + 1, |number| number.0);
         let acknowledged = RequestNumber(oldest.saturating_sub(1));
         let payload = Payload::Command { session, acknowledged, command: operation.encode() }.encode();
@@ -286,7 +286,7 @@ impl Client {
         Act::Ask { to: open.to, text: open.text.clone(), attempt: open.attempt, request }
     }
 
-    /// A refusal: the request rests, and goes to the node that was named or to the next one.
+    /// Backs off after an unsuccessful response, and redirects the request to `leader` or else to the next node.
     fn rest(&mut self, now: Mono, number: RequestNumber, leader: Option<NodeId>, refused: bool) {
         let next = self.open.get(&number).map_or(self.believed, |open| self.node_after(open.to));
         let to = leader.filter(|leader| self.nodes.contains(leader)).unwrap_or(next);
@@ -303,7 +303,7 @@ impl Client {
     fn again(&mut self, now: Mono, number: RequestNumber) -> Vec<Act> {
         let Some(mut open) = self.open.remove(&number) else { return Vec::new() };
         if open.asked {
-            open.refused = false; // no answer says nothing
+            open.refused = false; // After a timeout, the outcome is unknown.
             open.to = self.node_after(open.to);
             self.believed = open.to;
         }
@@ -322,7 +322,7 @@ impl Client {
     fn fail(&mut self, number: RequestNumber, open: &Open, verdict: Verdict, result: String) -> Vec<Act> {
         let mut acts = vec![Act::Tell { number, tag: open.tag, answer: None, verdict, result }];
         if open.tag.is_none() {
-            // Nothing was executed without a session: what waited for it has failed with it.
+            // The queued operations were never sent, so they fail together with the session.
             self.session = Session::Closed;
             for (.., tag) in std::mem::take(&mut self.wishes) {
                 self.last = RequestNumber(self.last.0 + 1);

@@ -1,4 +1,4 @@
-//! The client's requests are executed once, and its beliefs are no firmer than what it knows.
+//! Tests that the client executes requests at most once and never reports more certainty than it has.
 
 use super::*;
 use quorumscope_core::types::LogIndex;
@@ -120,7 +120,7 @@ fn a_read_beside_the_log_needs_no_session_and_says_what_it_rests_on() {
     assert_eq!(client.believed, N1, "any node answers a stale read");
 }
 
-/// What an answer that comes early says is not yet safe: the client waits for the one that counts.
+/// An early acknowledgement is not yet safe to rely on, so the client waits for the final response.
 #[test]
 fn an_early_answer_changes_nothing() {
     let mut client = with_session();

@@ -1,4 +1,4 @@
-//! Who gets an id?
+//! Admits tabs and assigns their IDs.
 
 use quorumscope_core::crypto::PublicKey;
 use quorumscope_core::types::{NodeId, Span};
@@ -9,22 +9,22 @@ use super::{Host, Known};
 use crate::message::{Admission, Message, Rejection};
 use crate::trust::{self, Address, Credential, Grant, Key, Rights};
 
-/// An applicant loses its place if it has not stored its grant after this time.
+/// An applicant is removed if it has not persisted its grant within this time.
 pub(super) const STORE_WITHIN: Span = Span::from_secs(30);
 
-/// What a host keeps between its runs. It holds the host's secret key, and no names.
+/// The host's persistent state. Contains its secret key, but no display names.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Kept {
     pub(super) secret: [u8; 32],
     pub(super) cluster: u64,
     pub(super) next_id: NodeId,
-    /// Each tab, its key, and whether it is to vote.
+    /// Each tab's ID and key, and whether the presenter wants it to be a voter.
     pub(super) tabs: Vec<(NodeId, PublicKey, bool)>,
 }
 
 impl Kept {
-    /// A new host with this secret key.
+    /// Creates the state of a new host with this secret key.
     #[must_use]
     pub fn new(secret: [u8; 32]) -> Self {
         Self { secret, cluster: 0, next_id: NodeId(0), tabs: Vec::new() }
@@ -36,14 +36,14 @@ impl Kept {
         Key::new(self.secret).public()
     }
 
-    /// A token for a relay in the host's own process. It stays the same, so the room keeps its name.
+    /// Derives a token for a relay in the host's own process. It is deterministic, so the room ID stays the same.
     #[must_use]
     pub fn own_token(&self) -> String {
         format!("{:032x}", u128::from_le_bytes(trust::digest("token", &self.secret)))
     }
 }
 
-/// Says nothing: secrets do not belong in logs.
+/// Redacts all fields, to keep the secret key out of logs.
 impl core::fmt::Debug for Kept {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         f.write_str("Kept(…)")
@@ -76,7 +76,8 @@ impl Host {
         }
     }
 
-    /// A tab gets its id again only until it has reported under it. Its key is in memory alone until then.
+    /// Assigns an ID. A tab that reapplies gets the same ID only until its first report, before which its key may exist
+    /// only in memory.
     fn admit(&mut self, key: PublicKey, secret: &[u8; 16]) -> Result<NodeId, Rejection> {
         let is_known =
             |(node, known): &(&NodeId, &Known)| known.key == key && (known.is_applicant || !self.is_tab(**node));

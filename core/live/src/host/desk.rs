@@ -1,4 +1,4 @@
-//! The presenter's side of a host: what the presenter may wish, and what the projector shows.
+//! The presenter's interface to a host: commands, and the overview shown on the projector.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,36 +13,36 @@ use crate::message::{Bulletin, Message, Slide};
 use crate::policy::{Mode, votes_beside};
 use crate::trust::{Address, Invitation};
 
-/// The predictions of one question.
+/// The maximum number of predictions per question.
 const MAX_PREDICTIONS: usize = 4_096;
 
-/// The choices of one question.
+/// The maximum number of choices per question.
 const MAX_CHOICES: usize = 16;
 
-/// The former tabs that are remembered.
+/// The maximum number of former tabs to remember.
 const MAX_FORMER: usize = 1_024;
 
-/// What a presenter asks for.
+/// A command from the presenter.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Wish {
-    /// Give this tab a vote. In a class it takes the seat of the voter that has been silent for longest, or of the first.
+    /// Promote this tab. In a full class it replaces the longest-unresponsive voter, or else the first one.
     Seat(NodeId),
-    /// Take this tab's vote. In a class the next learner gets it.
+    /// Demote this tab. In a class the next learner replaces it.
     Unseat(NodeId),
     /// Remove this tab.
     Remove(NodeId),
-    /// Seat the tabs that have come, although they are fewer than the seats.
+    /// Start the class with the tabs that have joined, even if they are fewer than the seats.
     Start,
     /// Replace the invitation.
     Invite,
-    /// Show this slide to the class, or none.
+    /// Show this slide to the class. `None` hides the current slide.
     Show(Option<Slide>),
-    /// Cut the room in two. The owner carries this out, and the next two.
+    /// Partition the room into two sides. The caller implements this command, as well as `Heal` and `NewRound`.
     Cut,
-    /// Mend all links.
+    /// Heal the partition.
     Heal,
-    /// Begin a new cluster.
+    /// Start a new cluster.
     NewRound,
 }
 
@@ -50,27 +50,27 @@ pub enum Wish {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Overview {
-    /// The seats of a class. `None` beside native nodes.
+    /// The number of voter seats in classroom mode, and `None` otherwise.
     pub seats: Option<usize>,
     /// Whether a native node still leads the class.
     pub is_founding: bool,
-    /// The voters of the leader's configuration. A tab that has left is among them until its seat is swapped.
+    /// The number of voters in the leader's configuration. A tab that has left counts until it is replaced.
     pub voters: usize,
-    /// The most tabs.
+    /// The maximum number of tabs.
     pub places: usize,
     /// The tabs, by id.
     pub tabs: Vec<Place>,
-    /// The leader, if one answers.
+    /// The leader, if there is a responsive one.
     pub leader: Option<NodeId>,
-    /// Whether a link is cut.
+    /// Whether a simulated partition is active.
     pub is_cut: bool,
     /// Whether the relay has admitted the host.
     pub has_relay: bool,
-    /// The whole minutes, rounded up, for which the invitation still admits tabs.
+    /// The invitation's remaining validity in minutes, rounded up.
     pub minutes_left: u64,
-    /// The slide that the class follows.
+    /// The slide currently shown to the class.
     pub slide: Option<Slide>,
-    /// The number of predictions for each of its choices.
+    /// The number of predictions for each of the slide's choices.
     pub tally: Vec<usize>,
 }
 
@@ -78,19 +78,19 @@ pub struct Overview {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Place {
-    /// Its id.
+    /// The tab's node ID.
     pub node: NodeId,
-    /// Its chosen name, or an empty text.
+    /// The tab's display name, or empty if it has none.
     pub name: String,
-    /// `voter`, `learner`, or `joining` while the leader's configuration lacks it.
+    /// `voter`, `learner`, or `joining` if the tab is not yet in the leader's configuration.
     pub part: &'static str,
-    /// Whether it answers.
+    /// Whether the tab is responsive.
     pub is_awake: bool,
-    /// Whether a wish for it waits.
+    /// Whether a promotion or demotion of the tab is pending.
     pub is_changing: bool,
 }
 
-/// Why a tab has no place any more.
+/// The reason a tab is no longer in the room.
 pub(super) enum Former {
     Removed,
     OfLastRound,
@@ -125,10 +125,10 @@ impl Host {
         Invitation { room: self.room(), secret: self.desk.secret }
     }
 
-    /// Takes a wish. The policy carries it out as soon as that is safe.
+    /// Accepts a presenter command. Membership changes are deferred until the policy considers them safe.
     ///
     /// # Errors
-    /// One sentence that says why the wish cannot be met.
+    /// Returns a one-sentence explanation for the presenter if the command cannot be executed.
     pub fn wish(&mut self, wish: Wish) -> Result<(), String> {
         match wish {
             Wish::Seat(tab) => return self.seat(tab),
@@ -158,7 +158,7 @@ impl Host {
         Ok(())
     }
 
-    /// The two sides of a cut. The first has the leader and a minority of the seats, and the learners alternate.
+    /// Returns the two sides of a partition. The first has the leader and a minority of the voters. Learners alternate.
     #[must_use]
     pub fn sides(&self) -> [Vec<NodeId>; 2] {
         let leader = self.leader().map(|(leader, _)| leader);
@@ -169,7 +169,7 @@ impl Host {
         [voters.into_iter().chain(half(0)).collect(), majority.into_iter().chain(half(1)).collect()]
     }
 
-    /// Begins a new cluster with a new native node. All tabs lose their ids and apply again, so the invitation is renewed.
+    /// Starts a new cluster with a new native node. All tabs lose their IDs and reapply, so the invitation is extended.
     pub fn begin_round(&mut self, cluster: u64, natives: Vec<(NodeId, PublicKey)>) {
         let tabs = self.nodes.keys().filter(|node| **node >= self.settings.terms.first_tab);
         tabs.for_each(|tab| self.desk.remember(*tab, Former::OfLastRound));
@@ -213,7 +213,7 @@ impl Host {
         }
     }
 
-    /// Each phone has one prediction. A later one replaces it while the question is open.
+    /// Records a prediction. Each phone has one, which it can change while the question is open.
     pub(super) fn on_prediction(&mut self, from: Address, ballot: u64, question: u64, choice: u8) {
         let is_open = |(asked, slide): &(u64, Slide)| {
             *asked == question && slide.asks && usize::from(choice) < slide.choices.len()
@@ -227,7 +227,7 @@ impl Host {
         }
     }
 
-    /// A relay keeps nothing for a late follower, so the host repeats its bulletin.
+    /// Broadcasts the bulletin. It is repeated because the relay stores nothing for participants that join late.
     pub(super) fn broadcast(&mut self) {
         self.desk.signed.clone().into_iter().for_each(|signed| self.endpoint.broadcast(signed));
     }
@@ -235,7 +235,7 @@ impl Host {
     fn show(&mut self, slide: Option<Slide>) -> Result<(), String> {
         let number = self.now.wall.0.max(self.desk.bulletin.number + 1);
         let last = self.desk.bulletin.slide.as_ref();
-        // Going back to a question asks it anew.
+        // Returning to a question reopens it as a new question.
         let goes_on =
             last.zip(slide.as_ref()).filter(|((_, last), next)| last.link == next.link && (last.asks || !next.asks));
         let question = goes_on.map_or(number, |((question, _), _)| *question);

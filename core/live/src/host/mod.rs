@@ -1,7 +1,8 @@
-//! The host of a room: it admits tabs, keeps their roster, and asks the leader for the changes that the policy wants.
+//! The host of a room, which admits tabs, keeps the roster, and requests the membership changes chosen by the policy.
 //!
-//! The roster is not in the cluster's log, because that log may stand still. The owner passes frames and time, and then
-//! takes an [`Output`]. `admit` handles applications, `desk` the presenter, and `records` the live view.
+//! The roster is kept outside the cluster's log, because the cluster may be unable to commit. The caller passes in
+//! frames and the time, and then collects an [`Output`]. `admit` handles applications, `desk` the presenter, and
+//! `records` the live view.
 
 mod admit;
 mod desk;
@@ -27,50 +28,50 @@ use crate::message::{Message, Notice, Order, Rejection, Report, Terms, tidy};
 use crate::policy::{self, Mode, REMOVE_AFTER, Seen, Step};
 use crate::trust::{Address, Credential, Entropy, Key, Rights, Room};
 
-/// Each node gets a notice this often.
+/// The interval between notices to each node.
 const NOTICE_EVERY: Span = Span::from_secs(1);
 
-/// A node is awake while its last report is younger than this.
+/// A node counts as responsive for this long after its last report.
 const AWAKE_FOR: Span = Span::from_millis(3_500);
 
-/// The host repeats a step after this time, if it still applies.
+/// The interval at which a policy step is retried while it still applies.
 const REPEAT_AFTER: Span = Span::from_millis(500);
 
-/// A learner has caught up if it lacks at most this many committed entries. The leader checks again.
+/// A learner counts as caught up if it lags by at most this many committed entries. The leader checks again.
 const NEAR_ENTRIES: u64 = 256;
 
-/// What a host starts with.
+/// The configuration of a host.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The cluster.
+    /// The cluster parameters.
     pub terms: Terms,
-    /// Who holds the votes.
+    /// Determines which nodes are the voters.
     pub mode: Mode,
     /// The native nodes and their keys.
     pub natives: Vec<(NodeId, PublicKey)>,
-    /// The most tabs.
+    /// The maximum number of tabs.
     pub places: usize,
-    /// How long an invitation admits tabs.
+    /// The validity period of an invitation.
     pub invitation_lasts: Span,
-    /// Whether the native nodes are daemons. Their clients cannot reach a tab, so a tab hands leadership back. A learner
-    /// cannot write then, because it has no token of their API.
+    /// Whether the native nodes are daemons. Their clients cannot reach a tab, so a tab that becomes leader transfers
+    /// leadership back. Learners are then read-only, because they have no token for the daemons' API.
     pub has_daemons: bool,
 }
 
-/// What the owner must do, in this order.
+/// The actions that the caller must perform, in field order.
 #[derive(Debug, Default)]
 pub struct Output {
-    /// Store this durably before any frame leaves. Otherwise a restarted host could give an id twice.
+    /// State to persist before sending any frame. Otherwise a restarted host could assign an ID twice.
     pub kept: Option<Kept>,
-    /// Frames for the relay.
+    /// Frames to send to the relay.
     pub frames: Vec<Bytes>,
     /// The records of tabs, for the live view.
     pub records: Vec<Record>,
-    /// What the host records about a tab itself.
+    /// Records that the host creates on behalf of a tab.
     pub notes: Vec<(NodeId, Body)>,
-    /// Answers of tabs to the host's client.
+    /// Responses from tabs to the host's client.
     pub answers: Vec<Answer>,
-    /// The relay's refusal.
+    /// The reason the relay closed the connection, if it did.
     pub refusal: Option<Refusal>,
 }
 
@@ -84,10 +85,10 @@ pub struct Host {
     next_id: NodeId,
     /// The newest configuration that a leader has reported.
     members: Option<Membership>,
-    /// The tabs that the live view draws.
+    /// The tabs shown in the live view.
     shown: Vec<NodeId>,
     cut: BTreeSet<(NodeId, NodeId)>,
-    /// The last step, and when it may be repeated.
+    /// The last policy step, and when it may be retried.
     step: Option<(Step, Mono)>,
     next_notices: Mono,
     has_changed: bool,
@@ -95,26 +96,26 @@ pub struct Host {
     output: Output,
 }
 
-/// A native node, or a tab with a place.
+/// The host's state for a native node or an admitted tab.
 #[derive(Debug)]
 struct Known {
     key: PublicKey,
     name: String,
-    /// Its last report in this run of the host. A tab sends the first after it has stored its grant.
+    /// The node's last report since the host started. A tab first reports after it has persisted its grant.
     report: Option<Report>,
     heard: Mono,
-    /// The relay has seen its connection end since then.
+    /// Whether the node is disconnected. Cleared by its next report.
     is_gone: bool,
-    /// It has not reported under its id yet.
+    /// Whether the node has yet to send its first report under its ID.
     is_applicant: bool,
     may_vote: bool,
     is_wanted: bool,
     is_dismissed: bool,
     turns: u32,
     resync: u64,
-    /// The number of the next batch of records, unless one is missing.
+    /// The number of the next expected batch of records, or `None` after a gap.
     batch: Option<u64>,
-    /// Its store as its records show it, for observers who come while it is down.
+    /// The node's persistent state, rebuilt from its records, for observers that connect while the node is down.
     stored: Option<Box<NodeState>>,
 }
 
@@ -131,7 +132,7 @@ impl Known {
             is_wanted: false,
             is_dismissed: false,
             turns: 0,
-            // It differs from the numbers of an earlier host.
+            // Seeded from the clock, so that it differs from the values used before a host restart.
             resync: now.wall.0,
             batch: None,
             stored: None,
@@ -144,7 +145,7 @@ impl Known {
 }
 
 impl Host {
-    /// Starts the host of `kept`, on relays with this token.
+    /// Starts a host from its persisted state `kept`, for relays that use `token`.
     #[must_use]
     pub fn new(settings: Settings, kept: &Kept, token: &str, mut entropy: Entropy, now: Now) -> Self {
         let key = Key::new(kept.secret);
@@ -171,13 +172,13 @@ impl Host {
         }
     }
 
-    /// The room.
+    /// Returns the room's ID.
     #[must_use]
     pub fn room(&self) -> Room {
         self.endpoint.room
     }
 
-    /// The tabs that the live view draws.
+    /// Returns the tabs shown in the live view.
     #[must_use]
     pub fn shown(&self) -> &[NodeId] {
         &self.shown
@@ -189,28 +190,28 @@ impl Host {
         self.members.as_ref()
     }
 
-    /// Whether this node is a tab with a place.
+    /// Returns whether `node` is an admitted tab.
     #[must_use]
     pub fn has_tab(&self, node: NodeId) -> bool {
         self.is_tab(node) && self.nodes.contains_key(&node)
     }
 
-    /// Sets the time of the calls that follow. `at` is the cluster's time.
+    /// Sets the time for subsequent calls. `at` is the cluster's time.
     pub fn set_time(&mut self, now: Now, at: Time) {
         (self.now, self.at) = (now, at);
     }
 
-    /// Replaces the links that the nodes must not use, each in one direction.
+    /// Replaces the simulated partition, given as the directed links that nodes must not use.
     pub fn set_cut(&mut self, cut: BTreeSet<(NodeId, NodeId)>) {
         (self.cut, self.next_notices) = (cut, self.now.mono);
     }
 
-    /// Sends an order to a node. Returns `false` if it does not answer.
+    /// Sends a command to a node. Returns `false` if the node is unresponsive or the message was dropped.
     pub fn order(&mut self, node: NodeId, order: Order) -> bool {
         self.is_awake(node) && self.send(node, &Message::Order(order))
     }
 
-    /// Sends a request of the host's client to a tab. Returns `false` if it does not answer.
+    /// Sends a request from the host's client to a tab. Returns `false` if the tab is unresponsive or it was dropped.
     pub fn ask(&mut self, tab: NodeId, id: RecordId, request: RequestKind) -> bool {
         let message = match request {
             RequestKind::Propose(proposal) => Message::Propose(Some(id), proposal),
@@ -219,7 +220,7 @@ impl Host {
         self.is_awake(tab) && self.send(tab, &message)
     }
 
-    /// Handles a frame of the relay, or the end of the connection.
+    /// Handles a frame from the relay. `None` means that the connection was closed.
     pub fn on_frame(&mut self, frame: Option<&[u8]>) {
         let Some(frame) = frame else { return self.endpoint.on_closed() };
         match self.endpoint.on_frame(self.now.mono, frame, |_| true) {
@@ -235,7 +236,7 @@ impl Host {
         }
     }
 
-    /// Does what is due, and returns the owner's work. The owner calls it after each event, and ten times a second.
+    /// Runs the periodic work and returns the pending output. Call this after each event and ten times per second.
     pub fn flush(&mut self) -> Output {
         let now = self.now.mono;
         self.endpoint.on_wake(now);
@@ -288,7 +289,7 @@ impl Host {
         }
     }
 
-    /// A voter keeps its place however long it sleeps: the cluster may need its log.
+    /// Removes tabs that have timed out. Voters are never removed, because the cluster may need their logs.
     fn forget_the_silent(&mut self) {
         let Some(members) = &self.members else { return };
         let is_overdue = |(node, known): &(&NodeId, &Known)| {
@@ -303,7 +304,7 @@ impl Host {
         self.has_changed |= self.nodes.remove(&tab).is_some();
     }
 
-    /// The awake leader of the highest term. A learner's claim does not count.
+    /// Returns the responsive leader of the highest term. Reports from nodes that may not vote are ignored.
     fn leader(&self) -> Option<(NodeId, &Report)> {
         let trusted = self.nodes.iter().filter(|(_, known)| known.may_vote && known.is_awake(self.now.mono));
         let reports = trusted.filter_map(|(node, known)| Some((*node, known.report.as_ref()?)));
@@ -318,7 +319,7 @@ impl Host {
         if self.members.as_ref() != Some(&members) {
             self.on_members(&members);
         }
-        // While the room is cut, a node that answers the host may not answer the leader.
+        // Keep the voters unchanged during a partition: a node that reaches the host may not reach the leader.
         let seen = self.seen(commit);
         let step = policy::next(self.settings.mode, &members, &seen, self.desk.starts_early);
         let changes_voters =
@@ -350,7 +351,7 @@ impl Host {
                 known.is_dismissed = false;
             }
         }
-        // A host that has lost its file must not give the id of a member to a tab with an empty store.
+        // Even if the host has lost its state file, it must not give a member's ID to a tab with an empty store.
         let highest = members.members().max().unwrap_or_default();
         self.next_id = self.next_id.max(NodeId(highest.0.saturating_add(1)));
         self.members = Some(members.clone());
@@ -371,7 +372,7 @@ impl Host {
             is_dismissed: known.is_dismissed,
             turns: known.turns,
         };
-        // The operator may have added a daemon that the host does not know. It is no tab that has left.
+        // The operator may have added a daemon that the host does not know. Do not mistake it for a departed tab.
         let members = self.members.iter().flat_map(Membership::members);
         let others = members.filter(|node| !self.is_tab(*node) && !self.nodes.contains_key(node));
         let others = others.map(|node| Seen { node, is_native: true, ..Seen::default() });

@@ -1,7 +1,7 @@
-//! How does the live view see tabs?
+//! Collects the tabs' records for the live view.
 //!
-//! Shown tabs send their records to the host, which publishes them. After a missing batch it asks for the whole state.
-//! A tab cannot record its own crash, so the host does.
+//! Shown tabs send their records to the host, which publishes them. If a batch is missing, the host requests the tab's
+//! full state. A tab cannot record its own crash, so the host does that for it.
 
 use quorumscope_core::record::{Body, NodeState, NodeStatus, Record};
 use quorumscope_core::storage::change_log;
@@ -11,11 +11,11 @@ use super::Host;
 use crate::frame;
 use crate::policy::Mode;
 
-/// A tab's snapshots keep its log far below this. The host keeps no longer copy.
+/// The limit on the host's copy of a tab's log. Snapshots keep the real log far shorter.
 const MAX_STORED_ENTRIES: usize = 8_192;
 
 impl Host {
-    /// Asks the shown tabs for their whole state, and notes the stores of those that are down.
+    /// Requests the full state from all shown tabs, and emits the last known state of those that are down.
     pub fn resync(&mut self) {
         for tab in self.shown.clone() {
             let Some(known) = self.nodes.get_mut(&tab) else { continue };
@@ -26,7 +26,7 @@ impl Host {
         }
     }
 
-    /// A class shows its seats. Until it has them, it shows the first tabs that are awake.
+    /// Selects the tabs to show. A class shows its voters or, until tabs are the voters, the first responsive tabs.
     pub(super) fn choose_shown(&mut self) {
         let tabs = self.nodes.iter().filter(|(node, known)| self.is_tab(**node) && !known.is_applicant);
         let shown: Vec<NodeId> = match (self.settings.mode, &self.members) {
@@ -73,7 +73,7 @@ impl Host {
     }
 }
 
-/// Whether a node makes such a record about itself.
+/// Returns whether `tab` may legitimately produce this record about itself.
 fn is_own(record: &Record, tab: NodeId) -> bool {
     let is_of_others = matches!(
         record.body,
@@ -90,7 +90,7 @@ fn is_own(record: &Record, tab: NodeId) -> bool {
     record.id.origin == tab && record.node == Some(tab) && !is_of_others
 }
 
-/// A tab publishes a write only once it is durable.
+/// Updates the host's copy of a tab's persistent state. A tab publishes a write only once it is durable.
 fn keep(stored: &mut Option<Box<NodeState>>, body: &Body) {
     if let Body::NodeState(state) = body {
         *stored = Some(state.clone());

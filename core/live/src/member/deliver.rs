@@ -1,7 +1,7 @@
-//! What may a peer say?
+//! Authorizes messages before they reach Raft.
 //!
-//! Raft takes a request from any sender (thesis §4.2.2), so one append of a learner could overwrite a log. These rules
-//! stand in front of it.
+//! Raft processes requests from any sender (thesis §4.2.2), so a single AppendEntries from a malicious learner could
+//! overwrite a log. The checks here prevent that.
 
 use quorumscope_core::entry::{Class, Proposal};
 use quorumscope_core::executor::Clock;
@@ -17,14 +17,14 @@ use super::{Member, Node, tab_of};
 use crate::message::{Admission, Message, Notice, Order};
 use crate::trust::{Credential, Rights};
 
-/// A command with the envelope of its session.
+/// The maximum size of a command, including its session envelope.
 const MAX_PAYLOAD_BYTES: usize = MAX_OPERATION_BYTES + 64;
 
-/// Tabs may not add to a larger state. Every phone holds all of it in memory.
+/// Tabs cannot add data once the state exceeds this size, because every phone keeps the whole state in memory.
 const MAX_STATE_BYTES: usize = 16 << 20;
 
 impl Member {
-    /// Passes a message to the node, if its sender may say it. Returns an answer for a tab's own client.
+    /// Passes a message to the node if its sender is authorized. Returns a response meant for the tab's own client.
     pub(crate) fn deliver<C: Clock>(
         &mut self,
         node: &mut Node<C>,
@@ -41,12 +41,13 @@ impl Member {
         None
     }
 
-    /// Whether a party's word that our store was rolled back counts. A learner could otherwise end every voter.
+    /// Returns whether to trust `party`'s claim that our store was rolled back. Otherwise any learner could make every
+    /// voter retire.
     pub(crate) fn believes(&self, party: &Credential) -> bool {
         party.is_trusted() && !matches!(party, Credential::Node(grant) if !self.is_peer(&grant.rights))
     }
 
-    /// Whether a grant is of this cluster, and the host has not revoked it.
+    /// Returns whether the grant belongs to another node of this cluster and has not been revoked.
     fn is_peer(&self, peer: &Rights) -> bool {
         has_place(peer.node, self.admission.as_ref(), self.notice.as_ref())
             && self.rights().is_some_and(|own| own.cluster == peer.cluster && own.node != peer.node)
@@ -63,7 +64,8 @@ impl Member {
             Message::Order(Order::Snapshot) => node.on_snapshot_asked(),
             Message::Propose(Some(id), proposal) => node.on_request(id, proposal),
             Message::Read(Some(id), request) => node.on_question(id, without_lease(request)),
-            // An order for other members is out of date. The owner handles admission, and the rest is for the host.
+            // A change for a different configuration is stale. The caller handles admission; other messages are for the
+            // host.
             _ => {}
         }
     }
@@ -103,13 +105,13 @@ impl Member {
     }
 }
 
-/// Whether the host has not revoked a node's grant. Before the first notice of a start, no tab counts.
+/// Returns whether a node's grant is still valid. After startup, no tab is accepted until the first notice arrives.
 pub(super) fn has_place(node: NodeId, admission: Option<&Admission>, notice: Option<&Notice>) -> bool {
     admission.is_some_and(|admission| node < admission.terms.first_tab)
         || notice.is_some_and(|notice| node >= notice.next_id || notice.tabs.contains(&node))
 }
 
-/// Whether a tab's proposal is plain and small, and its command leaves the state within its limit.
+/// Returns whether a tab's proposal is untagged, of the default class, small enough, and an allowed operation.
 fn may_propose<C>(node: &Node<C>, proposal: &Proposal) -> bool {
     let is_plain = proposal.tags.is_empty() && proposal.class == Class::Critical;
     is_plain
@@ -123,13 +125,13 @@ fn may_propose<C>(node: &Node<C>, proposal: &Proposal) -> bool {
         }
 }
 
-/// A key that begins with NUL belongs to the native nodes, which keep the format of their disks there.
+/// Returns whether a tab may run `operation`. Keys that start with NUL are reserved for the native nodes' disk format.
 pub(crate) fn may_execute<C>(node: &Node<C>, operation: &Operation) -> bool {
     let is_full = node.snapshot().is_some_and(|snapshot| snapshot.data.len() > MAX_STATE_BYTES);
     !(operation.key().starts_with('\0') || is_full && operation.adds_data())
 }
 
-/// A learner asks for read indexes and answers its leader. A higher term in either would depose the leader.
+/// A learner may only send ReadIndex requests and replies to its leader. A higher term would depose the leader.
 fn may_come_from_learner<C>(node: &Node<C>, message: &raft::Message) -> bool {
     let is_passive = match message {
         raft::Message::AppendEntriesReply(reply) => {
@@ -151,7 +153,8 @@ fn may_come_from_learner<C>(node: &Node<C>, message: &raft::Message) -> bool {
     is_passive && message.term() <= node.protocol().current_term()
 }
 
-/// A tab's clock may stop while the device sleeps, and its lease would then outlast its leadership.
+/// Turns a lease read into ReadIndex. A tab's clock may stop during device sleep, so its lease could outlast its
+/// leadership.
 fn without_lease(request: ReadRequest) -> ReadRequest {
     let how = if request.how == ReadHow::Lease { ReadHow::Index } else { request.how };
     ReadRequest { how, ..request }

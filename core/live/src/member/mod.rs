@@ -1,7 +1,7 @@
-//! One node's part in a room: its application, its reports, and whom it believes.
+//! Connects one node to a room: applies for admission, reports status, and authorizes peers.
 //!
-//! A tab sends all its messages through a [`Member`]. A native node sends only those for tabs. `deliver` decides what a
-//! peer may say, and `records` what the live view gets.
+//! A tab sends all its messages through a [`Member`], and a native node only those addressed to tabs. `deliver`
+//! authorizes incoming messages, and `records` filters the records for the live view.
 
 pub(crate) mod deliver;
 mod records;
@@ -19,35 +19,37 @@ use crate::frame::Refusal;
 use crate::message::{Admission, Message, Notice, Report};
 use crate::trust::{Address, Credential, Entropy, Key, Rights, Room};
 
-/// A node without a grant applies this often.
+/// The retry interval for applying to the host.
 const APPLY_EVERY: Span = Span::from_millis(500);
 
-/// A node reports at least this often. A host that has forgotten the node sends no notice, and answers only a report.
+/// The maximum interval between reports. A host that has forgotten the node sends no notices, so only a report reveals
+/// that.
 const REPORT_EVERY: Span = Span::from_secs(2);
 
-/// A tab's client is its node times this, plus the number of its start. So a late answer finds no later start.
+/// A tab's client ID is its node ID times this, plus its incarnation, so that responses never cross a restart.
 const CLIENTS_PER_TAB: u64 = 1_000_000;
 
-/// A Raft node that makes records.
+/// A Raft node that emits records.
 pub type Node<C> = Recorded<Raft, C>;
 
-/// A node's side of a room.
+/// A node's connection to a room.
 pub struct Member {
     pub(crate) endpoint: Endpoint,
     pub(crate) admission: Option<Admission>,
     pub(crate) notice: Option<Notice>,
-    /// The secret of its invitation.
+    /// The invitation secret.
     pub(crate) secret: [u8; 16],
-    /// When it applies next. It does not apply while this is `None`.
+    /// When to apply next, or `None` if the node is not applying.
     pub(crate) applies: Option<Mono>,
-    /// The last report, unless the host has asked for another.
+    /// The last report sent. Cleared to force a new report.
     reported: Option<Report>,
     next_report: Mono,
     records: records::Filter,
 }
 
 impl Member {
-    /// A native node. The host knows it by its key. `start` rises with each start of the node.
+    /// Creates the member for a native node, which the host recognizes by its key. `start` must increase on each
+    /// restart.
     #[must_use]
     pub fn native(room: Room, key: Key, start: u64, entropy: Entropy) -> Self {
         Self::new(room, key, [0; 16], None, start, entropy)
@@ -74,7 +76,8 @@ impl Member {
         }
     }
 
-    /// Handles a frame of the relay for a native node, or the end of the connection. Returns the relay's refusal.
+    /// Handles a relay frame for a native node; `None` means that the connection was closed. Returns the relay's
+    /// rejection, if the frame is one.
     pub fn on_frame<C: Clock>(&mut self, now: Mono, frame: Option<&[u8]>, node: &mut Node<C>) -> Option<Refusal> {
         let Some(frame) = frame else {
             self.endpoint.on_closed();
@@ -95,7 +98,7 @@ impl Member {
         None
     }
 
-    /// Takes the messages and answers for the room out of the node's outbox, and returns the frames for the relay.
+    /// Drains the room's messages and responses from the node's outbox, and returns the frames to send to the relay.
     pub fn flush<C: Clock>(&mut self, now: Mono, node: &mut Node<C>) -> Vec<Bytes> {
         self.on_wake(now);
         self.send_all(now, node);
@@ -150,7 +153,7 @@ impl Member {
         }
         let is_ours = |answer: &mut Answer| tab_of(answer.client).map_or(is_tab, |tab| tab != own);
         for answer in node.outbox().answers.extract_if(.., is_ours).collect::<Vec<_>>() {
-            // The live view draws the host's client, and no tab's.
+            // The live view shows only the host's client, not the tabs' clients.
             let to = tab_of(answer.client).map_or(Address::Host, Address::Node);
             if to == Address::Host {
                 node.on_answer_sent(answer.id)
@@ -162,7 +165,7 @@ impl Member {
         self.report(now, node);
     }
 
-    /// Reports each change of role or members at once. The commit index waits for the next notice.
+    /// Reports changes of role, term or membership immediately. A new commit index waits for the next regular report.
     fn report<C: Clock>(&mut self, now: Mono, node: &Node<C>) {
         let raft = node.protocol();
         let members = raft.membership();
@@ -189,12 +192,12 @@ fn credential(key: &Key, admission: Option<&Admission>) -> Credential {
     admission.map_or(Credential::Guest(key.public()), |admission| Credential::Node(admission.grant))
 }
 
-/// The client of one start of a tab.
+/// Returns the client ID for one incarnation of a tab.
 pub(crate) fn client_of(tab: NodeId, starts: u32) -> ClientId {
     ClientId(u64::from(tab.0) * CLIENTS_PER_TAB + u64::from(starts) % CLIENTS_PER_TAB)
 }
 
-/// The tab of a client. The clients of native nodes have far higher numbers, and the host's a lower one.
+/// Returns the tab that owns a client ID. The IDs of native nodes' clients are far higher, and the host's is lower.
 pub(crate) fn tab_of(client: ClientId) -> Option<NodeId> {
     u32::try_from(client.0 / CLIENTS_PER_TAB).ok().filter(|tab| *tab > 0).map(NodeId)
 }

@@ -1,7 +1,7 @@
-//! Which records does the live view get?
+//! Filters and publishes records for the live view.
 //!
-//! Only those about the nodes that it draws. A leader of 60 learners makes 2,000 records a second, and a phone would
-//! have to send them all.
+//! Only records about the displayed nodes are kept. A leader with 60 learners produces 2,000 records per second, all of
+//! which a phone would otherwise have to send.
 
 use std::collections::BTreeSet;
 
@@ -14,19 +14,19 @@ use crate::frame;
 use crate::message::Message;
 use crate::trust::Address;
 
-/// The messages to hidden nodes that are remembered until their departure and their loss are recorded.
+/// The maximum number of messages to hidden nodes to remember, so that their later records are hidden too.
 const MAX_HIDDEN: usize = 4_096;
 
 #[derive(Default)]
 pub(super) struct Filter {
     hidden: BTreeSet<RecordId>,
-    /// The host's last request for the whole state that a tab has answered.
+    /// The last resync request from the host that this tab has served.
     resync: Option<u64>,
     batches: u64,
 }
 
 impl Member {
-    /// Removes the records of messages to and from tabs that the live view does not draw.
+    /// Removes the records of messages to and from tabs that are not shown in the live view.
     pub fn hide_learners(&mut self, records: &mut Vec<Record>) {
         let (Some(notice), Some(admission)) = (&self.notice, &self.admission) else { return };
         let is_shown = |node: NodeId| node < admission.terms.first_tab || notice.shown.contains(&node);
@@ -47,7 +47,7 @@ impl Member {
         }
     }
 
-    /// Sends a tab's records to the host. `started` is the record of this start.
+    /// Sends a tab's records to the host. `started` is the record of the current startup.
     pub(crate) fn publish<C: Clock>(&mut self, now: Mono, node: &mut Node<C>, started: Body) {
         let own = node.protocol().id();
         let wanted = self.notice.as_ref().filter(|notice| notice.shown.contains(&own)).map(|notice| notice.resync);

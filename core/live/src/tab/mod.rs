@@ -1,13 +1,13 @@
 //! A browser tab as a node.
 //!
-//! The owner queues [`Input`]s and repeats one *turn*:
+//! The caller queues [`Input`]s and runs an event loop. Each iteration is a *turn*:
 //!
-//! 1. [`Tab::begin_turn`] handles the queue and returns one frame.
-//! 2. The owner stores it durably, and gives up the tab if that fails.
-//! 3. [`Tab::end_turn`] returns what the tab sends and answers.
+//! 1. [`Tab::begin_turn`] handles the queued inputs and returns one frame.
+//! 2. The caller persists the frame, and must drop the tab if that fails.
+//! 3. [`Tab::end_turn`] returns the outgoing messages and the results of operations.
 //!
-//! A turn without writes stores an empty frame. Otherwise a frozen tab could wake after a second tab took over its store,
-//! and confirm a deposed leader's read. `place` handles the tab's identity, and `screen` what it shows.
+//! Even a turn without writes persists an empty frame. Otherwise a frozen tab could resume after a second tab has taken
+//! over its store, and confirm a deposed leader's read. `place` manages the tab's identity, and `screen` its UI state.
 
 mod place;
 mod screen;
@@ -37,67 +37,67 @@ use crate::member::{Member, Node, client_of, tab_of};
 use crate::message::Message;
 use crate::trust::{Address, Credential, Entropy, Invitation, Key};
 
-/// Frames that wait while the disk is busy. The tab drops further ones, and their senders repeat them.
+/// The maximum number of frames queued during a slow write. Further frames are dropped, and their senders retry.
 const MAX_QUEUED: usize = 4_096;
 
-/// The tab takes a turn at least this often, for its pings and its application.
+/// The maximum interval between turns, which drive the pings and the application to the host.
 const TURN_EVERY: Span = Span::from_millis(500);
 
-/// Something that happened to a tab.
+/// An input to a tab.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// A frame of the relay.
+    /// A frame received from the relay.
     Frame(Vec<u8>),
     /// The connection to the relay has ended.
     Closed,
-    /// The user asks for an operation. The answer carries this number.
+    /// The user submits an operation. Its outcome is reported with this number.
     Execute(u64, Operation),
     /// The user chooses a name.
     Name(String),
-    /// The user predicts this choice of the lesson's question.
+    /// The user selects this choice as the prediction for the lesson's question.
     Predict(u8),
-    /// The user gives up the node.
+    /// The user leaves the cluster.
     Leave,
 }
 
-/// What a turn has decided.
+/// The output of a turn.
 #[derive(Debug, Default)]
 pub struct Output {
-    /// Frames for the relay.
+    /// Frames to send to the relay.
     pub frames: Vec<Bytes>,
     /// The outcome of each finished operation, by its number.
     pub outcomes: Vec<(u64, Result<Option<String>, Failure>)>,
 }
 
-/// Why an operation has no result.
+/// The reason an operation failed. Except for `Unknown`, the operation was not executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, thiserror::Error)]
 #[serde(rename_all = "kebab-case")]
 pub enum Failure {
-    /// It did not happen.
+    /// The tab has not joined the cluster yet.
     #[error("This tab is no node yet. Wait until it has joined.")]
     NoNode,
-    /// It did not happen.
+    /// The tab lacks permission to write.
     #[error("This tab may only read. Ask the host for a vote.")]
     ReadOnly,
-    /// It did not happen.
+    /// The operation exceeds the size limit.
     #[error("Key and value may have {MAX_OPERATION_BYTES} bytes together. Shorten them.")]
     TooLarge,
-    /// It did not happen.
+    /// The state is too large for more data, or the key is reserved.
     #[error("The state is above 16 MiB, or the key begins with NUL. Delete keys, or choose another.")]
     NotAllowed,
-    /// It did not happen.
+    /// The request was rejected, or too many requests are pending.
     #[error("No leader took the request. Try again when the cluster has a leader and room.")]
     Refused,
-    /// It may have happened, or may still happen.
+    /// The outcome is unknown: the operation may have been executed, or may still be.
     #[error("No answer came. A write may still take effect, so read the key before you repeat it.")]
     Unknown,
 }
 
-/// The readings of one turn. The end of a turn uses them too, so it decides nothing on a later clock.
+/// The clock readings of one turn. `end_turn` reuses them, so that no decision is based on a later time.
 #[derive(Clone, Copy, Debug, Default)]
 struct Clock {
     mono: Mono,
-    /// The host's wall clock and the cluster's time, each less `mono`.
+    /// The offsets from `mono` to the host's wall clock and to the cluster's time, in microseconds.
     offsets: (i64, i64),
 }
 
@@ -111,16 +111,16 @@ impl executor::Clock for Clock {
     }
 }
 
-/// A tab between its start and its end.
+/// A Raft node running in a browser tab.
 pub struct Tab {
     journal: Journal,
     member: Member,
     running: Option<Running>,
     clock: Clock,
     queue: VecDeque<Input>,
-    /// A frame that must be the next one.
+    /// A special frame that must be written next.
     due: Option<Due>,
-    /// The last write of the frame that is being stored.
+    /// The last write contained in the frame that is being persisted.
     writing: Option<Ticket>,
     outcomes: Vec<(u64, Result<Option<String>, Failure>)>,
     place: place::Place,
@@ -139,10 +139,10 @@ struct Running {
 }
 
 impl Tab {
-    /// Starts from the frames of the room's store, in the order of their keys. `seed` must be secret and new.
+    /// Starts a tab from the stored frames, given in key order. `seed` must be secret and never reused.
     ///
-    /// The owner stores the returned frame before the first turn. If its key is taken, another tab has written since the
-    /// frames were read, and the owner starts again.
+    /// The caller must persist the returned frame before the first turn. If its key already exists, another tab has
+    /// written since the frames were read, and the caller must start over.
     pub fn start(
         invitation: Invitation,
         frames: impl IntoIterator<Item = (u64, Vec<u8>)>,
@@ -193,13 +193,14 @@ impl Tab {
         [node.next_wake(), client.next_deadline()].into_iter().flatten().fold(latest, Mono::min)
     }
 
-    /// Handles the queue, then the timers. Returns the frame to store; a tab that is no node has none.
+    /// Handles the queued inputs, then the timers. Returns the frame to persist, or `None` if the tab is not a node.
     pub fn begin_turn(&mut self, now: Mono) -> Option<Store> {
         self.clock.mono = now.max(self.clock.mono);
         self.set_clock();
         self.member.endpoint.mark =
             crate::channel::Mark { frame: self.journal.last().frame + 1, ..self.journal.last() };
-        // Inputs first: a tab that was busy hears its leader before it misses it. A new identity ends the turn.
+        // Handle inputs before timers, so that a busy tab sees queued heartbeats before its election timeout fires. A
+        // change of identity ends the turn.
         while self.due.is_none()
             && let Some(input) = self.queue.pop_front()
         {
@@ -219,7 +220,7 @@ impl Tab {
         Some(self.journal.append(&frame))
     }
 
-    /// Ends a turn whose frame is durable.
+    /// Ends the turn. Call this only after its frame is durable.
     pub fn end_turn(&mut self) -> Output {
         if let Some(Running { node, .. }) = &mut self.running {
             self.writing.take().into_iter().for_each(|ticket| node.on_written(ticket));
@@ -243,12 +244,12 @@ impl Tab {
         }
     }
 
-    /// Starts the node of the member's admission.
+    /// Starts the Raft node, if the tab has been admitted.
     fn run(&mut self, image: DiskImage<HardState>) {
         let Some(admission) = &self.member.admission else { return };
         let (id, config, starts) = (admission.grant.rights.node, admission.terms.config(), self.journal.starts());
         let image = DiskImage { incarnation: Incarnation(starts), ..image };
-        // The ids of records count on from the first reading. No frame has a million records, so they always rise.
+        // Record IDs start at the first clock reading. No frame has a million records, so IDs increase across restarts.
         let first_record = i64::try_from(self.journal.last().frame << 20).unwrap_or(i64::MAX);
         let clock = Clock { offsets: (self.clock.offsets.0, first_record - signed(self.clock.mono.0)), ..self.clock };
         let node = Recorded::start(&config, id, &image, self.member.endpoint.entropy.number(), clock, None, false);
@@ -283,7 +284,8 @@ impl Tab {
     fn on_event(&mut self, event: Event) {
         let Some((from, message)) = self.on_place(event) else { return };
         match (&from, &message) {
-            // A notice arrives late, never early. So the largest offset is the best, also after the clock stood still.
+            // Notices can only be delayed, so the largest offset is the most accurate, even after the local clock was
+            // paused.
             (Credential::Host(_), Message::Notice(notice)) => {
                 let (mono, (wall, at)) = (signed(self.clock.mono.0), self.clock.offsets);
                 let is_new_host = self.member.notice.as_ref().is_some_and(|last| notice.at < last.at);

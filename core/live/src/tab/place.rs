@@ -1,4 +1,4 @@
-//! How does a tab get, keep and lose its place in a room?
+//! Manages a tab's membership in a room: admission, rejection and retirement.
 
 use bytes::Bytes;
 use quorumscope_core::membership::Membership;
@@ -11,24 +11,24 @@ use crate::frame::Refusal;
 use crate::message::{Admission, Bulletin, Message, Rejection, tidy};
 use crate::trust::{Address, Credential, Key};
 
-/// A tab that found the room full applies again after this time.
+/// The delay before reapplying to a full room.
 const FULL_FOR: Span = Span::from_secs(20);
 
-/// A name or a prediction is repeated this often until the host confirms it.
+/// The interval at which a name or prediction is resent until the host confirms it.
 const REPEAT_EVERY: Span = Span::from_secs(1);
 
-/// What a tab knows of its place, in memory alone.
+/// A tab's in-memory membership state.
 pub(super) struct Place {
-    /// The last refusal of the relay or the host.
+    /// The last rejection by the relay or the host.
     pub(super) refusal: Option<Problem>,
     /// Whether a peer has shown that the store was rolled back.
     pub(super) was_rolled_back: bool,
-    /// When the relay admitted or lost the tab, or the host spoke last.
+    /// The time of the latest connect, disconnect or message from the host.
     pub(super) heard: Mono,
     pub(super) bulletin: Option<(Bytes, Bulletin)>,
     /// The question and the choice of the user's prediction, and whether the host has counted it.
     pub(super) prediction: Option<(u64, u8, bool)>,
-    /// The name that the user wants. A new id takes it along.
+    /// The display name chosen by the user. Kept when the tab gets a new ID.
     name: Option<String>,
     repeats: Mono,
 }
@@ -41,7 +41,7 @@ impl Place {
 }
 
 impl Tab {
-    /// Handles an event that concerns the tab's place. Returns a message for its node.
+    /// Handles membership events. Returns any other message, which is meant for the Raft node.
     pub(super) fn on_place(&mut self, event: Event) -> Option<(Credential, Message)> {
         let now = self.clock.mono;
         if matches!(event, Event::Entered | Event::Message(Credential::Host(_), _)) {
@@ -98,7 +98,7 @@ impl Tab {
         (self.place.refusal, self.member.applies) = (Some(Problem::Left), None);
     }
 
-    /// Repeats the name and the prediction that the host has not confirmed.
+    /// Resends the name and the prediction if the host has not confirmed them.
     pub(super) fn repeat_wishes(&mut self) {
         let now = self.clock.mono;
         if now < self.place.repeats {
@@ -118,7 +118,8 @@ impl Tab {
         }
     }
 
-    /// Takes the first grant, or one with more rights. Nothing is sent under it before the checkpoint is stored.
+    /// Accepts the first grant, or an upgrade to voting rights. Nothing is sent under it until the checkpoint is
+    /// durable.
     fn on_granted(&mut self, admission: Admission) {
         let (key, rights) = (self.member.endpoint.key.clone(), admission.grant.rights);
         let is_better = match self.member.rights() {
@@ -156,7 +157,7 @@ impl Tab {
                 self.member.applies = Some(self.clock.mono + FULL_FOR);
             }
             Rejection::NoLeader if !is_node => self.place.refusal = Some(Problem::NoLeader),
-            // It answers a message of the tab's previous identity.
+            // The rejection refers to the tab's previous identity, so ignore it.
             Rejection::Unknown
             | Rejection::NewRound { .. }
             | Rejection::Removed
@@ -187,8 +188,8 @@ impl Tab {
         }
     }
 
-    /// Gives up the id and applies for a new one, with a new key. This is a frame too: a tab that was fenced must not
-    /// end the node of its successor.
+    /// Gives up the ID and applies for a new one with a new key. Retirement is written as a frame, so that a fenced tab
+    /// cannot retire its successor's node.
     fn retire(&mut self) {
         let name = self.member.rights().and_then(|rights| self.name_of(rights.node));
         self.place.name = self.place.name.take().or(name);

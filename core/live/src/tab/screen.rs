@@ -1,4 +1,4 @@
-//! What does a tab show? Its own node, and nothing that it has not heard itself.
+//! The UI state of a tab, which shows only what its own node knows.
 
 use std::collections::VecDeque;
 
@@ -15,16 +15,16 @@ use super::Tab;
 use crate::member::Member;
 use crate::message::Slide;
 
-/// The entries and the kinds of messages that a screen lists.
+/// The maximum number of log entries, and of message counters, on the screen.
 const LINES: usize = 8;
 
-/// The characters of an entry that a screen shows.
+/// The maximum number of characters shown per entry.
 const LINE_CHARS: usize = 80;
 
-/// The relay or the host counts as gone after this much silence.
+/// The timeout after which the relay or the host is reported as unreachable.
 const GONE_AFTER: Span = Span::from_secs(4);
 
-/// What is wrong, and what the user can do.
+/// A problem shown to the user. Each message also suggests a remedy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
 #[serde(rename_all = "kebab-case")]
 #[allow(missing_docs, reason = "each sentence is its documentation")]
@@ -58,7 +58,7 @@ pub enum Problem {
 }
 
 impl Problem {
-    /// Whether it ends once the relay admits the tab.
+    /// Returns whether the problem is resolved once the relay admits the tab.
     pub(super) fn is_of_relay(self) -> bool {
         matches!(self, Self::NoRoom | Self::RelayFull | Self::OtherVersion | Self::Copy)
     }
@@ -68,41 +68,41 @@ impl Problem {
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Screen {
-    /// Its id. `None` while it is no node.
+    /// The tab's node ID, or `None` if it has not been admitted.
     pub node: Option<NodeId>,
-    /// `leader`, `follower`, `pre-candidate`, `candidate` or `learner`; `joining` until its log names it.
+    /// `leader`, `follower`, `pre-candidate`, `candidate` or `learner`; `joining` until it is in its own configuration.
     pub role: &'static str,
-    /// Its term.
+    /// The current term.
     pub term: u64,
-    /// Whom it voted for in this term.
+    /// The candidate that this node voted for in the current term.
     pub voted_for: Option<NodeId>,
-    /// The leader that it knows of.
+    /// The current leader, if known.
     pub leader: Option<NodeId>,
-    /// The voters in its log, of both halves during a change.
+    /// The voters in the latest configuration, including both halves of a joint configuration.
     pub voters: Vec<NodeId>,
-    /// Its commit index.
+    /// The commit index.
     pub commit: u64,
-    /// The length of its election timeout and the rest of it, in milliseconds.
+    /// The election timeout's total and remaining duration, in milliseconds.
     pub timer: Option<(u64, u64)>,
-    /// The end of its log, the oldest entry first.
+    /// The last log entries, oldest first.
     pub log: Vec<Line>,
-    /// Its latest kinds of messages, the newest first.
+    /// Counters for the recent kinds of messages, newest first.
     pub messages: Vec<Traffic>,
-    /// The chosen names of this tab and the voters.
+    /// The display names of this tab and the voters.
     pub names: Vec<(NodeId, String)>,
-    /// The voters that the host has cut it off from.
+    /// The voters that the simulated partition separates from this tab.
     pub cut: Vec<NodeId>,
-    /// Whether it may write.
+    /// Whether the tab has permission to write.
     pub may_write: bool,
-    /// Whether it belongs to a class.
+    /// Whether the room is in classroom mode.
     pub is_class: bool,
-    /// Whether it gave up an earlier id because its store was rolled back.
+    /// Whether the tab gave up an earlier ID because its store was rolled back.
     pub was_rolled_back: bool,
-    /// The key of the frame that began this start.
+    /// The journal key of the latest start frame.
     pub start_frame: u64,
-    /// The key of its last frame.
+    /// The journal key of the last frame.
     pub frame: u64,
-    /// What is wrong, and its sentence.
+    /// The current problem and its message, if any.
     pub problem: Option<(Problem, String)>,
     /// The presenter's slide.
     pub slide: Option<Slide>,
@@ -113,29 +113,29 @@ pub struct Screen {
 /// One entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Line {
-    /// Its index.
+    /// The entry's index.
     pub index: u64,
-    /// Its term.
+    /// The entry's term.
     pub term: u64,
-    /// Its content in words.
+    /// A human-readable summary of the entry.
     pub text: String,
 }
 
-/// The messages of one kind to or from one peer.
+/// A counter for one kind of message to or from one peer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Traffic {
-    /// Whether this tab sent them.
+    /// Whether the messages were sent rather than received.
     pub sent: bool,
     /// The peer.
     pub peer: NodeId,
-    /// Their kind in words.
+    /// A human-readable name for the kind of message.
     pub kind: &'static str,
-    /// Their number.
+    /// The number of messages.
     pub count: u32,
 }
 
 impl Tab {
-    /// The tab's state. Call it between turns, when all of it is stored.
+    /// Returns the tab's UI state. Call this only between turns, when the state is durable.
     #[must_use]
     pub fn screen(&self) -> Screen {
         let slide = self.place.bulletin.as_ref().and_then(|(_, bulletin)| bulletin.slide.as_ref());
@@ -225,7 +225,7 @@ fn line(entry: EntryRef<'_>) -> Line {
     Line { index: entry.index.0, term: entry.term.0, text: text.chars().take(LINE_CHARS).collect() }
 }
 
-/// Counts a message. Those between a leader and hidden learners would crowd out all others.
+/// Counts a message, unless the peer is a hidden learner. Those messages would crowd out all others.
 pub(super) fn count(traffic: &mut VecDeque<Traffic>, member: &Member, sent: bool, peer: NodeId, message: &Message) {
     let is_native = member.admission.as_ref().is_some_and(|admission| peer < admission.terms.first_tab);
     if !is_native && !member.notice.as_ref().is_some_and(|notice| notice.shown.contains(&peer)) {

@@ -1,10 +1,10 @@
-//! The host's decisions, from the invitation to a new round.
+//! Tests of the host's membership policy, invitations, predictions and rounds.
 
 use super::*;
 use crate::message::Slide;
 use crate::tab::Problem;
 
-/// Three seats and `phones` phones.
+/// Returns a class with three voter seats and `phones` phones.
 fn class(phones: usize) -> World {
     let mut world = World::new(1, Mode::Class { seats: 3 }, 4, false);
     (0..phones).for_each(|_| _ = world.open());

@@ -1,4 +1,4 @@
-//! Whole rooms in virtual time: the real host, tabs and members, with a relay and disks that the tests control.
+//! Tests of whole rooms in virtual time, with the real host, tabs and members, and a simulated relay and disks.
 
 mod class;
 mod rogue;
@@ -28,12 +28,12 @@ const CLUSTER: u64 = 7;
 const CHALLENGE: [u8; 32] = [9; 32];
 const STEP: Span = Span::from_millis(25);
 
-/// Unix time at the start.
+/// The initial wall-clock time, in microseconds since the Unix epoch.
 const WALL: u64 = 1_800_000_000_000_000;
 
 type Disk = BTreeMap<u64, Vec<u8>>;
 
-/// What a relay does with a packet from one address to another.
+/// The relay's forwarding function: maps a sent packet to the packets that are delivered.
 type Carry = Box<dyn FnMut(Address, Address, Bytes) -> Vec<(Address, Address, Bytes)>>;
 
 #[derive(Clone, Copy, Debug)]
@@ -66,7 +66,7 @@ struct Phone {
     tab: Tab,
     disk: usize,
     runs: bool,
-    /// Whether a write has failed because its key was taken.
+    /// Whether a write has failed because its key already existed.
     is_fenced: bool,
     sent: usize,
     outcomes: BTreeMap<u64, Result<Option<String>, Failure>>,
@@ -82,7 +82,7 @@ struct World {
     addresses: BTreeMap<Address, Party>,
     frames: VecDeque<(Party, Bytes)>,
     carry: Carry,
-    /// The answers that the host has taken for its client.
+    /// The number of responses that the host has accepted for its client.
     answers: usize,
 }
 
@@ -146,7 +146,7 @@ impl World {
         self.phones.len() - 1
     }
 
-    /// Ends a tab, and starts another on its disk.
+    /// Stops a tab and starts a new one on the same disk.
     fn reload(&mut self, phone: usize) -> usize {
         self.phones[phone].runs = false;
         self.open_on(self.phones[phone].disk, self.host.invitation())
@@ -165,7 +165,7 @@ impl World {
         phone
     }
 
-    /// The voters, unless they are changing.
+    /// Returns the voters, or an empty list during a joint configuration.
     fn voters(&self) -> Vec<NodeId> {
         self.host.members().filter(|members| !members.is_joint()).map(|it| it.voters.clone()).unwrap_or_default()
     }
@@ -295,7 +295,7 @@ fn key_of(cluster: u64, node: NodeId) -> Key {
     Key::new(crate::trust::digest("test", &(cluster, node)))
 }
 
-/// Adds a frame as IndexedDB does. Returns `false` if its key is taken.
+/// Adds a frame with the semantics of IndexedDB. Returns `false` if its key already exists.
 fn store(disk: &mut Disk, Store { key, bytes, prune }: &Store) -> bool {
     if disk.contains_key(key) {
         return false;

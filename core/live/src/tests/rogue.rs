@@ -1,4 +1,4 @@
-//! A tab that runs other code holds a real grant, and says what it likes.
+//! Tests with a malicious tab that holds a valid grant and sends arbitrary messages.
 
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::machine::session::Payload;
@@ -15,7 +15,7 @@ use crate::member::client_of;
 use crate::message::{Message, Report};
 use crate::trust::Credential;
 
-/// Stops a tab, and speaks under its identity.
+/// An attacker that stops a tab and uses its identity.
 struct Rogue(Endpoint, usize);
 
 impl Rogue {
@@ -29,7 +29,7 @@ impl Rogue {
         rogue
     }
 
-    /// Lets a second pass. Returns the number of frames that the rogue has received.
+    /// Runs the world for one second. Returns the number of frames that the rogue received.
     fn pass(&mut self, world: &mut World) -> usize {
         let mut received = 0;
         for _ in 0..40 {
@@ -59,7 +59,7 @@ fn neither_a_learner_nor_a_removed_voter_can_make_a_tab_give_up_its_store() {
             world.until("the demotion", |world| world.voters().len() == 2);
             world.host.wish(Wish::Remove(own)).unwrap();
         }
-        // The victim has had no notice in this start when the rogue's hello comes.
+        // After the restart, the rogue's hello reaches the victim before the first notice does.
         let victim = world.reload(victim);
         rogue.0.pretend_to_have_seen(Address::Node(id), 1_000_000);
         for _ in 0..3 {

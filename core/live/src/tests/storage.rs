@@ -1,4 +1,4 @@
-//! A tab keeps its promises over every end of its page, or gives up its id.
+//! Tests that a tab either keeps its persistent state across page reloads and failures, or gives up its ID.
 
 use super::*;
 use crate::channel::Mark;
@@ -57,7 +57,7 @@ fn a_frozen_tab_sends_nothing_after_a_second_one_took_its_store() {
     let mut world = World::beside(2);
     let first = world.voter();
     let second = world.reload(first);
-    // The second tab prunes, and must keep the key that the first will try.
+    // The second tab prunes the store, but must keep the key that the first tab will write next.
     for round in 0..20 {
         world.set(second, &round.to_string().repeat(2_000)).unwrap();
     }

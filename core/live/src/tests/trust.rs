@@ -1,4 +1,4 @@
-//! Neither a relay nor a learner can change a log.
+//! Tests that neither a malicious relay nor a malicious learner can modify a log.
 
 use quorumscope_core::protocol::{Outcome, ReadHow, ReadRequest, Role};
 use quorumscope_core::protocols::raft::{self, AppendEntries, AppendEntriesReply, AppendOutcome, RequestVote};
@@ -34,7 +34,7 @@ fn a_relay_that_alters_repeats_and_misroutes_packets_changes_no_log() {
     });
     let (mut phones, mut last) = ([voter, learner], None);
     for round in 0..12 {
-        // New handshakes meet the same relay.
+        // Reload the tabs, so that new handshakes also pass through the malicious relay.
         if round % 4 == 0 {
             phones = phones.map(|phone| world.reload(phone));
         }
@@ -51,7 +51,7 @@ fn from_tab(world: &World, node: NodeId, may_vote: bool) -> Credential {
     Credential::Node(Grant::new(&Key::new([0; 32]), rights))
 }
 
-/// Whether a message of a higher term from this sender reaches the leader.
+/// Returns whether a higher-term message from `from` makes the leader step down.
 fn deposes(world: &mut World, from: &Credential, message: raft::Message) -> bool {
     let Native { node, member, .. } = &mut world.natives[0];
     let term = node.status().term;
