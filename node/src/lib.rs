@@ -1,29 +1,30 @@
-//! The native node: runs a protocol on a real machine.
+//! The native node: runs a consensus protocol on a real machine.
 //!
-//! The core's [`Durable`](quorumscope_core::executor::Durable) executor keeps the protocol's contract without I/O. This
-//! crate supplies the clocks, the store and the connections.
+//! The core's [`Durable`](quorumscope_core::executor::Durable) executor implements the protocol's contract without I/O.
+//! This crate supplies the clocks, storage and networking.
 //!
 //! - [`Daemon`] is a key-value server. [`GroupDaemon`] serves a [`federation`] or a sharded cluster.
-//! - [`Node`] embeds a node in a program. A [`Handle`] sends it requests, and [`Hooks`] hear of changes.
-//! - [`Host`] runs the page's cluster in one process.
+//! - [`Node`] embeds a node in a program. A [`Handle`] sends it requests, and [`Hooks`] receive its events.
+//! - [`Host`] runs the web app's cluster in one process.
 //!
 //! # Layers
 //!
-//! Each layer is a folder, and imports only the layers before it.
+//! Each layer is a directory and imports only the layers listed before it.
 //!
 //! 1. `os`: clocks, random bytes and locks.
 //! 2. `storage`: the [`Store`], its files and its writer thread.
 //! 3. `setup`: [`config`], [`keys`], [`token`], [`tls`], [`backup`] and [`advice`].
-//! 4. `net`: the links to the [`peers`] and to the relay.
+//! 4. `net`: connections to [`peers`] and to the relay.
 //! 5. `node`: the event loop of one key-value node.
-//! 6. [`groups`]: many Raft groups in one process, and the event loops of a federation and of shards.
-//! 7. `server`: the [`api`], [`telemetry`], and the programs that join all layers.
+//! 6. [`groups`]: multiple Raft groups in one process, and the event loops for federated and sharded clusters.
+//! 7. `server`: the [`api`], [`telemetry`], and the daemons that combine all layers.
 //!
-//! **Time.** A node reads two clocks of its own: a monotonic one that counts suspend, for
-//! deadlines, and the wall clock, for log time. The global time of its records is its own
-//! estimate: its wall clock when it started, since the cluster's epoch, carried on by the
-//! monotonic clock. Nodes of one process share one estimate; those of several machines differ as
-//! much as their wall clocks do.
+//! # Time
+//!
+//! A node reads two local clocks: a monotonic clock that includes time spent suspended, for deadlines, and the wall
+//! clock, for log time. The global time in its records is a local estimate: the wall-clock time at startup, relative to
+//! the cluster's epoch, plus the monotonic time elapsed since. Nodes in one process share one estimate. Estimates on
+//! different machines differ as much as their wall clocks do.
 
 pub mod groups;
 mod net;

@@ -1,6 +1,7 @@
-//! What did the applied entries do?
+//! Lists the effects of applied log entries.
 //!
-//! The log has requests, and the store's history has their effects. A run joins the two, and ends with a whole entry.
+//! The log holds the requests and the key-value store's history holds their effects. `commits` joins the two into a
+//! batch that always ends on an entry boundary.
 
 use quorumscope_core::entry::EntryRef;
 use quorumscope_core::machine::kv::{Action, Cursor, Effect, Operation};

@@ -1,4 +1,4 @@
-//! Why does a node not start?
+//! Startup errors of nodes and daemons.
 
 use std::io;
 use std::net::SocketAddr;
@@ -11,45 +11,45 @@ use crate::setup::advice;
 use crate::setup::config::NodeConfig;
 use crate::storage::store::StoreError;
 
-/// Why a node does not start.
+/// An error starting a node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StartError {
-    /// The settings make no sense.
+    /// The settings are invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// The store cannot be read, or is another node's.
+    /// The store is unreadable or belongs to another node.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The system refuses a thread.
+    /// The writer thread could not be spawned.
     #[error("the node cannot start its writer thread: {0}")]
     Thread(io::ErrorKind),
 }
 
-/// Why a daemon does not start, or an operation on its data folder fails.
+/// An error starting a daemon or operating on its data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum DaemonError {
-    /// The configuration or the request cannot work.
+    /// The configuration or the request is invalid.
     #[error("{0}")]
     Input(String),
-    /// The data folder cannot be used.
+    /// The data directory is unusable.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The node does not start.
+    /// The node failed to start.
     #[error(transparent)]
     Start(#[from] StartError),
-    /// The links to its peers do not start.
+    /// The peer transport failed to start.
     #[error(transparent)]
     Peers(#[from] PeerError),
-    /// The API's address is not free.
+    /// The API address could not be bound.
     #[error("cannot listen on {0}: {1}; choose another `listen_api`, or stop the process that uses it")]
     Listen(SocketAddr, io::Error),
-    /// There are no random bytes.
+    /// The operating system's random number generator is unavailable.
     #[error(transparent)]
     Entropy(#[from] NoEntropy),
 }
 
 impl DaemonError {
-    /// The error, and for a lost store the remedy that this node's cluster has.
+    /// Formats the error. If the store is lost, appends the recovery steps for this kind of cluster.
     #[must_use]
     pub fn with_remedy(&self, config: &NodeConfig) -> String {
         let remedy = || advice::remedy(&config.cluster, config.node.id);

@@ -1,10 +1,9 @@
 //! The node's event loop.
 //!
-//! One turn takes all events that are ready and passes them to the executor. Then it starts writes, publishes records,
-//! sends messages and answers clients. So a busy node handles many requests with one write and one message a peer.
+//! Each iteration passes all ready events to the executor, then starts writes, publishes records, sends messages and
+//! responds to clients. A busy node therefore batches many requests into one write and one message per peer.
 //!
-//! `requests` handles the node's own clients, `packet` its direct links, `relay` the relay, and `tabs`
-//! browser tabs.
+//! `requests` handles local clients, `packet` direct peer connections, `relay` the relay, and `tabs` browser tabs.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
@@ -39,23 +38,24 @@ use crate::storage::disk::Disk;
 use crate::storage::store::StoreError;
 use crate::storage::writer::{Writer, Written, make_snapshot};
 
-/// The loop looks at its clock and its waiting requests this often. A sleep does not count suspend, but the clock does.
+/// Interval at which the loop checks the clock and pending requests. Polling is needed because the clock includes time
+/// spent suspended and a sleep does not.
 const SWEEP_EVERY: Span = Span::from_millis(100);
 
-/// One turn takes at most this many requests and this many packets, so that timers and the disk get their turn.
+/// Maximum number of requests, and of packets, per iteration, so that timers and the disk are not starved.
 const EVENTS_PER_TURN: usize = 1_024;
 
-/// A snapshot with the time at which it was asked for, or the reason why there is none. `None` found no room.
+/// The result of building a snapshot, with the time it was requested. `Ok(None)` means not enough disk space.
 type Made = Result<Option<(Mono, Taken)>, String>;
 
-/// A node between its start and its end.
+/// The state of a running node.
 pub(super) struct EventLoop<P: Native> {
     pub(super) node: NodeId,
     pub(super) clock: Clock,
     pub(super) executor: Recorded<P, Clock>,
     pub(super) gateway: Gateway,
     pub(super) monitor: Monitor,
-    /// The cluster and the key with which it signs its clients' requests, under a Byzantine protocol.
+    /// The cluster ID and the key that signs client requests. Only set for Byzantine protocols.
     pub(super) signer: Option<(u64, Arc<dyn Signer>)>,
     pub(super) replica: Option<super::replica::Replica>,
     pub(super) relay: Option<Link>,
@@ -64,32 +64,32 @@ pub(super) struct EventLoop<P: Native> {
     pub(super) writer: Writer<P::Hard>,
     pub(super) disk: Disk,
     pub(super) rooms: Rooms,
-    /// A protocol asks for one snapshot at a time, which bounds this channel.
+    /// Bounded in practice, because a protocol requests one snapshot at a time.
     pub(super) made: mpsc::UnboundedSender<Made>,
     pub(super) applied: watch::Sender<LogIndex>,
     pub(super) numbering: Arc<Numbering>,
     pub(super) broken: watch::Sender<Option<String>>,
-    /// The longest election timeout.
+    /// The maximum election timeout.
     pub(super) patience: Duration,
     pub(super) log_limit: Option<u64>,
     pub(super) work: Work,
 }
 
-/// What the loop has under way.
+/// The event loop's work in progress.
 #[derive(Debug, Default)]
 pub(super) struct Work {
     pub(super) paused: bool,
-    /// The relay's frames that arrived during the pause.
+    /// Frames received from the relay while paused.
     pub(super) stalled: VecDeque<Frame>,
-    /// Until when it may lead, once it is to stop.
+    /// Set during shutdown: the deadline for transferring leadership.
     pub(super) stops: Option<Instant>,
-    /// Why its store takes no more writes.
+    /// The error that made the store stop accepting writes.
     pub(super) failed: Option<StoreError>,
-    /// Held by the task that makes a backup.
+    /// Cloned by the running backup task, so the reference count shows whether one is in progress.
     pub(super) backup: Arc<()>,
-    /// Its encoded image, while a damaged peer fetches it.
+    /// This node's encoded disk image, cached while a peer with a corrupt log fetches it.
     pub(super) image: Option<(Mono, Arc<OnceLock<Bytes>>)>,
-    /// Whether a thread is making a snapshot.
+    /// Whether a background thread is building a snapshot.
     pub(super) snapshotting: bool,
     pub(super) tracker: Tracker,
     pub(super) reports: Reports,
@@ -99,7 +99,7 @@ pub(super) struct Work {
 }
 
 impl Work {
-    /// `last_index` is that of the data folder at this start.
+    /// `last_index` is the last log index in the data directory at startup.
     pub(super) fn new(incarnation: Incarnation, last_index: LogIndex) -> Self {
         Self { reports: Reports::new(incarnation, last_index), ..Self::default() }
     }
@@ -114,7 +114,7 @@ pub(super) struct Inboxes {
 }
 
 impl<P: Native> EventLoop<P> {
-    /// Runs until the owner stops or drops the node. A broken node goes on reporting its state.
+    /// Runs until the node is stopped or dropped. After a fatal error the loop keeps serving status requests.
     pub(super) async fn run(mut self, Inboxes { mut controls, mut packets, mut written, mut snapshots }: Inboxes) {
         let timer = tokio::time::sleep(Duration::ZERO);
         let (mut timer, mut armed) = (std::pin::pin!(timer), Mono(0));
@@ -128,7 +128,7 @@ impl<P: Native> EventLoop<P> {
             if self.may_stop() {
                 return;
             }
-            // Deadlines mostly move later. Waking early once is cheaper than arming the timer in every turn.
+            // Deadlines usually move later. One early wakeup is cheaper than resetting the timer on every iteration.
             let wake = self.executor.next_wake().map_or(self.work.next_sweep, |at| at.min(self.work.next_sweep));
             if wake < armed {
                 armed = wake;
@@ -158,7 +158,7 @@ impl<P: Native> EventLoop<P> {
                 if written.has_changed().is_ok_and(|changed| changed) {
                     self.on_written(&written.borrow_and_update().clone());
                 }
-                // After the packets: a node that was starved hears its leader before it misses it.
+                // Timers run after packets, so that a starved node sees queued heartbeats before it times out.
                 self.on_time();
             }
             let ready = std::iter::from_fn(|| controls.try_recv().ok());
@@ -167,7 +167,7 @@ impl<P: Native> EventLoop<P> {
         }
     }
 
-    /// A node that has only the relay uses its own wall clock.
+    /// Synchronizes log time with the peers. A node connected only to the relay uses its own wall clock.
     fn agree_on_time(&mut self) {
         if let Some(peers) = &self.peers {
             let voters = self.executor.protocol().latest_voters();
@@ -190,19 +190,20 @@ impl<P: Native> EventLoop<P> {
         }
     }
 
-    /// Whether it was told to stop and leaves nothing undone: it leads no more, or has led for long enough, and the
-    /// store has all writes or no room for them.
+    /// Whether a requested shutdown can complete: the node is paused or has failed, or it is leaving and its writes are
+    /// finished or blocked by a full disk.
     fn may_stop(&self) -> bool {
         let is_stuck = self.work.paused || self.executor.broken().is_some();
         self.work.stops.is_some() && is_stuck || self.is_leaving() && (self.writer.is_idle() || self.disk.is_stalled())
     }
 
-    /// Whether it only waits for its disk before it stops. It takes no new work then, or a busy node would never stop.
+    /// Whether shutdown is only waiting for the disk. The node then accepts no new work, or a busy
+    /// node would never stop.
     pub(super) fn is_leaving(&self) -> bool {
         self.work.stops.is_some_and(|until| self.monitor.status.role != Role::Leader || Instant::now() >= until)
     }
 
-    /// Transfers leadership if this node leads and has a successor.
+    /// Begins shutdown. A leader first transfers leadership if it has a successor.
     pub(super) fn begin_to_stop(&mut self) {
         tracing::info!("stopping");
         let heir = self.executor.heir().filter(|_| !self.work.paused);
@@ -244,7 +245,8 @@ impl<P: Native> EventLoop<P> {
         }
     }
 
-    /// Does what the executor asks for. Records go before messages, so that no arrival precedes its departure.
+    /// Executes the executor's output. Records are published before messages are sent, so that a receive is never
+    /// recorded before its send.
     fn carry_out(&mut self) {
         let now = self.clock.now().mono;
         if let Err(fact) = self.writer.write(now, &mut self.executor.outbox().writes) {
@@ -254,10 +256,10 @@ impl<P: Native> EventLoop<P> {
             self.work.snapshotting = true;
             let (made, disk, is_signed) = (self.made.clone(), self.disk.clone(), self.signer.is_some());
             tokio::task::spawn_blocking(move || {
-                // A Byzantine protocol signs the hash. Computing it within a step would stop the loop.
+                // Byzantine protocols sign the hash. Computing it during a step would block the event loop.
                 let hashed = |taken: Taken| Taken { hash: is_signed.then(|| taken.data.sha256()), ..taken };
                 let taken = make_snapshot(state, Sessions::default(), &disk, is_signed);
-                // The node may be gone by then.
+                // The node may have stopped by now.
                 drop(made.send(taken.map(|taken| taken.map(|taken| (now, hashed(taken))))));
             });
         }
@@ -292,13 +294,13 @@ impl<P: Native> EventLoop<P> {
         }
     }
 
-    /// The answer of a broken node.
+    /// The error returned to clients after a fatal error.
     pub(super) fn why_over(&self) -> ProposeError {
         self.work.failed.clone().map_or(ProposeError::Stopped, ProposeError::Storage)
     }
 }
 
-/// Receives from a channel that may not exist.
+/// Receives from an optional channel.
 async fn recv<T>(channel: Option<&mut mpsc::Receiver<T>>) -> Option<T> {
     channel?.recv().await
 }

@@ -1,8 +1,8 @@
-//! The requests of a node's own clients.
+//! Tracks requests from the node's local clients.
 //!
-//! The gateway turns operations into proposals, and answers into results. It does no I/O. A request without a session
-//! runs in the gateway's own session, which it opens on demand. At most [`WINDOW`] of those are under way, because a
-//! session stores no more results. The others wait in a bounded backlog.
+//! The gateway converts operations into proposals and responses into results. It does no I/O. A request without a
+//! session runs in the gateway's internal session, which is opened on demand. At most [`WINDOW`] such requests are in
+//! flight, because a session caches no more results than that. The rest wait in a bounded backlog.
 
 mod owned;
 
@@ -19,45 +19,45 @@ use quorumscope_core::types::{ClientId, LogIndex, Mono, NodeId, RequestNumber, S
 use crate::node::handle::{Caller, Executed, InSession, Session};
 use crate::node::propose::{Placed, ProposeError, placed};
 
-/// Unacknowledged requests in the gateway's own session.
+/// Maximum number of unacknowledged requests in the internal session.
 const WINDOW: usize = MAX_RESULTS;
 
-/// Requests that wait at one node, and the bytes of their commands. Beyond either it refuses new ones.
+/// Limits on the number of pending requests and on their total size. Beyond either, new requests are rejected.
 const MAX_REQUESTS: usize = 16_384;
 const MAX_BYTES: usize = 64 << 20;
 
-/// The gateway forgets a request after this time without an answer.
+/// Pending requests time out after this long.
 const FORGET_AFTER: Span = Span::from_secs(30);
 
-/// The top three bits of every client that a gateway names. Random bits follow, and the gateway's node comes last.
+/// The top three bits of every client ID that a gateway generates. Random bits follow, then 16 bits of node ID.
 const CLIENT_MARK: u64 = 0b001;
 
-/// This further bit of the mark says that a session has an owner.
+/// Client ID bit that marks a session as having an owner.
 const OWNED: u64 = 0b010 << 61;
 
-/// A new client of this node's gateway.
+/// Generates a client ID for the gateway of `node`.
 pub(crate) fn client_of(node: NodeId, random: u64) -> ClientId {
     ClientId(CLIENT_MARK << 61 | (random >> 19) << 16 | u64::from(node.0 & 0xffff))
 }
 
-/// The node whose gateway named this client.
+/// Returns the node whose gateway generated this client ID, if any.
 pub(crate) fn home(client: ClientId) -> Option<NodeId> {
     ((client.0 & !OWNED) >> 61 == CLIENT_MARK).then_some(NodeId((client.0 & 0xffff) as u32))
 }
 
-/// What a caller waits for.
+/// The kind of a pending request, with the channel for its response.
 #[derive(Debug)]
 enum Wish {
-    /// A command in the gateway's session, kept in case that session has expired.
+    /// A command in the internal session. The bytes are kept for a retry in case the session has expired.
     Anonymous(Bytes, Caller<Executed>),
     InSession(Caller<Executed>),
     Read(Caller<Executed>),
-    /// A session, and the client that its caller knows it by.
+    /// Opens a session. The client ID is the one returned to the caller.
     Open(ClientId, Caller<Session>),
     Close(Caller<()>),
     OpenOwn,
     Raw(Caller<Placed>),
-    /// The outcome of a relaxed command whose caller has its early answer.
+    /// A command with relaxed durability whose caller already has the early response. Awaits the final outcome.
     Settled,
 }
 
@@ -67,21 +67,21 @@ struct Waiting {
     since: Mono,
     /// `None` for a read.
     proposal: Option<Proposal>,
-    /// When it was last submitted again.
+    /// When the request was last resubmitted.
     repeated: Option<Mono>,
 }
 
-/// The gateway's own session.
+/// The gateway's internal session.
 #[derive(Debug)]
 struct Own {
     client: ClientId,
     opened: Option<LogIndex>,
     acknowledged: u64,
-    /// For each number after `acknowledged`: whether it has its answer.
+    /// For each request number after `acknowledged`, whether the request has completed.
     answered: VecDeque<bool>,
 }
 
-/// A request that has its answer.
+/// How a request completed, for metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Finished {
     Committed { since: Mono, index: LogIndex },
@@ -119,7 +119,7 @@ impl Gateway {
         }
     }
 
-    /// The number of requests without an answer.
+    /// The number of pending requests.
     pub(crate) fn len(&self) -> usize {
         self.backlog.len() + self.waiting.len()
     }
@@ -137,7 +137,7 @@ impl Gateway {
             Some(Waiting { proposal, .. }) if owned::command_of(proposal.as_ref()).is_some_and(|it| it != command) => {
                 drop(caller.send(Err(ProposeError::NumberReused)));
             }
-            // A retry takes over the attempt that is under way. That attempt may still commit, so it is no refusal.
+            // A retry replaces the in-flight attempt. That attempt may still commit, so report a timeout.
             Some(Waiting { wish: Wish::InSession(earlier), .. }) => {
                 drop(std::mem::replace(earlier, caller).send(Err(ProposeError::TimedOut)));
             }
@@ -164,12 +164,12 @@ impl Gateway {
         self.waiting.insert((client, number), waiting);
     }
 
-    /// The reads that the node has not seen yet.
+    /// Takes the reads that have not been submitted yet.
     pub(crate) fn take_reads(&mut self) -> Vec<ReadRequest> {
         std::mem::take(&mut self.reads)
     }
 
-    /// The proposals that the node has not seen yet, with as much of the backlog as the window allows.
+    /// Takes the proposals that have not been submitted yet, including as much of the backlog as the window allows.
     pub(crate) fn take_proposals(&mut self, now: Mono) -> Vec<Proposal> {
         if self.own.is_none() && !self.backlog.is_empty() {
             let client = self.new_client();
@@ -192,19 +192,19 @@ impl Gateway {
         std::mem::take(&mut self.proposals)
     }
 
-    /// The proposals that were last submitted more than `interval` ago. Their sessions discard the duplicates.
+    /// Returns the proposals last submitted more than `interval` ago, for resubmission. Sessions deduplicate them.
     pub(crate) fn repeat(&mut self, now: Mono, interval: Span) -> Vec<Proposal> {
         let is_late = |waiting: &&mut Waiting| waiting.repeated.unwrap_or(waiting.since) + interval < now;
         let late = self.waiting.values_mut().filter(is_late);
         late.filter_map(|waiting| waiting.proposal.clone().inspect(|_| waiting.repeated = Some(now))).collect()
     }
 
-    /// Gives up on requests that have waited too long.
+    /// Times out requests older than `FORGET_AFTER`.
     pub(crate) fn expire(&mut self, now: Mono) {
         self.give_up(&ProposeError::TimedOut, |since| since + FORGET_AFTER < now);
     }
 
-    /// Fails the requests for whose time of arrival `is_due` holds.
+    /// Fails all requests whose arrival time satisfies `is_due`.
     pub(crate) fn give_up(&mut self, why: &ProposeError, is_due: impl Fn(Mono) -> bool) {
         while let Some((command, caller, _)) = self.backlog.pop_front_if(|(.., since)| is_due(*since)) {
             self.bytes -= command.len();
@@ -216,7 +216,7 @@ impl Gateway {
         }
     }
 
-    /// Takes an answer of the node. Returns `None` if no caller here waits for it.
+    /// Delivers a response from the executor. Returns `None` if no local caller is waiting for it.
     pub(crate) fn answer(
         &mut self,
         name: (ClientId, RequestNumber),
@@ -241,7 +241,7 @@ impl Gateway {
             Wish::InSession(_) => result.and_then(|placed| owned::own_result(placed, proposal.as_ref())),
             _ => result,
         };
-        // The refusal of one attempt says nothing about an earlier one.
+        // An earlier attempt may still commit even if this one was rejected.
         let unsure = |error: ProposeError| {
             if repeated.is_some() && error.is_refusal() && error != ProposeError::NumberReused {
                 ProposeError::TimedOut
@@ -259,7 +259,7 @@ impl Gateway {
             }
             _ => Finished::Other,
         };
-        // A caller may have gone.
+        // The caller may have dropped its receiver, so send errors are ignored.
         match wish {
             Wish::Anonymous(command, caller) => match executed(result).map_err(unsure) {
                 Err(ProposeError::NoSession) => {
@@ -284,7 +284,7 @@ impl Gateway {
         finished
     }
 
-    /// If the gateway's session does not open, no command of the backlog has reached the log.
+    /// If the internal session fails to open, the backlog is rejected: none of its commands has reached the log.
     fn on_opened(&mut self, result: Result<LogIndex, ProposeError>) {
         match (result, &mut self.own) {
             (Ok(index), Some(own)) => own.opened = Some(index),
@@ -338,7 +338,7 @@ fn executed(result: Result<Placed, ProposeError>) -> Result<Executed, ProposeErr
             answer @ Some(Answer::Written { .. } | Answer::Item(_)) => {
                 Ok(Executed { index, term, value: None, answer })
             }
-            // The number was used before, for something else than an operation.
+            // The request number was already used for a request that is not an operation.
             Some(Answer::Malformed | Answer::Refused(_)) | None => Err(ProposeError::Forgotten),
         },
         Some(SessionAnswer::Bound { .. }) => Err(ProposeError::NumberReused),

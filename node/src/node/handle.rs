@@ -1,7 +1,7 @@
-//! The interface of a running node.
+//! The client interface of a running node.
 //!
-//! A [`Handle`] sends requests to the node's event loop and waits for the answers. Dropping a future ends the wait. It
-//! does not withdraw the request. Read `observed` next for what a node reports about itself.
+//! A [`Handle`] sends requests to the node's event loop and awaits the responses. Dropping a future stops waiting but
+//! does not cancel the request. See `observed` for the node's status and metrics.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,7 @@ use crate::node::keys::{Found, Look, Numbering};
 use crate::node::observed::Observed;
 use crate::node::propose::{Placed, ProposeError};
 
-/// Sends requests to a node. Clones share the node.
+/// A handle for sending requests to a node. Clones refer to the same node.
 #[derive(Clone, Debug)]
 pub struct Handle {
     pub(crate) control: mpsc::Sender<Control>,
@@ -32,59 +32,59 @@ pub struct Handle {
 /// A client session (Ongaro's thesis §6.3). The cluster applies each of its request numbers at most once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Session {
-    /// The session's client.
+    /// The session's client ID.
     pub client: ClientId,
-    /// The entry that opened the session.
+    /// The index of the log entry that opened the session.
     pub opened: LogIndex,
 }
 
-/// A request's place in a session.
+/// Identifies a request within a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InSession {
-    /// The session.
+    /// The session that the request belongs to.
     pub session: Session,
-    /// The request's number, from 2. A retry repeats it.
+    /// The request number, starting at 2. A retry must use the same number.
     pub number: RequestNumber,
-    /// The client has all answers up to this number. The cluster forgets them.
+    /// The client has received all responses up to this number, so the cluster may discard them.
     pub acknowledged: RequestNumber,
 }
 
 /// The result of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Executed {
-    /// The index of its entry. For a read beside the log: the applied index.
+    /// The index of the operation's log entry, or the applied index for a read that bypasses the log.
     pub index: LogIndex,
     /// The term or view at that index.
     pub term: Term,
-    /// The value that a get found, or that a set or delete replaced.
+    /// The value read by a get, or the previous value for a set or delete.
     pub value: Option<String>,
-    /// The answer to an [`Operation::Update`] or an [`Operation::Read`], in place of the value.
+    /// The result of an [`Operation::Update`] or [`Operation::Read`]. Set instead of `value`.
     pub answer: Option<Answer>,
 }
 
-/// An effect of an applied entry. A refused write and a retry have none.
+/// A key change caused by an applied entry. Rejected writes and retries cause none.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Commit {
     /// The entry's index.
     pub index: LogIndex,
-    /// Its term or view.
+    /// The entry's term or view.
     pub term: Term,
-    /// The change of a key.
+    /// The change to the key.
     pub change: Change,
-    /// The time to live that a set asked for.
+    /// The TTL requested by a set, if any.
     pub ttl: Option<Span>,
 }
 
-/// A run of the applied log.
+/// The effects of a contiguous range of applied entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Commits {
-    /// The run's effects, in order. One entry may let many keys expire.
+    /// The effects in log order. One entry can have many, for example if several keys expire.
     pub effects: Vec<Commit>,
-    /// The run's last index. Continue after it.
+    /// The last index of the range. Pass it to the next call to continue.
     pub through: LogIndex,
 }
 
-/// The log or the history of changes no longer reaches back to the requested entries.
+/// The requested entries have been compacted out of the log or the change history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this node no longer keeps these entries; list the keys, and use /watch from the list's cursor")]
 pub struct Compacted;
@@ -115,25 +115,26 @@ pub(crate) enum Control {
 }
 
 impl Handle {
-    /// Executes an operation through the log. Without a session, the node uses one of its own.
+    /// Executes an operation through the log. If `session` is `None`, the node uses an internal session.
     ///
     /// # Errors
-    /// [`ProposeError::is_refusal`] tells whether the operation may still happen.
+    /// Fails if the operation is rejected or its outcome is unknown. [`ProposeError::is_refusal`]
+    /// distinguishes the two.
     pub async fn execute(&self, operation: Operation, session: Option<InSession>) -> Result<Executed, ProposeError> {
         self.request(|caller| Control::Execute(operation, session, caller)).await
     }
 
-    /// Reads a key as text. [`Self::get`] returns its bytes and its revision.
+    /// Reads a key as lossy UTF-8. Use [`Self::get`] for the raw bytes and the revision.
     ///
     /// # Errors
-    /// The node cannot read with this consistency now.
+    /// Fails if the node cannot currently serve a read at this consistency level.
     pub async fn read(&self, key: String, how: ReadHow) -> Result<Executed, ProposeError> {
         let Found { index, term, item } = self.get(key, how).await?;
         let value = item.map(|item| String::from_utf8_lossy(&item.value).into_owned());
         Ok(Executed { index, term, value, answer: None })
     }
 
-    /// Opens a session. Any node of the cluster accepts its requests.
+    /// Opens a session, which can be used on any node of the cluster.
     ///
     /// # Errors
     /// As for [`Self::execute`].
@@ -141,8 +142,8 @@ impl Handle {
         self.request(|caller| Control::OpenSession(None, caller)).await
     }
 
-    /// Opens a session that belongs to `owner`, and returns its name. Each request must pass the name through
-    /// [`Session::of`]. A cluster that still uses an older format opens a session without an owner.
+    /// Opens a session owned by `owner`. Resolve the returned ID with [`Session::of`] for each request. If the cluster
+    /// still uses an older format, the session has no owner.
     ///
     /// # Errors
     /// As for [`Self::execute`].
@@ -151,10 +152,10 @@ impl Handle {
         self.request(|caller| Control::OpenSession(owner, caller)).await
     }
 
-    /// Ends a session, and frees its stored results.
+    /// Closes a session and frees its cached results.
     ///
     /// # Errors
-    /// [`ProposeError::NoSession`] if it is not open. Else as for [`Self::execute`].
+    /// [`ProposeError::NoSession`] if the session is not open. Otherwise as for [`Self::execute`].
     pub async fn close_session(&self, session: Session) -> Result<(), ProposeError> {
         self.request(|caller| Control::CloseSession(session, caller)).await
     }
@@ -168,22 +169,23 @@ impl Handle {
         tokio::time::timeout(within, asked).await.map_err(|_| ProposeError::TimedOut)?
     }
 
-    /// Waits for applied entries after `index` and returns up to about 1 MiB of them. `None`: the node has stopped.
+    /// Waits for entries after `index` to be applied and returns up to about 1 MiB of their effects. Returns `None` if
+    /// the node has stopped.
     pub async fn commits_after(&self, index: LogIndex) -> Option<Result<Commits, Compacted>> {
         self.applied.clone().wait_for(|applied| *applied > index).await.ok()?;
         self.ask(|answer| Control::Commits(index, answer)).await
     }
 
-    /// Returns a snapshot that holds every write acknowledged before the call. Raft and Paxos only.
+    /// Returns a snapshot that contains every write acknowledged before the call. Raft and Paxos only.
     ///
     /// # Errors
-    /// The node cannot make a linearizable read now.
+    /// Fails if the node cannot currently serve a linearizable read, or if another backup is in progress.
     pub async fn backup(&self) -> Result<Arc<Snapshot>, ProposeError> {
         self.read(FORMAT_KEY.into(), ReadHow::Index).await?;
         self.ask(Control::State).await.ok_or(ProposeError::Overloaded)
     }
 
-    /// Raises the disk format of all nodes. The caller has checked that every member can write it.
+    /// Upgrades the disk format of all nodes. The caller must check that every member supports `level`.
     ///
     /// # Errors
     /// As for [`Self::execute`].
@@ -191,38 +193,39 @@ impl Handle {
         self.execute(Operation::Set { key: FORMAT_KEY.into(), value: level.to_string() }, None).await
     }
 
-    /// Starts a leadership transfer, or says why not. `None`: the node does not run, or its protocol has no transfers.
+    /// Requests a leadership transfer. Returns `None` if the node is not running or its protocol
+    /// does not support transfers.
     pub async fn transfer(&self, to: NodeId) -> Option<OperatorAnswer> {
         self.ask(|answer| Control::Transfer(to, answer)).await?
     }
 
-    /// Starts a membership change, or says why not. [`Observed::members`] shows when it has committed. `None`: the node
-    /// does not run, or its protocol takes no such request.
+    /// Requests a membership change. [`Observed::members`] reflects the change once it has committed. Returns `None` if
+    /// the node is not running or its protocol does not support this request.
     pub async fn change_members(&self, change: MembershipChange) -> Option<OperatorAnswer> {
         self.ask(|answer| Control::Change(change, answer)).await?
     }
 
-    /// Starts a snapshot. Returns false if the node does not run.
+    /// Triggers a snapshot. Returns `false` if the node has stopped.
     pub async fn take_snapshot(&self) -> bool {
         self.control.send(Control::Snapshot).await.is_ok()
     }
 
-    /// Pauses or resumes the node. Returns false if it does not run.
+    /// Pauses or resumes the node. Returns `false` if the node has stopped.
     pub async fn set_paused(&self, paused: bool) -> bool {
         self.control.send(Control::SetPaused(paused)).await.is_ok()
     }
 
-    /// Fires the node's timer now. Returns false if it does not run.
+    /// Fires the node's timer immediately. Returns `false` if the node has stopped.
     pub async fn fire_timer(&self) -> bool {
         self.control.send(Control::Timeout).await.is_ok()
     }
 
-    /// The node's status and counters. `None`: it does not run.
+    /// Returns the node's status and counters, or `None` if the node has stopped.
     pub async fn observe(&self) -> Option<Observed> {
         self.ask(Control::Observe).await
     }
 
-    /// A copy of the node's log and state. `None`: it does not run.
+    /// Returns a copy of the node's log and state, or `None` if the node has stopped.
     pub async fn report(&self) -> Option<Report> {
         self.ask(Control::Report).await
     }
@@ -239,7 +242,7 @@ impl Handle {
 }
 
 impl Session {
-    /// Whether [`Handle::open_session`] can have returned this session.
+    /// Whether [`Handle::open_session`] could have returned this session.
     #[must_use]
     pub fn is_valid(&self) -> bool {
         crate::node::gateway::home(self.client).is_some()

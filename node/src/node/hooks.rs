@@ -1,30 +1,30 @@
-//! Callbacks for a program that embeds a node.
+//! Callbacks for programs that embed a node.
 //!
-//! The node's task calls the [`Hooks`] after each step that changed something, so they must return quickly. It merges
-//! the changes of one step. Hooks cannot influence the node. Read the node's records to see every event.
+//! [`Hooks`] run on the node's task after each step that changes its state, so they must return quickly. Changes within
+//! one step are coalesced. Hooks cannot influence the node. To see every event, read the node's records.
 
 use quorumscope_core::record::Role;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
-/// What a program wants to hear of its node. Each method does nothing unless it is written.
+/// Callbacks for node events. All methods default to no-ops.
 pub trait Hooks: Send + 'static {
-    /// It starts on a store that names other first members than its settings do. The store's count.
+    /// Called at startup if the initial voters in the store differ from the settings. The store takes precedence.
     fn on_settings_differ(&mut self, _why: &str) {}
 
-    /// Its role or its term changed.
+    /// Called when the node's role or term changes.
     fn on_state(&mut self, _role: Role, _term: Term) {}
 
     /// Called when the known leader changes, possibly to this node. `None` means that no leader is known.
     fn on_leader(&mut self, _leader: Option<NodeId>, _term: Term) {}
 
-    /// It knows that entries after `from` and up to `through` are committed.
+    /// Called when the commit index advances. The entries in `(from, through]` are newly committed.
     fn on_commit(&mut self, _from: LogIndex, _through: LogIndex) {}
 
-    /// Its state machine has applied entries after `from` and up to `through`.
+    /// Called when the state machine has applied the entries in `(from, through]`.
     fn on_apply(&mut self, _from: LogIndex, _through: LogIndex) {}
 }
 
-/// Hears nothing.
+/// Hooks that ignore all events.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoHooks;
 

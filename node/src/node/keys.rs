@@ -1,10 +1,10 @@
-//! Revisions, conditions, lists and watches of an ordinary node.
+//! Revisions, conditional updates, lists and watches on a single-group node.
 //!
-//! An update and a get are operations of the state machine. Lists and watches read this node's own replica, so no page
-//! passes through the log or stays in a session.
+//! Updates and gets are state machine operations. Lists and watches read the local replica, so result pages never pass
+//! through the log or get cached in a session.
 //!
-//! Older releases cannot apply an update. A new data folder raises the cluster's format before its first update. An older
-//! folder waits for the operator, and writes the plain operations until then.
+//! Older releases cannot apply an `Update`. A node with a new data directory upgrades the cluster's format before its
+//! first update. One with an older directory writes plain operations until the operator upgrades the format.
 
 use core::fmt;
 use std::sync::atomic::AtomicBool;
@@ -28,63 +28,63 @@ use crate::node::protocols::Native;
 /// The result of an update.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Updated {
-    /// The index of its entry.
+    /// The index of the update's log entry.
     pub index: LogIndex,
     /// The term or view at that index.
     pub term: Term,
-    /// Whether it happened. The revision is 0 while the cluster's format has none.
+    /// Whether the update took effect. The revision is 0 if the cluster's format does not support revisions yet.
     pub written: Written,
-    /// The value that it replaced or deleted.
+    /// The value that was replaced or deleted, if any.
     pub previous: Option<Bytes>,
 }
 
 /// The result of a get.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Found {
-    /// The index of the state that answered.
+    /// The log index at which the read was served.
     pub index: LogIndex,
     /// The term or view at that index.
     pub term: Term,
-    /// `None` if the key has no value.
+    /// The item, or `None` if the key does not exist.
     pub item: Option<Item>,
 }
 
 /// The result of a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listed {
-    /// The index of the state that answered.
+    /// The log index at which the list was served.
     pub index: LogIndex,
-    /// The keys.
+    /// One page of matching keys.
     pub page: Page,
-    /// A watch from here hears exactly the changes after that state.
+    /// A watch from this cursor receives exactly the changes made after the list.
     pub cursor: Cursor,
 }
 
-/// What the handles of a node know without asking its event loop.
+/// Whether revisions are enabled. Shared with the handles, so that they need not query the event loop.
 #[derive(Debug, Default)]
 pub(crate) struct Numbering {
     has_revisions: AtomicBool,
-    /// Held while a request raises the format, so that the others add no entry.
+    /// Held while a request upgrades the format, so that concurrent requests do not append duplicate entries.
     raising: Mutex<()>,
 }
 
-/// Whether the log may take the entries of [`REVISIONS_FORMAT`].
+/// Whether the log may contain entries that need [`REVISIONS_FORMAT`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Format {
     Raised,
-    /// This node has a new folder, and knows of no older member.
+    /// This node has a new data directory and knows of no member that runs an older release.
     Raisable,
     Old,
 }
 
-/// The replica between two steps.
+/// A read-only view of the replica between two steps.
 struct View<'a> {
     store: &'a KeyValue,
     index: LogIndex,
     format: Format,
 }
 
-/// Reads the replica on the event loop.
+/// A closure that reads the replica on the event loop.
 pub(crate) struct Look(Box<dyn FnOnce(&View<'_>) + Send>);
 
 impl fmt::Debug for Look {
@@ -94,10 +94,11 @@ impl fmt::Debug for Look {
 }
 
 impl Handle {
-    /// Changes a key through the log, if the condition holds.
+    /// Updates a key through the log if the update's condition holds.
     ///
     /// # Errors
-    /// As for [`Self::execute`]. [`ProposeError::OldFormat`]: older releases have no such update.
+    /// [`ProposeError::OldFormat`] if the cluster's format does not support this update. Otherwise as for
+    /// [`Self::execute`].
     pub async fn update(&self, update: Update, session: Option<InSession>) -> Result<Updated, ProposeError> {
         let operation =
             if self.upgrade().await? { update.into() } else { plain(update).ok_or(ProposeError::OldFormat)? };
@@ -105,16 +106,16 @@ impl Handle {
         let (written, previous) = match answer {
             Some(Answer::Written { written, previous }) => (written, previous),
             None => (Written::Done { revision: 0, existed: value.is_some() }, value.map(Bytes::from)),
-            // The number was used before, for a read.
+            // The request number was already used for a read.
             Some(_) => return Err(ProposeError::Forgotten),
         };
         Ok(Updated { index, term, written, previous })
     }
 
-    /// Reads a key with its revision. The Byzantine protocols order every read that is not stale through the log.
+    /// Reads a key and its revision. Byzantine protocols send all reads through the log, except stale reads.
     ///
     /// # Errors
-    /// The node cannot read with this consistency now.
+    /// Fails if the node cannot currently serve a read at this consistency level.
     pub async fn get(&self, key: String, how: ReadHow) -> Result<Found, ProposeError> {
         self.request(|caller| Control::Read(key, how, caller)).await.map(found)
     }
@@ -128,7 +129,7 @@ impl Handle {
         self.execute(operation, session).await.map(found)
     }
 
-    /// Reads one page of keys, from a state that is at least as fresh as a get's.
+    /// Reads one page of keys, with the same freshness guarantee as a get.
     ///
     /// # Errors
     /// As for [`Self::get`].
@@ -139,16 +140,17 @@ impl Handle {
         listed.await.ok_or(ProposeError::Stopped)
     }
 
-    /// The cursor after all changes that this node has applied.
+    /// Returns the cursor just after the last change that this node has applied.
     ///
     /// # Errors
-    /// The node does not run, or the cluster's format keeps no history.
+    /// Fails if the node has stopped or the cluster's format keeps no history.
     pub async fn cursor(&self) -> Result<Cursor, ProposeError> {
         let now = self.look(|view| view.keeps_history().then(|| view.now()));
         now.await.ok_or(ProposeError::Stopped)?.ok_or(ProposeError::OldFormat)
     }
 
-    /// Waits until the cursor can move, and returns about 1 MiB of changes at most. `None`: the node has stopped.
+    /// Waits until the cursor can advance and returns up to about 1 MiB of changes. Returns `None`
+    /// if the node has stopped.
     pub async fn changes(&self, prefix: &str, after: &Cursor) -> Option<Result<Changes, WatchError>> {
         let mut applied = self.applied.clone();
         loop {
@@ -160,15 +162,16 @@ impl Handle {
         }
     }
 
-    /// Whether a watch can begin at this cursor. `None`: the node has stopped.
+    /// Checks that a watch can start at `cursor`. Returns `None` if the node has stopped.
     pub async fn check_cursor(&self, cursor: &Cursor) -> Option<Result<(), WatchError>> {
         Some(self.changes_now(FORMAT_KEY, cursor).await?.map(drop))
     }
 
-    /// Raises the format of a new cluster. Returns whether the log takes entries that older releases cannot apply.
+    /// Upgrades the format of a new cluster. Returns whether the log accepts entries that older releases cannot apply.
     ///
     /// # Errors
-    /// The format has to rise, and this node cannot write now. The error is always a refusal.
+    /// Fails if the format needs upgrading and this node cannot currently write. The caller's own request has not been
+    /// proposed at that point.
     pub async fn upgrade(&self) -> Result<bool, ProposeError> {
         let is_raised = || self.numbering.has_revisions.load(Relaxed);
         if is_raised() {
@@ -178,7 +181,7 @@ impl Handle {
         if format == Format::Raisable {
             let _alone = self.numbering.raising.lock().await;
             if !is_raised() {
-                // The caller's own request has not reached the log.
+                // The caller's own request has not reached the log, so report a definite rejection.
                 let refusal = |error: ProposeError| match error {
                     ProposeError::LeadershipLost | ProposeError::TimedOut => ProposeError::NotLeader { leader: None },
                     other => other,
@@ -210,7 +213,7 @@ impl View<'_> {
         Cursor::after(self.store.revision_at(self.index))
     }
 
-    /// A new cluster's first update begins the history, so a watcher may wait for it.
+    /// Also true for an empty new cluster: its history starts with the first update, which a watcher may wait for.
     fn keeps_history(&self) -> bool {
         let is_empty = || self.store.list(&List { prefix: String::new(), after: None, limit: 1 }).items.is_empty();
         self.format == Format::Raised || self.format == Format::Raisable && is_empty()
@@ -232,7 +235,7 @@ impl<P: Native> EventLoop<P> {
         if self.executor.values().has_revisions() {
             return Format::Raised;
         }
-        // A store in memory has format 0.
+        // An in-memory store has format 0.
         let is_old = |level| (1..REVISIONS_FORMAT).contains(&level);
         let members =
             self.peers.iter().flat_map(Peers::list).filter(|peer| self.executor.members().contains(peer.node));
@@ -249,7 +252,7 @@ fn found(Executed { index, term, value, answer }: Executed) -> Found {
     Found { index, term, item }
 }
 
-/// The same update as an operation of the older releases, if they have one.
+/// Converts an update to the equivalent operation of older releases, if there is one.
 fn plain(Update { key, action, condition }: Update) -> Option<Operation> {
     match action {
         _ if condition != Condition::default() => None,

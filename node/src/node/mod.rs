@@ -1,7 +1,8 @@
 //! A running node.
 //!
-//! A node is an event loop and a writer thread. Killing it drops the loop and the writes that have not begun. Only the
-//! store remains. Read `event_loop` next. `gateway` turns the requests of a `handle` into proposals, without I/O.
+//! A node consists of an event loop and a writer thread. Killing it drops the loop and all writes that have not
+//! started, leaving only the store. Start reading at `event_loop`. `gateway` converts requests from a `handle` into
+//! proposals, without I/O.
 
 use std::ops::Deref;
 use std::time::Duration;
@@ -53,45 +54,46 @@ use protocols::Native;
 use requests::STATE_QUOTA_BYTES;
 use signatures::Keys;
 
-/// Requests that wait for the event loop. Further callers wait for room.
+/// Capacity of the event loop's request queue. Callers wait while it is full.
 const CONTROL_QUEUE: usize = 4_096;
 
-/// What a node is started with.
+/// Settings for starting a node.
 #[derive(Clone, Debug)]
 pub struct NodeSettings<C = Config<AllOn>> {
-    /// Which node.
+    /// This node's ID.
     pub node: NodeId,
-    /// Of which cluster; a store of another one is refused.
+    /// The cluster ID. A store that belongs to another cluster is rejected.
     pub cluster: u64,
-    /// Settings of the cluster, the same on all nodes. Its voters are those that the store was formatted with; where
-    /// they are others, the store's count, and [`Hooks::on_settings_differ`] says so.
+    /// The protocol configuration, identical on all nodes. Its voters should be those that the store was formatted
+    /// with. If they differ, the store takes precedence and [`Hooks::on_settings_differ`] is called.
     pub config: C,
-    /// The relay that receives its records. It also carries its messages, unless the node has direct links.
+    /// The relay that receives the node's records. It also carries messages, unless the node has
+    /// direct peer connections.
     pub relay: Option<Address>,
-    /// For its own random choices; differs between nodes and between starts.
+    /// The seed of the node's random number generator. Must differ between nodes and between restarts.
     pub seed: u64,
-    /// Its clocks.
+    /// The node's monotonic and wall clocks.
     pub clock: Clock,
 }
 
-/// What a daemon adds to a node.
+/// Additional components and settings supplied by a daemon.
 pub(crate) struct Extras {
     pub(crate) hooks: Box<dyn Hooks>,
     pub(crate) peers: Option<(Peers, mpsc::Receiver<(NodeId, Bytes)>)>,
-    /// `Some` under a Byzantine protocol.
+    /// Only set for Byzantine protocols.
     pub(crate) keys: Option<(Keys, replica::Replica)>,
     pub(crate) tracing: Option<Tracing>,
-    /// `Some` if the node takes browser tabs.
+    /// Only set if the node accepts browser tabs as peers.
     pub(crate) tabs: Option<tabs::Tabs>,
-    /// The first voters, as the settings name them.
+    /// The initial voters according to the settings.
     pub(crate) voters: Vec<NodeId>,
-    /// The longest election timeout.
+    /// The maximum election timeout.
     pub(crate) patience: Duration,
-    /// The bytes of log after which the loop asks for a snapshot.
+    /// The log size in bytes above which the event loop requests a snapshot.
     pub(crate) log_limit: Option<u64>,
 }
 
-/// A running node. It dereferences to its [`Handle`]. Dropping it kills it.
+/// A running node. Dereferences to its [`Handle`]. Dropping it kills the node.
 #[derive(Debug)]
 pub struct Node {
     handle: Handle,
@@ -115,10 +117,10 @@ impl Deref for Node {
 }
 
 impl Node {
-    /// Starts a Raft node from its store. [`Daemon`](crate::Daemon) starts a node of any protocol from a configuration.
+    /// Starts a Raft node from its store. Use [`Daemon`](crate::Daemon) to start any protocol from a configuration.
     ///
     /// # Errors
-    /// The settings make no sense, or the store cannot be read or is another node's.
+    /// Fails if the settings are invalid, or if the store is unreadable or belongs to another node.
     pub fn start(settings: NodeSettings, store: impl Store<HardState>) -> Result<Self, StartError> {
         Self::start_with(settings, store, NoHooks)
     }
@@ -158,7 +160,7 @@ impl Node {
         Self::launch::<Raft>(settings, store, &image, extras)
     }
 
-    /// Starts a node from the image that its store gave when it was opened.
+    /// Starts a node from `image`, the result of opening `store`.
     pub(crate) fn launch<P: Native>(
         settings: NodeSettings<P::Config>,
         store: impl Store<P::Hard>,
@@ -212,16 +214,17 @@ impl Node {
         Ok(Self { handle, task, written, broken })
     }
 
-    /// Kills the node. Once this returns, nothing of it runs and its store is free. A write that has begun finishes.
+    /// Kills the node. A write in progress still completes. On return, the event loop and the writer have exited and
+    /// the store is released.
     pub async fn kill(mut self) {
         self.task.abort();
         self.ended().await;
     }
 
-    /// Ends the node in order. A leader hands over first, for at most the longest election timeout. All writes are
-    /// durable once this returns.
+    /// Shuts the node down gracefully. A leader first transfers leadership, waiting at most the maximum election
+    /// timeout. On return, all writes are durable.
     pub async fn stop(mut self) {
-        // It may have ended already.
+        // The event loop may have exited already.
         let _ = self.handle.control.send(Control::Stop).await;
         self.ended().await;
     }
@@ -231,7 +234,8 @@ impl Node {
         while self.written.changed().await.is_ok() {}
     }
 
-    /// Waits until an invariant or the store breaks, and returns what broke. The node takes no more requests then.
+    /// Waits for an invariant violation or a storage failure and returns its description. The node
+    /// rejects requests from then on.
     pub async fn failure(&self) -> String {
         let mut broken = self.broken.clone();
         let fact = broken.wait_for(Option::is_some).await.ok().and_then(|fact| fact.clone());
@@ -239,7 +243,7 @@ impl Node {
     }
 }
 
-/// What to say where the settings name other voters than those that the store was made with.
+/// Returns a warning if the configured voters differ from those that the store was formatted with.
 fn other_members<H>(image: &DiskImage<H>, named: &[NodeId]) -> Option<String> {
     let first = image.first_members().filter(|first| first.voters != named)?;
     let list = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");

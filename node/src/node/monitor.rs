@@ -1,7 +1,7 @@
-//! Counters, spans and log lines of a running node.
+//! Counters, tracing spans and log messages of a running node.
 //!
-//! The monitor compares each status with the one before. It decides nothing, and drops a span if the exporter lags.
-//! `quorumscope open` reads the log's messages; `lab/story/src/logs/quorumscope.rs` lists them.
+//! The monitor compares each status with the previous one. It never affects the protocol, and drops spans if the
+//! exporter falls behind. `quorumscope open` parses the log messages, which `lab/story/src/logs/quorumscope.rs` lists.
 
 use quorumscope_core::protocols::hybrid::Phase;
 use quorumscope_core::record::{Detail, NodeStatus, Role};
@@ -14,19 +14,19 @@ use crate::node::hooks::Hooks;
 use crate::node::observed::{Counters, Elections, Span};
 use crate::os::clock::Clock;
 
-/// Where spans go, and one in how many commands gets them.
+/// The channel to the span exporter and the sampling interval `n`: one in `n` commands is traced.
 pub(crate) type Tracing = (mpsc::Sender<Span>, u64);
 
 pub(crate) struct Monitor {
     pub(crate) counters: Counters,
-    /// The last status.
+    /// The most recent status.
     pub(crate) status: NodeStatus,
     hooks: Box<dyn Hooks>,
     clock: Clock,
     tracing: Option<Tracing>,
     rng: Rng,
     is_byzantine: bool,
-    /// When its candidacy began.
+    /// When the current election campaign began.
     campaigns_since: Option<Mono>,
     elections: Elections,
 }
@@ -46,12 +46,12 @@ impl Monitor {
         }
     }
 
-    /// Takes the node's status after some steps.
+    /// Compares `status` with the previous status and reports the changes.
     pub(crate) fn look(&mut self, now: Mono, status: NodeStatus) {
         let before = std::mem::replace(&mut self.status, status);
         let NodeStatus { role, term, leader, commit, applied, .. } = self.status;
         self.is_byzantine = matches!(self.detail(), Some(Detail::Pbft(_) | Detail::HotStuff(_) | Detail::Hybrid(_)));
-        // HotStuff changes its leader with every block.
+        // HotStuff rotates its leader with every block, which is not worth logging.
         let is_news = !matches!(self.detail(), Some(Detail::HotStuff(_)));
         if (before.role, before.term) != (role, term) {
             self.hooks.on_state(role, term);
@@ -107,7 +107,7 @@ impl Monitor {
         }
     }
 
-    /// Counts a request. `applying` is the time that the state machine took for its batch.
+    /// Records a completed request. `applying` is when the state machine started and finished applying its batch.
     pub(crate) fn on_finished(&mut self, now: Mono, finished: Finished, applying: (Mono, Mono)) {
         let (since, index) = match finished {
             Finished::Committed { since, index } => (since, index),
@@ -125,7 +125,7 @@ impl Monitor {
         }
     }
 
-    /// Counts a snapshot that the node made, or restored.
+    /// Records a snapshot that the node created (`made`) or restored.
     pub(crate) fn on_snapshot(&mut self, made: bool, time: (Mono, Mono), index: LogIndex, bytes: u64) {
         self.counters.snapshots += 1;
         let (name, deed) =

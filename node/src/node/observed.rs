@@ -1,4 +1,4 @@
-//! What a node reports about itself: status, counters and spans.
+//! A node's status, counters and tracing spans.
 //!
 //! The event loop keeps plain counters. Metrics, health checks and exporters read copies of them.
 
@@ -13,38 +13,39 @@ use quorumscope_core::types::{LogIndex, NodeId, Term};
 use crate::node::tracker::{Loss, Tracker};
 use crate::storage::disk::Disk;
 
-/// A node's state at one moment.
+/// A point-in-time view of a node's state.
 #[derive(Clone, Debug)]
 pub struct Observed {
-    /// Role, term, leader, indexes, a leader's view of its followers, and the protocol's own detail.
+    /// Role, term, leader, indexes, follower progress (on a leader) and protocol-specific details.
     pub status: NodeStatus,
-    /// The last index of its log.
+    /// The index of the last log entry.
     pub last_index: LogIndex,
-    /// The commit index that it must still apply to have caught up. Its applied index while it knows no such goal.
+    /// The index that the node must apply to catch up, or `None` if it has caught up. Equals the applied index while
+    /// the target is unknown.
     pub catching_up_to: Option<LogIndex>,
-    /// The members as of its applied index.
+    /// The membership as of the applied index.
     pub members: Membership,
-    /// The index of its newest snapshot, or 0.
+    /// The index of the latest snapshot, or 0 if there is none.
     pub snapshot_index: LogIndex,
-    /// The size of that snapshot's state.
+    /// The size of the latest snapshot's data in bytes.
     pub snapshot_bytes: u64,
-    /// Requests that wait for an answer.
+    /// The number of pending client requests.
     pub pending: u64,
-    /// How long its oldest unfinished write has waited for the disk.
+    /// How long the oldest pending write has been waiting for the disk.
     pub disk_wait: Duration,
-    /// The peers that say that their disks lack room.
+    /// The peers that report low disk space.
     pub full_peers: Vec<NodeId>,
-    /// Why the node has stopped, if it has.
+    /// The fatal error that halted the node, if any.
     pub broken: Option<String>,
     /// Totals since the node started.
     pub counters: Counters,
-    /// The number of its epoch, under a Byzantine protocol.
+    /// The current epoch number. Only set for Byzantine protocols.
     pub(crate) epoch: Option<u64>,
-    /// Whether a quorum of other Byzantine replicas has a leader.
+    /// Whether a quorum of the other replicas reports having a leader. Byzantine protocols only.
     pub(crate) others_are_led: bool,
-    /// The index that each peer has last acknowledged to it.
+    /// The last index that each peer acknowledged to this node.
     pub(crate) acknowledged: Vec<(NodeId, LogIndex)>,
-    /// The peers that have held less than they acknowledged.
+    /// The peers that have lost acknowledged entries.
     pub(crate) losses: Vec<Loss>,
 }
 
@@ -75,7 +76,8 @@ impl Observed {
         }
     }
 
-    /// The hybrid rates its threat. PBFT and `HotStuff` know two levels: a proven lie, or none.
+    /// The threat level. The hybrid protocol computes its own. For PBFT and `HotStuff` it is `Critical` if there is
+    /// proof of misbehaviour and `None` otherwise.
     pub(crate) fn threat(&self) -> Level {
         match self.status.detail.as_deref() {
             Some(Detail::Hybrid(replica)) => replica.threat,
@@ -85,10 +87,10 @@ impl Observed {
     }
 }
 
-/// One replica, as metrics and health checks see it.
+/// The state of one replica, as input for metrics and health checks.
 #[derive(Clone, Debug)]
 pub(crate) struct Reading {
-    /// The name of its group, if the node runs several.
+    /// The name of the replica's group, if the node runs several.
     pub(crate) group: Option<String>,
     pub(crate) now: Observed,
     pub(crate) disk: Disk,
@@ -101,30 +103,30 @@ pub const LATENCY_BOUNDS_US: [u64; 14] =
 /// Totals since a node started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
-    /// Elections in which it was a candidate.
+    /// Elections in which this node was a candidate.
     pub elections: u64,
-    /// Times it learned of a new leader. Under PBFT these are view changes.
+    /// Leader changes seen by this node. In PBFT these are view changes.
     pub leader_changes: u64,
-    /// Commands that clients submitted here.
+    /// Commands submitted to this node by clients.
     pub submitted: u64,
-    /// Those that committed.
+    /// Submitted commands that committed.
     pub committed: u64,
-    /// Those that it refused.
+    /// Submitted commands that were rejected.
     pub rejected: u64,
-    /// Reads that it answered beside the log.
+    /// Reads served without a log entry.
     pub reads: u64,
-    /// Committed commands by latency. Element i counts those up to bound i of [`LATENCY_BOUNDS_US`] and above the one
-    /// before. The last element counts the rest.
+    /// Histogram of commit latencies, not cumulative. Bucket `i` counts latencies above bound `i - 1` and up to bound
+    /// `i` of [`LATENCY_BOUNDS_US`]. The last bucket counts the rest.
     pub latency: [u64; LATENCY_BOUNDS_US.len() + 1],
-    /// The sum of their latencies.
+    /// The sum of all commit latencies in microseconds.
     pub latency_us: u64,
-    /// Messages that it could not send or decode.
+    /// Messages that could not be sent or decoded.
     pub messages_lost: u64,
-    /// Messages that it dropped for a bad signature.
+    /// Messages dropped because of an invalid signature.
     pub forged: u64,
-    /// Snapshots that it made or received.
+    /// Snapshots created or received.
     pub snapshots: u64,
-    /// Switches of the hybrid between its two modes.
+    /// Mode switches of the hybrid protocol.
     pub switches: u64,
 }
 
@@ -136,7 +138,7 @@ impl Counters {
     }
 }
 
-/// Counts a replica's candidacies and leaders.
+/// Counts a replica's elections and leader changes.
 #[derive(Debug, Default)]
 pub(crate) struct Elections {
     state: Option<(Role, Term)>,
@@ -144,7 +146,7 @@ pub(crate) struct Elections {
 }
 
 impl Elections {
-    /// Takes the replica's state after some steps. Returns the leader if it is new.
+    /// Updates `counters` from the replica's current state. Returns the leader if it is new.
     pub(crate) fn count(
         &mut self,
         counters: &mut Counters,
@@ -160,21 +162,21 @@ impl Elections {
     }
 }
 
-/// A finished operation, for a tracing backend.
+/// A completed tracing span, ready for export.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Span {
     /// One of `consensus.propose`, `consensus.raft.election`, `consensus.raft.replicate`, `consensus.raft.snapshot`,
     /// `consensus.bft.consensus`, `consensus.hybrid.threat_detection`, `consensus.replication.apply` and
     /// `consensus.replication.snapshot`.
     pub name: &'static str,
-    /// Spans with the same number belong to one trace.
+    /// The trace ID, shared by all spans of one trace.
     pub trace: u64,
     /// Whether this span is the parent of the others in its trace.
     pub is_root: bool,
-    /// Start and end, in microseconds of unix time.
+    /// Start and end, in microseconds since the Unix epoch.
     pub unix_us: (u64, u64),
-    /// Whether it succeeded.
+    /// Whether the operation succeeded.
     pub ok: bool,
-    /// Numbers such as `consensus.term` and `consensus.index`.
+    /// Numeric attributes, such as `consensus.term` and `consensus.index`.
     pub attributes: Vec<(&'static str, u64)>,
 }

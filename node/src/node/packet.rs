@@ -1,6 +1,7 @@
-//! What nodes send each other over their direct links.
+//! Packets exchanged over direct peer connections.
 //!
-//! The links authenticate both ends, and their hello agrees on protocol and version. A packet is in postcard encoding.
+//! The connections are mutually authenticated, and their handshake negotiates the protocol and version. Packets are
+//! encoded with postcard.
 
 use std::sync::Arc;
 
@@ -15,25 +16,25 @@ use super::event_loop::EventLoop;
 use super::reports::Report;
 use crate::node::protocols::Native;
 
-/// An image travels in parts of this size.
+/// Chunk size for transferring a disk image.
 const PART_BYTES: usize = 1 << 20;
 
-/// One payload of a link. New variants go last.
+/// A packet on a peer connection. Append new variants at the end to keep the encoding stable.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Packet<M> {
-    /// A message of the protocol, and the number of the record that sent it.
+    /// A protocol message, with the sequence number of its send record.
     Message(u64, M),
-    /// Requests that the sender has signed for its clients.
+    /// Client requests signed by the sender.
     Requests(Arc<Bundle>),
-    /// A node with a damaged log asks for the receiver's image, from this offset on.
+    /// Requests the receiver's disk image from this byte offset. Sent by a node with a corrupt log.
     Fetch(u64),
-    /// A part of the sender's encoded image. `made` tells its images apart.
+    /// A chunk of the sender's encoded disk image. The creation time `made` identifies the image.
     Part { made: Mono, offset: u64, total: u64, data: Bytes },
     /// Keys and signatures of Byzantine replicas.
     Replica(super::replica::Notice),
-    /// Whether the sender's disk has room. It comes while the disk has none, and once afterwards.
+    /// Whether the sender has enough disk space. Sent periodically while space is low, and once on recovery.
     Room(bool),
-    /// The sender leads without room, and asks the receiver to campaign.
+    /// Asks the receiver to start an election, because the sender is a leader that is low on disk space.
     TakeOver,
     /// A Byzantine replica's progress.
     Progress(Report),
@@ -68,7 +69,7 @@ impl<P: Native> EventLoop<P> {
         }
     }
 
-    /// Sends over the direct links, or else through the relay. The protocols repeat what is lost.
+    /// Sends outgoing messages directly if possible, otherwise through the relay. The protocols retransmit lost ones.
     pub(super) fn send_messages(&mut self) {
         let mut messages = std::mem::take(&mut self.executor.outbox().messages);
         for outgoing in messages.drain(..) {
@@ -95,8 +96,8 @@ impl<P: Native> EventLoop<P> {
         }
     }
 
-    /// Only Raft repairs a log, and its peers do not lie. Encoding a large image would cost a leader its term, so another
-    /// thread does it.
+    /// Sends a chunk of the disk image. Only Raft repairs logs this way, as it can trust its peers. The image is
+    /// encoded on another thread, because blocking the loop that long could trigger an election.
     fn send_part(&mut self, to: NodeId, offset: u64) {
         let (Some(peers), None) = (self.peers.clone(), &self.signer) else { return };
         let (made, encoded) = self.work.image.get_or_insert_with(|| (self.clock.now().mono, Arc::default())).clone();

@@ -8,78 +8,79 @@ use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use crate::storage::store::StoreError;
 
-/// A command's position in the log.
+/// The result of a successful proposal: the command's log position and output.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Placed {
-    /// At this index of the log.
+    /// The index of the command's log entry.
     pub index: LogIndex,
-    /// In the leader's log of this term.
+    /// The term of the command's log entry.
     pub term: Term,
-    /// What the state machine answered, as [`SessionAnswer`](quorumscope_core::machine::session::SessionAnswer)
-    /// encodes it. `None` for a relaxed command that this node alone has so far: not yet safe.
+    /// The state machine's output, an encoded [`SessionAnswer`](quorumscope_core::machine::session::SessionAnswer).
+    /// `None` for a command with relaxed durability that is only on this node so far and can still be lost.
     pub result: Option<Bytes>,
 }
 
-/// Why a proposal failed, as far as this node can tell.
+/// An error from proposing a command.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// Refused: propose it at the leader.
+    /// Rejected: this node is not the leader. Retry on the leader.
     #[error("this node does not lead; {}", known(*.leader))]
     NotLeader {
-        /// Who may know better.
+        /// The leader known to this node, if any.
         leader: Option<NodeId>,
     },
-    /// Refused: this Byzantine replica is no voter.
+    /// Rejected: this Byzantine replica is not a voter.
     #[error("this replica has not joined yet, or was removed; ask another one")]
     NoVote,
-    /// Refused: too much is waiting.
+    /// Rejected: too many requests are pending.
     #[error("too much is waiting already; try again later")]
     Overloaded,
-    /// The command exceeds the size limit.
+    /// Rejected: the command exceeds the size limit.
     #[error("the command has {bytes} bytes, and an entry has at most {limit}")]
     TooLarge {
-        /// Bytes of its payload.
+        /// The payload size in bytes.
         bytes: u64,
-        /// What an entry may have.
+        /// The maximum entry size in bytes.
         limit: u32,
     },
-    /// Refused: the same client has a request of the same number waiting here.
+    /// Rejected: a request with the same client ID and request number is already pending on this node.
     #[error("a request of this client with this number waits already; take the next number")]
     Waits,
-    /// Refused: this node's disk or too many others are nearly full, or the state has reached its quota.
+    /// Rejected: this node or too many peers are low on disk space, or the state has reached its quota.
     #[error("a disk is nearly full, or the state is over 1 GiB; free space, or delete keys")]
     DiskFull,
-    /// Refused: the session has expired or never existed. An earlier attempt may have happened.
+    /// Rejected: the session has expired or never existed. An earlier attempt may have been applied.
     #[error("the session is not open; open a new one")]
     NoSession,
-    /// Refused: the client has acknowledged this number, so its result is gone.
+    /// Rejected: the client has already acknowledged this request number, so its result was discarded.
     #[error("this request number is acknowledged or precedes the session; use a higher one")]
     Forgotten,
-    /// Refused: the session has used this number for another request.
+    /// Rejected: the session already used this request number for a different request.
     #[error("the session has used this request number for another request; use a higher one")]
     NumberReused,
-    /// Refused: the session holds too many results.
+    /// Rejected: the session has too many unacknowledged results.
     #[error("the session holds too many results; acknowledge some")]
     Unacknowledged,
-    /// Refused: the cluster still writes the format of an older release.
+    /// Rejected: the cluster still uses the format of an older release.
     #[error("the cluster's format has no revisions yet; upgrade all nodes, and run `admin upgrade`")]
     OldFormat,
-    /// It was appended, and then the node led no more: it may still happen.
+    /// The node lost leadership after appending the command. The command may still commit.
     #[error("the node lost its leadership before the command was committed: it may still happen")]
     LeadershipLost,
-    /// There was no answer in time: it may still happen.
+    /// The request timed out. The command may still commit.
     #[error("there was no answer in time: the command may still happen")]
     TimedOut,
-    /// The node's store failed, and the node with it: it may still happen, where the store has it or another node.
+    /// The node stopped after a storage error. The command may still commit if it reached the disk or another node.
     #[error("{0}: the node is over, and the command may still happen")]
     Storage(StoreError),
-    /// The node runs no more, by itself or because it was told to: it may still happen.
+    /// The node has failed or was shut down. The command may still commit.
     #[error("the node does not run any more: the command may still happen")]
     Stopped,
 }
 
 impl ProposeError {
-    /// Whether the command has certainly not happened and will not.
+    /// Whether the command was definitely rejected. If `false`, the outcome is unknown and the
+    /// command may still commit.
     #[must_use]
     pub fn is_refusal(&self) -> bool {
         match self {
@@ -96,7 +97,7 @@ fn known(leader: Option<NodeId>) -> String {
     leader.map_or_else(|| "it knows no leader".into(), |leader| format!("the leader that it knows is {leader}"))
 }
 
-/// Converts a node's answer.
+/// Converts the protocol's `Outcome` into the result of a proposal.
 pub(crate) fn placed(outcome: Outcome, term_at: impl Fn(LogIndex) -> Option<Term>) -> Result<Placed, ProposeError> {
     match outcome {
         Outcome::Applied { index, result } | Outcome::Read { index, result, .. } => {

@@ -1,4 +1,4 @@
-//! What the native node needs to know about each protocol.
+//! Adapts each protocol to the native node.
 
 use std::sync::Arc;
 
@@ -11,33 +11,33 @@ use quorumscope_core::types::{LogIndex, NodeId};
 
 use super::tracker::{Moment, Sign};
 
-/// A protocol that the native node runs.
+/// A protocol that the native node can run.
 pub(crate) trait Native:
     Recordable<Message: Send, Hard: Send + Sync, Event: Send, Config: Send> + Send + 'static
 {
-    /// Whether every node needs each request at once, because any of them may lead next.
+    /// Whether leaders rotate. If so, requests are broadcast immediately, because any node may lead next.
     const LEADERS_ROTATE: bool = false;
 
-    /// Whether replicas may lie. They then report their progress to each other.
+    /// Whether the protocol tolerates Byzantine faults. If so, replicas send each other progress reports.
     const IS_BYZANTINE: bool = false;
 
     /// Whether a new leader knows the commit index only once an entry of its own term has committed.
     const COMMITS_IN_OWN_TERM: bool = false;
 
-    /// The message's evidence of progress.
+    /// Extracts what a message reveals about replication progress.
     fn sign(_message: &Self::Message) -> Option<Sign> {
         None
     }
 
-    /// The voters of the newest configuration that it knows.
+    /// The voters in the latest known configuration.
     fn latest_voters(&self) -> &[NodeId];
 
-    /// The proofs of all epochs so far, and the members of the current one. Only a Byzantine protocol has epochs.
+    /// The proofs of all epochs so far and the current epoch's membership. Only Byzantine protocols have epochs.
     fn epochs(&self) -> Option<(&[Arc<EpochProof>], &Membership)> {
         None
     }
 
-    /// Unwraps a message that came through the relay. Only Raft nodes talk through it.
+    /// Unwraps a message received through the relay. Only Raft nodes communicate that way.
     fn own(_message: AnyMessage) -> Option<Self::Message> {
         None
     }

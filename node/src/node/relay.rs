@@ -1,7 +1,7 @@
-//! The node's side of the relay.
+//! The node's side of the relay connection.
 //!
-//! The relay receives the node's records for the page. For a node without direct links it also carries messages and
-//! clients' requests. If records get lost, the node says so and sends its whole state.
+//! The relay receives the node's records for the web app. For a node without direct peer connections, it also carries
+//! messages and client requests. If records are lost, the node reports the gap and sends its full state.
 
 use quorumscope_core::executor::Outgoing;
 use quorumscope_core::record::{Body, DropReason};
@@ -11,14 +11,14 @@ use super::event_loop::EventLoop;
 use crate::net::link::LinkEvent;
 use crate::node::protocols::Native;
 
-/// Messages that a paused node keeps for later, as its machine's buffers would.
+/// Maximum number of frames buffered while paused. Models the socket buffers of a paused process.
 const MAX_STALLED: usize = 1_024;
 
 impl<P: Native> EventLoop<P> {
     pub(super) fn on_link(&mut self, event: LinkEvent) {
         let Some(relay) = &mut self.relay else { return };
         match event {
-            // A node with direct links records from the moment that it knows the relay's epoch.
+            // A node with direct connections starts recording only once it knows the relay's epoch.
             LinkEvent::Up if self.peers.is_some() => {}
             LinkEvent::Frame(Frame::Cluster(cluster)) if self.peers.is_some() => {
                 (relay.up, relay.lost) = (true, false);
@@ -44,7 +44,7 @@ impl<P: Native> EventLoop<P> {
                     (self.executor.global_time(), std::mem::take(&mut self.executor.recorder().records));
                 self.push(&Frame::Records(Records { round: Some(round), at, records }));
             }
-            // A node with direct links takes no message and no request from the relay.
+            // A node with direct connections ignores messages and requests from the relay.
             LinkEvent::Frame(_) if self.peers.is_some() => {}
             LinkEvent::Frame(frame) if self.work.paused => {
                 self.work.stalled.push_back(frame);
@@ -107,7 +107,7 @@ impl<P: Native> EventLoop<P> {
         }
     }
 
-    /// Publishes the records. If too many wait for a connection, the node stops recording until it has one.
+    /// Publishes pending records. If too many accumulate while disconnected, recording stops until the node reconnects.
     pub(super) fn publish(&mut self) {
         let Some(relay) = &mut self.relay else { return };
         if let Some(tabs) = &mut self.tabs {

@@ -1,10 +1,11 @@
-//! What does a key-value node do about a full disk?
+//! Handles low disk space on a key-value node.
 //!
-//! It refuses what adds data before it orders it, makes snapshots that free the log, and lets a peer with room lead.
+//! The node rejects writes that add data before proposing them, takes snapshots to compact the log, and transfers
+//! leadership to a peer with free space.
 //!
-//! A Byzantine replica cannot make a snapshot when it likes: checkpoints come after a fixed number of batches. So it
-//! orders *fillers*, which are reads, one after the other until a checkpoint has passed. It has no way to hand over
-//! either. If its disk runs out, a view change replaces it.
+//! A Byzantine replica cannot take a snapshot on demand, because checkpoints occur after a fixed number of batches.
+//! Instead it proposes *fillers* (dummy reads) one at a time until it reaches a checkpoint. It cannot transfer
+//! leadership either. If its disk fills up, a view change replaces it.
 
 use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::machine::kv::Operation;
@@ -23,32 +24,34 @@ use super::room::RELIEF_EVERY;
 use crate::net::peers::Peers;
 use crate::storage::writer::SLOW_DISK;
 
-/// A leader without room tries its next heir after this time.
+/// Interval between leadership transfer attempts while disk space is low. Each attempt targets the next successor.
 const HAND_OVER_EVERY: Span = Span::from_secs(2);
 
-/// The first checkpoint shrinks the state. Its last segment may hold later entries, so the second one frees the log.
+/// Checkpoints needed to reclaim space. The first shrinks the state, but its last segment may hold later entries, so
+/// only the second frees the log.
 const CHECKPOINTS: u8 = 2;
 
-/// The fillers of one checkpoint write about this much. They cannot help a smaller store.
+/// Approximate bytes written by the fillers for one checkpoint. Fillers cannot shrink a store smaller than this.
 const FILLERS_BYTES: u64 = 2 << 20;
 
-/// What the loop has under way for its disk.
+/// The state of disk space reclamation.
 #[derive(Debug, Default)]
 pub(super) struct Relief {
-    /// When a tight disk may cause the next snapshot.
+    /// The earliest time at which low disk space may trigger another snapshot.
     pub(super) next: Mono,
     next_hand_over: Mono,
     hand_overs: usize,
-    /// The applied index and the snapshot's index at the last look.
+    /// The applied index and the snapshot index at the last check.
     seen: (LogIndex, LogIndex),
-    /// The last applied entry that may have changed the state, and the checkpoints since.
+    /// The last applied entry that may have changed the state, and the number of checkpoints since then.
     changed: (LogIndex, u8),
-    /// The answer to the filler that is under way.
+    /// Receives the response to the in-flight filler.
     filler: Option<oneshot::Receiver<Result<Executed, ProposeError>>>,
 }
 
 impl<P: Native> EventLoop<P> {
-    /// Whether a command that adds this many bytes may be ordered. A follower of Raft or Paxos only names its leader.
+    /// Whether there is space to propose a command that adds `bytes`. Always true on a Raft or Paxos follower that
+    /// knows the leader, because it only redirects.
     pub(super) fn admits(&self, bytes: usize) -> bool {
         let (voters, is_byzantine) = (&self.members().voters, self.signer.is_some());
         let quorum = if is_byzantine { quorum::byzantine_quorum } else { quorum::majority }(voters.len() as u32);
@@ -56,12 +59,12 @@ impl<P: Native> EventLoop<P> {
         redirects || !self.is_over_quota() && !self.rooms.lacks_quorum(voters, quorum) && self.disk.admit(bytes)
     }
 
-    /// Whether a write has waited for room for so long that the node takes no input.
+    /// Whether a write has been blocked on disk space for so long that the node has stopped accepting input.
     pub(super) fn is_stalled(&self) -> bool {
         self.disk.is_stalled() && self.writer.wait(self.clock.now().mono) >= SLOW_DISK
     }
 
-    /// Tells the peers of the disk, hands over, and frees the log.
+    /// Notifies peers of the disk's state and, if space is low, transfers leadership and compacts the log.
     pub(super) fn tend_disk(&mut self, now: Mono) {
         let (has_room, peers) = (self.disk.has_room(), self.peers.as_ref());
         for peer in self.rooms.look(now, has_room, || connected(peers)) {
@@ -73,32 +76,32 @@ impl<P: Native> EventLoop<P> {
         if self.monitor.status.role == Role::Leader && now >= self.work.relief.next_hand_over {
             self.give_way(now);
         }
-        // Only a snapshot frees the log, and shows that deletes have shrunk the state.
+        // Only a snapshot frees log space and reveals that deletes have shrunk the state.
         if self.needs_relief(now) {
             self.work.relief.next = now + RELIEF_EVERY;
             self.executor.on_snapshot_asked();
         }
     }
 
-    /// A peer says whether it has room.
+    /// Handles a peer's disk space notice.
     pub(super) fn on_room(&mut self, from: NodeId, has_room: bool) {
         self.rooms.on_notice(self.clock.now().mono, from, has_room, connected(self.peers.as_ref()));
     }
 
-    /// Paxos has no transfer. Its leader asks a peer to begin a higher ballot.
+    /// Starts an election at the leader's request. Paxos has no leadership transfer, so a peer starts a higher ballot.
     pub(super) fn on_take_over(&mut self, from: NodeId) {
         if self.signer.is_none() && self.monitor.status.leader == Some(from) && self.disk.has_room() {
             self.executor.on_timeout_asked();
         }
     }
 
-    /// Begins the next filler if the last one has its answer, and returns whether it had.
+    /// Proposes the next filler if the previous one succeeded and more are needed. Returns whether filling continues.
     pub(super) fn keep_filling(&mut self) -> bool {
         let Some(answer) = self.work.relief.filler.as_mut().map(oneshot::Receiver::try_recv) else { return false };
         if !matches!(answer, Err(TryRecvError::Empty)) {
             self.work.relief.filler = None;
         }
-        // After a failure the next sweep tries again.
+        // After a failure, the next sweep retries.
         let goes_on = matches!(answer, Ok(Ok(_))) && !self.work.paused;
         if goes_on {
             self.fill(self.clock.now().mono);
@@ -130,7 +133,7 @@ impl<P: Native> EventLoop<P> {
         let entries =
             (seen.0.0.max(saved.0) + 1..=applied.0).rev().filter_map(|at| self.executor.log().get(LogIndex(at)));
         let last_change = entries.into_iter().find(|entry| !is_filler(*entry, &filler)).map(|entry| entry.index);
-        // The entries that went into a snapshot before this look are unknown.
+        // Entries compacted since the last check cannot be inspected, so assume that they changed the state.
         if let Some(index) = last_change.or((seen.0 < saved).then_some(saved)) {
             *changed = (index, 0);
         }
@@ -154,7 +157,7 @@ fn is_filler(entry: EntryRef<'_>, filler: &[u8]) -> bool {
         && matches!(Payload::decode(entry.payload), Some(Payload::Command { command, .. }) if *command == *filler)
 }
 
-/// The peers with a link.
+/// Returns the currently connected peers.
 pub(crate) fn connected(peers: Option<&Peers>) -> Vec<NodeId> {
     peers.into_iter().flat_map(Peers::list).filter(|peer| peer.connected).map(|peer| peer.node).collect()
 }

@@ -1,8 +1,8 @@
-//! How do Byzantine replicas learn each other's progress?
+//! Progress reports between Byzantine replicas.
 //!
-//! No single message of these protocols proves a commit index, and none acknowledges a durable log. So replicas report
-//! both to each other. A replica has caught up if a quorum of voters is not ahead of it. Liars cannot delay that, and a
-//! report can accuse only its sender.
+//! No single message in these protocols proves a commit index or acknowledges a durable log, so replicas report both to
+//! each other. A replica has caught up if a quorum of voters is not ahead of it. Byzantine nodes cannot delay that, and
+//! a report can incriminate only its sender.
 
 use std::collections::BTreeMap;
 
@@ -21,32 +21,32 @@ use super::tracker::Moment;
 /// The interval between two reports. A replica is behind if it lacks what a quorum had one interval ago.
 const REPORT_EVERY: Span = Span::from_millis(300);
 
-/// A peer's word that it knows a leader counts for this long.
+/// How long a peer's report that it has a leader remains valid.
 const REPORT_LASTS: Span = Span::from_secs(2);
 
-/// An idle `HotStuff` cluster sends nothing, so a replica that is behind asks for an ordered read this often.
+/// Interval at which a lagging replica sends a read through the log, because an idle `HotStuff` cluster is silent.
 const ASK_EVERY: Span = Span::from_secs(2);
 
 /// A replica's progress.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Report {
     incarnation: Incarnation,
-    /// The last index that its data folder held at this start.
+    /// The last log index in the sender's data directory at startup.
     began: LogIndex,
     commit: LogIndex,
     durable: LogIndex,
-    /// Whether it knows a leader.
+    /// Whether the sender knows a leader.
     is_led: bool,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Reports {
     start: (Incarnation, LogIndex),
-    /// The last reported commit index of each certified peer.
+    /// The last commit index reported by each authenticated peer.
     commits: BTreeMap<NodeId, LogIndex>,
-    /// When each peer last said that it knows a leader, unless it has denied that since.
+    /// When each peer last reported having a leader. Peers whose latest report has no leader are absent.
     led: BTreeMap<NodeId, Mono>,
-    /// The commit index of a quorum, and that of this replica, one interval ago.
+    /// The quorum's commit index and this replica's, as of the previous interval.
     earlier: (Option<LogIndex>, LogIndex),
     next_report: Mono,
     next_ask: Mono,
@@ -57,7 +57,7 @@ impl Reports {
         Self { start: (incarnation, last_index), ..Self::default() }
     }
 
-    /// Whether the other voters alone are a quorum that has a leader.
+    /// Whether a quorum of voters, not counting this replica, recently reported having a leader.
     pub(super) fn others_are_led(&self, now: Mono, voters: &[NodeId]) -> bool {
         let led = voters.iter().filter(|voter| self.led.get(voter).is_some_and(|said| now - *said < REPORT_LASTS));
         !self.led.is_empty() && led.count() as u32 >= quorum::byzantine_quorum(voters.len() as u32)
@@ -90,7 +90,7 @@ impl<P: Native> EventLoop<P> {
             if peer.reports_progress {
                 peers.send(peer.node, packet.clone());
             } else {
-                // An older release must not hold up a rolling upgrade.
+                // Older releases send no reports. Count them as not ahead, or a rolling upgrade would stall.
                 reports.commits.insert(peer.node, LogIndex::ZERO);
             }
         }
@@ -105,7 +105,7 @@ impl<P: Native> EventLoop<P> {
     }
 }
 
-/// The lowest index that a quorum of the voters has not passed. `None` until a quorum has reported.
+/// The lowest index that a quorum of voters has not exceeded. `None` until a quorum has reported.
 fn reached_by_quorum(voters: &[NodeId], commits: &BTreeMap<NodeId, LogIndex>) -> Option<LogIndex> {
     let mut known: Vec<_> = voters.iter().filter_map(|voter| commits.get(voter).copied()).collect();
     known.sort_unstable();

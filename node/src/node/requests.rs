@@ -1,7 +1,7 @@
-//! How the event loop serves its [`Handle`](crate::Handle).
+//! Serves requests from a [`Handle`](crate::Handle) on the event loop.
 //!
-//! Under Raft and Paxos the node proposes a command itself, or refuses it. Under a Byzantine protocol it signs the
-//! command as a client would, and answers once its own replica has executed it.
+//! With Raft and Paxos, the node either proposes a command itself or rejects it. With a Byzantine protocol, it signs
+//! the command as a client would and responds once the local replica has executed it.
 
 use std::sync::Arc;
 
@@ -24,14 +24,14 @@ use crate::node::observed::{Counters, Observed};
 use crate::node::propose::ProposeError;
 use crate::node::protocols::Native;
 
-/// The node refuses sets once a snapshot is this large. A follower accepts snapshots of up to twice this size.
+/// Sets are rejected once the snapshot exceeds this size. Followers accept snapshots of up to twice this size.
 pub(crate) const STATE_QUOTA_BYTES: u32 = 1 << 30;
 
-/// A bundle takes no more commands beyond this many bytes.
+/// Maximum payload bytes in a bundle of several commands.
 const RUN_BYTES: usize = 1 << 20;
 
 impl<P: Native> EventLoop<P> {
-    /// Handles a request. Every caller may have gone, so sending an answer may fail.
+    /// Handles a request. Send errors are ignored, because the caller may have dropped its receiver.
     pub(super) fn on_control(&mut self, control: Control) {
         let now = self.clock.now().mono;
         match control {
@@ -78,7 +78,7 @@ impl<P: Native> EventLoop<P> {
         self.monitor.status.leader.filter(|leader| *leader != self.node)
     }
 
-    /// Why the node takes no request now.
+    /// Returns the error to reject new requests with, or `None` if the node accepts them.
     pub(super) fn refusal(&self) -> Option<ProposeError> {
         match self.executor.broken() {
             Some(_) => Some(self.why_over()),
@@ -118,7 +118,7 @@ impl<P: Native> EventLoop<P> {
         }
     }
 
-    /// Gives the node this turn's requests.
+    /// Submits this iteration's reads and proposals to the executor.
     pub(super) fn submit(&mut self) {
         if self.work.paused {
             return;
@@ -134,7 +134,7 @@ impl<P: Native> EventLoop<P> {
         }
     }
 
-    /// Signs one bundle for each client's run of proposals. A backup passes its bundles on to the primary by itself.
+    /// Signs each client's proposals as one or more bundles. Backup replicas forward bundles to the primary themselves.
     fn sign(&mut self, mut proposals: Vec<Proposal>, to_all: bool) {
         let Some((cluster, signer)) = self.signer.clone() else { return };
         proposals.sort_by_key(|proposal| (proposal.client, proposal.number));
@@ -155,7 +155,8 @@ impl<P: Native> EventLoop<P> {
         }
     }
 
-    /// Forgets old requests, frees a full disk, and repeats those that a Byzantine protocol may have lost (PBFT §4.1).
+    /// Periodic maintenance: expires old requests, reclaims disk space, and retransmits requests that a Byzantine
+    /// protocol may have lost (PBFT §4.1).
     pub(super) fn sweep(&mut self, now: Mono) {
         self.gateway.expire(now);
         self.share_keys(now);
@@ -172,11 +173,11 @@ impl<P: Native> EventLoop<P> {
         }
     }
 
-    /// Passes the node's answers to the callers that wait for them.
+    /// Delivers the executor's responses to the waiting callers.
     pub(super) fn answer(&mut self, now: Mono) {
         let mut answers = std::mem::take(&mut self.executor.outbox().answers);
         for answer in answers.drain(..) {
-            // Other replicas may hold a request that this one has no room for. It waits, and the sweep repeats it.
+            // Other replicas may have accepted the request, so keep it pending. `sweep` retransmits it.
             if self.signer.is_some() && answer.outcome == Outcome::Overloaded {
                 self.executor.on_answer_taken(answer.id);
                 continue;
@@ -194,7 +195,7 @@ impl<P: Native> EventLoop<P> {
         self.executor.outbox().answers = answers;
     }
 
-    /// Makes one backup at a time, because each takes as much memory as the state.
+    /// Starts a backup. Only one runs at a time, because each needs as much memory as the state.
     fn back_up(&mut self, answer: oneshot::Sender<Arc<Snapshot>>) {
         let Some(meta) = self.executor.applied_meta().filter(|_| Arc::strong_count(&self.work.backup) == 1) else {
             return;
@@ -232,7 +233,7 @@ impl<P: Native> EventLoop<P> {
     }
 }
 
-/// How long an image stays available: two seconds, and the time to fetch it at 10 MB a second.
+/// How long an encoded image is cached: two seconds plus the time to transfer it at 10 MB/s.
 fn image_lifetime(encoded: Option<&Bytes>) -> Span {
     encoded.map_or(Span::from_secs(60), |encoded| Span(2_000_000 + encoded.len() as u64 / 10))
 }

@@ -1,37 +1,38 @@
-//! Which nodes have room on their disks, and what follows from that?
+//! Tracks which nodes are low on disk space.
 //!
-//! A node without room tells its peers. Silence means room, so a healthy cluster sends nothing. This file decides
-//! without I/O. `relief` acts on it in a key-value node, and `groups` does for many groups.
+//! A node that is low on space notifies its peers. No notice means enough space, so a healthy cluster sends nothing.
+//! This module makes the decisions and does no I/O. `relief` acts on them in a key-value node, and `groups` in a
+//! multi-group node.
 //!
-//! A node that lies about its disk counts as one faulty node: it cannot take the room from a quorum.
+//! A node that misreports its disk counts as one faulty node: it cannot make a quorum appear full.
 
 use std::collections::BTreeMap;
 
 use quorumscope_core::types::{Mono, NodeId, Span};
 
-/// A node without room repeats its notice this often.
+/// Interval between notices while disk space is low.
 const NOTICE_EVERY: Span = Span::from_millis(250);
 
-/// A peer's notice counts for this long.
+/// A peer's notice expires after this long.
 const NOTICE_LASTS: Span = Span::from_secs(3);
 
-/// A leader hands over once it has lacked room for this long. By then a snapshot may have made room, and peers with equal
-/// disks have said that they lack it too.
+/// How long a leader must be low on space before it transfers leadership. By then a snapshot may have freed space, and
+/// peers with similar disks have reported that they are low too.
 const HAND_OVER_AFTER: Span = Span::from_secs(1);
 
-/// A node on a tight disk rests this long after a snapshot.
+/// Minimum delay between snapshots triggered by low disk space.
 pub(crate) const RELIEF_EVERY: Span = Span::from_secs(1);
 
-/// What one node knows of the cluster's disks.
+/// One node's view of disk pressure in the cluster.
 #[derive(Debug)]
 pub(crate) struct Rooms {
     own: NodeId,
-    /// Since when this node lacks room.
+    /// When this node became low on space. `None` if it has enough.
     since: Option<Mono>,
     next_notice: Mono,
-    /// The peers without room, each with the time of its last notice.
+    /// The peers that are low on space, with the time of their last notice.
     full: BTreeMap<NodeId, Mono>,
-    /// The peers with a link. It is kept only while a node lacks room.
+    /// The connected peers. Only kept up to date while some node is low on space.
     connected: Vec<NodeId>,
 }
 
@@ -40,7 +41,7 @@ impl Rooms {
         Self { own, since: None, next_notice: Mono(0), full: BTreeMap::new(), connected: Vec::new() }
     }
 
-    /// Takes the state of the own disk. Returns the peers that must hear it now.
+    /// Updates the state of the local disk. Returns the peers to notify now.
     pub(crate) fn look(&mut self, now: Mono, has_room: bool, connected: impl FnOnce() -> Vec<NodeId>) -> &[NodeId] {
         self.full.retain(|_, heard| now - *heard < NOTICE_LASTS);
         let changed = self.since.is_none() != has_room;
@@ -60,7 +61,7 @@ impl Rooms {
         &[]
     }
 
-    /// A peer says whether it has room.
+    /// Handles a peer's disk space notice.
     pub(crate) fn on_notice(&mut self, now: Mono, from: NodeId, has_room: bool, connected: Vec<NodeId>) {
         self.connected = connected;
         if has_room {
@@ -70,22 +71,23 @@ impl Rooms {
         }
     }
 
-    /// The peers that lack room.
+    /// The peers that are low on space.
     pub(crate) fn full_peers(&self) -> Vec<NodeId> {
         self.full.keys().copied().collect()
     }
 
-    /// Whether full disks leave fewer than `quorum` voters. More data would then use up a reserve that deletes need.
+    /// Whether full disks leave fewer than `quorum` usable voters. More data would then consume the
+    /// reserve for deletes.
     pub(crate) fn lacks_quorum(&self, voters: &[NodeId], quorum: u32) -> bool {
         voters.iter().any(|voter| self.is_full(*voter)) && self.with_room(voters).count() < quorum as usize
     }
 
-    /// The voters that should lead in place of this node. It is empty while this node has room, and if no peer has.
+    /// The voters that could take over leadership. Empty if this node has enough space or no connected voter does.
     pub(crate) fn heirs(&self, now: Mono, voters: &[NodeId]) -> Vec<NodeId> {
         self.with_room(voters).filter(|_| self.since.is_some_and(|since| now - since >= HAND_OVER_AFTER)).collect()
     }
 
-    /// A group's order of preference for its leader: the `usual` one without the full nodes, and then the heirs.
+    /// A group's leader preference order: `usual` without the full nodes, followed by the successors from `heirs`.
     pub(crate) fn leader_zones(&self, now: Mono, usual: &[Vec<NodeId>], voters: &[NodeId]) -> Vec<Vec<NodeId>> {
         let heirs = self.heirs(now, voters);
         let may_lead = |node: &NodeId| if *node == self.own { heirs.is_empty() } else { !self.is_full(*node) };

@@ -1,6 +1,6 @@
-//! The settings of each protocol, the store and the API, from a node's configuration.
+//! Derives the protocol, storage and API settings from a node's configuration.
 //!
-//! The core's defaults suit a simulation. A server has larger batches, chunks and logs.
+//! The core's defaults suit simulations. A server uses larger batches, chunks and logs.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -24,25 +24,25 @@ use crate::node::tabs::Tabs;
 use crate::setup::config::{NodeConfig, ProtocolKind, Role};
 use crate::storage::disk::{DiskSettings, Identity};
 
-/// A node makes a snapshot after this many entries, or this many bytes of them.
+/// Default snapshot thresholds: log entries and log bytes. Either one triggers a snapshot.
 const SNAPSHOT_AFTER: (u64, u64) = (100_000, 64 << 20);
 
-/// The log keeps this many entries before a snapshot, of any size: 32 MiB at most. Followers also catch up while the
-/// snapshot is being made.
+/// Entries retained in the log before the snapshot index, regardless of size (at most 32 MiB). Followers can also catch
+/// up while the snapshot is being built.
 const RETAINED_ENTRIES: u32 = 64;
 
 const CHUNK_BYTES: u32 = 1 << 20;
 
-/// The largest value of the API fits, with its key and its session.
+/// Fits the largest value that the API accepts, plus its key and session header.
 const MAX_ENTRY_BYTES: u32 = (1 << 20) + (16 << 10);
 
-/// Batches between two checkpoints. All replicas need the same interval, so no file sets it.
+/// Batches between checkpoints. Not configurable, because all replicas must use the same interval.
 const CHECKPOINT_INTERVAL: u32 = 128;
 
-/// Requests in one batch of a Byzantine protocol.
+/// Maximum number of requests per batch in a Byzantine protocol.
 const BATCH_REQUESTS: u32 = 1_024;
 
-/// The relay's only room.
+/// The name of the relay's only room.
 pub const ROOM: &str = "main";
 
 fn span(duration: Duration) -> Span {
@@ -53,7 +53,7 @@ fn bounded(number: u64) -> u32 {
     u32::try_from(number).unwrap_or(u32::MAX)
 }
 
-/// The profile's settings, with the configuration's timeouts.
+/// The profile's Raft settings, with the timeouts overridden by the configuration.
 pub(crate) fn timed(config: &NodeConfig) -> raft::Config<AllOn> {
     let mut raft = raft::Config::of(config.consensus.profile, config.cluster.with_role(Role::Voter), AllOn);
     if let Some(shortest) = config.consensus.election_timeout.map(span) {
@@ -68,7 +68,7 @@ pub(crate) fn patience(config: &NodeConfig) -> Duration {
     Duration::from_micros(timed(config).election_timeout.1.0)
 }
 
-/// The bytes of log after which the event loop asks for a snapshot, because the protocol counts only entries.
+/// The log size in bytes at which the event loop requests a snapshot. Only for Paxos, which counts only entries.
 pub(crate) fn log_limit(config: &NodeConfig) -> Option<u64> {
     let bytes = snapshots(config).threshold_bytes.into();
     (config.cluster.protocol == ProtocolKind::Paxos && bytes > 0).then_some(bytes)
@@ -130,7 +130,7 @@ fn limits() -> Limits {
     Limits { request_bytes: MAX_ENTRY_BYTES, ..Limits::default() }
 }
 
-/// A request may wait one and a half of the longest election timeouts before its replica suspects the primary.
+/// A replica suspects the primary once a request has waited 1.5 times the maximum election timeout.
 fn pbft_settings(config: &NodeConfig) -> pbft::Settings {
     let raft::Config { voters, election_timeout: (_, longest), heartbeat, .. } = timed(config);
     pbft::Settings {
@@ -168,7 +168,7 @@ pub(crate) fn hotstuff(config: &NodeConfig) -> Result<(hotstuff::Config<AllOn>, 
         max_batch_requests: BATCH_REQUESTS,
         checkpoint_interval: CHECKPOINT_INTERVAL,
         max_blocks: 16 * CHECKPOINT_INTERVAL,
-        // Blocks hold up to 1 MiB, and a link carries up to 8 MiB at once.
+        // A block holds up to 1 MiB, and a packet is limited to 8 MiB.
         max_blocks_per_answer: 6,
         chunk_bytes: CHUNK_BYTES,
         max_snapshot_bytes: 2 * STATE_QUOTA_BYTES,
@@ -180,7 +180,7 @@ pub(crate) fn hotstuff(config: &NodeConfig) -> Result<(hotstuff::Config<AllOn>, 
     Ok((hotstuff, keys))
 }
 
-/// The members with which the cluster began.
+/// The cluster's initial membership.
 pub(crate) fn first_members(config: &NodeConfig) -> Membership {
     let observers = config.cluster.with_role(Role::Observer);
     Membership { observers, ..Membership::of(config.cluster.with_role(Role::Voter)) }
@@ -194,7 +194,7 @@ pub(crate) fn disk(config: &NodeConfig) -> DiskSettings {
     DiskSettings {
         segment_bytes: config.node.segment_bytes.unwrap_or(usual.segment_bytes),
         max_format: config.node.max_format.unwrap_or(usual.max_format),
-        // A replica that lies could ask for scattered parts of a file, and so keep the others from theirs.
+        // Keep Byzantine snapshots in memory: a faulty replica could starve others by requesting scattered file chunks.
         large_snapshot_bytes: if config.cluster.protocol.is_byzantine() {
             u64::MAX
         } else {
@@ -213,14 +213,14 @@ pub(crate) fn relay(config: &NodeConfig) -> Result<Option<Address>, DaemonError>
     Ok(Some(Address { url: url.clone(), hello }))
 }
 
-/// The node's way to browser tabs, if its configuration names their host.
+/// Connects to the room for browser tabs, if `relay.tabs_host` is configured.
 pub(crate) fn tabs(config: &NodeConfig) -> Result<Option<Tabs>, DaemonError> {
     let (Some(host), Some(relay)) = (&config.relay.tabs_host, relay(config)?) else { return Ok(None) };
     let url = config.relay.tabs_url.as_ref().unwrap_or(&relay.url);
     Ok(Some(Tabs::connect(url, Room::new(&relay.hello.token, host), Key::new(config.secret()))?))
 }
 
-/// Binds the API's address. The default backlog is too short for a thousand clients that connect at once.
+/// Binds the API address. The default backlog is too small for a thousand clients connecting at once.
 pub(crate) fn listen(config: &NodeConfig) -> Result<(TcpListener, SocketAddr), DaemonError> {
     let address = config.node.listen_api;
     let bind = || {

@@ -1,7 +1,7 @@
-//! The keys of a node under a Byzantine protocol.
+//! Signing and verification keys for Byzantine protocols.
 //!
-//! A node signs its own statements, and the requests of its REST clients. So a client trusts the node that it asks, and
-//! every voter may submit requests. No node can sign as the operator.
+//! A node signs its own statements and the requests of its REST clients. A client therefore trusts the node that it
+//! connects to, and every voter may submit requests. No node can sign as the operator.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -19,10 +19,10 @@ use crate::node::gateway::home;
 use crate::os::clock::thread_time;
 use crate::os::lock;
 
-/// The processor time that this process has spent on signing and verifying.
+/// CPU time that this process has spent signing and verifying, in nanoseconds.
 static SPENT_NS: AtomicU64 = AtomicU64::new(0);
 
-/// The processor time spent on signatures since the process started.
+/// The CPU time spent on signatures since the process started.
 pub(crate) fn time_spent() -> Duration {
     Duration::from_nanos(SPENT_NS.load(Ordering::Relaxed))
 }
@@ -33,7 +33,7 @@ fn timed<T>(work: impl FnOnce() -> T) -> T {
     result
 }
 
-/// A signer that counts its processor time.
+/// A signer that measures its CPU time.
 #[derive(Debug)]
 struct Timed(Ed25519Signer);
 
@@ -47,13 +47,13 @@ impl Signer for Timed {
     }
 }
 
-/// The key that a replica signs with. It leaves replies unsigned, because they never leave the process.
+/// A replica's signing key. Replies are left unsigned, because they never leave the process.
 ///
-/// Each replica would sign a reply to each request, which costs more than ordering the request.
+/// Otherwise every replica would sign a reply to every request, which costs more than ordering the request.
 #[derive(Clone, Debug)]
 pub(crate) struct OwnKey {
     signer: Arc<dyn Signer>,
-    /// The bytes with which the statement of every reply begins.
+    /// The common prefix of all reply statements.
     reply_prefix: Vec<u8>,
 }
 
@@ -90,7 +90,7 @@ impl Signers for OwnKey {
     }
 }
 
-/// Signs for one node, and verifies the signatures of all.
+/// One node's signer and the verifier for all members.
 #[derive(Debug)]
 pub(crate) struct Keys {
     pub(crate) own: Arc<dyn Signer>,
@@ -105,12 +105,12 @@ impl Keys {
     }
 }
 
-/// The keys of the operator and of all known nodes, with or without a vote.
+/// The public keys of the operator and of all known nodes, including non-voters.
 #[derive(Debug, Default)]
 pub(crate) struct Members(Mutex<(Ed25519Ring, Vec<NodeId>)>);
 
 impl Members {
-    /// An identity keeps its first key.
+    /// Registers a key. The first key registered for an identity cannot be replaced.
     pub(crate) fn register(&self, identity: Identity, key: PublicKey) -> Result<(), KeyError> {
         let (ring, nodes) = &mut *lock(&self.0);
         ring.register(identity, key)?;
@@ -124,7 +124,7 @@ impl Members {
 }
 
 impl Verifier for Members {
-    /// A client's requests usually carry the signature of the node that opened its session. A retry may carry another.
+    /// Client requests are usually signed by the node that opened the session, but a retry may be signed by any node.
     fn verify(&self, claims: &[Claim]) -> Result<(), Forged> {
         let home_of = |claim: &Claim| match claim.by {
             Identity::Client(client) => home(client),

@@ -1,6 +1,6 @@
-//! The node's side of a room with browser tabs.
+//! Connects a native node to a room of browser tabs.
 //!
-//! `quorumscope_live::member` decides what a tab may say. This file gives it the socket, the clock and the executor.
+//! `quorumscope_live::member` validates what tabs send. This module supplies it with the socket, clock and executor.
 
 use std::any::Any;
 
@@ -18,7 +18,7 @@ use crate::os::entropy::{NoEntropy, random_secret, random_seed};
 pub(crate) struct Tabs {
     pub(super) member: Member,
     pub(super) socket: Socket<Option<Bytes>>,
-    /// The last refusal that was logged.
+    /// The last rejection that was logged, to avoid repeating it.
     refusal: Option<Refusal>,
 }
 
@@ -30,7 +30,7 @@ impl Tabs {
 }
 
 impl<P: Native> EventLoop<P> {
-    /// A node that takes no packets of its peers takes none of tabs.
+    /// Drops the frame if the node is not processing packets from its peers either.
     pub(super) fn on_tab_frame(&mut self, frame: Option<Bytes>) {
         let is_deaf = self.work.paused || self.is_leaving() || self.is_stalled();
         let (now, Some((tabs, node))) = (self.clock.now().mono, self.raft_with_tabs()) else { return };
@@ -51,7 +51,7 @@ impl<P: Native> EventLoop<P> {
         }
     }
 
-    /// The configuration refuses tabs under the other protocols.
+    /// Returns `None` for protocols other than Raft, whose configuration does not allow tabs.
     fn raft_with_tabs(&mut self) -> Option<(&mut Tabs, &mut Node<Clock>)> {
         Some((self.tabs.as_mut()?, (&mut self.executor as &mut dyn Any).downcast_mut()?))
     }

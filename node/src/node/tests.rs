@@ -1,4 +1,4 @@
-//! What a program that runs a node asks of it and hears, over a single node or one that is alone.
+//! Tests of the embedding API and its hooks, on one node without peers.
 
 use std::sync::{Arc, Mutex};
 
@@ -54,7 +54,7 @@ impl Hooks for Heard {
     }
 }
 
-/// A node of a cluster of so many, without a relay.
+/// Starts n1 of a cluster with `voters` voters, without a relay.
 fn start(voters: u32, store: &MemoryStore<HardState>, heard: &Heard) -> Node {
     Node::start_with(settings(voters), store.clone(), heard.clone()).expect("a formatted store")
 }
@@ -80,7 +80,7 @@ fn set(number: u64, value: &str) -> Proposal {
     proposal(number, Payload::Command { session: LogIndex(2), acknowledged: RequestNumber(0), command })
 }
 
-/// Proposes until the node leads.
+/// Opens a session, retrying until the node is the leader.
 async fn opened(node: &Node) -> Placed {
     loop {
         match node.propose(proposal(1, Payload::Open), LONG).await {
@@ -139,6 +139,7 @@ async fn a_node_that_stops_leaves_nothing_unwritten_and_starts_again_with_all_of
     again.kill().await;
 }
 
+/// A full disk also triggers a snapshot, to compact the log.
 #[tokio::test]
 async fn a_full_disk_refuses_sets_takes_deletes_and_compacts_the_log() {
     let store = MemoryStore::formatted(9, N1, &[N1]);
@@ -156,7 +157,7 @@ async fn a_full_disk_refuses_sets_takes_deletes_and_compacts_the_log() {
     tokio::time::timeout(LONG, compacted).await.expect("a snapshot");
 }
 
-/// A store that takes this many writes and then fails, once it is told to go on.
+/// A store that accepts `takes` writes. The next write blocks until `go_on` is signalled and then fails.
 struct FailingStore {
     image: DiskImage<HardState>,
     takes: u32,
@@ -187,17 +188,17 @@ impl Store<HardState> for FailingStore {
 
 const FULL: Gap = Gap { expected: LogIndex(3), found: LogIndex(9) };
 
-/// Trap: a full disk or a failed fsync taken for success. Nobody has to wait for a timeout to hear of it.
+/// A full disk or a failed fsync must not be mistaken for success. Pending requests fail without a timeout.
 #[tokio::test]
 async fn a_store_that_fails_answers_all_who_wait_at_once_and_says_why() {
     let (go_on, waits) = std::sync::mpsc::channel();
     let image = DiskImage::formatted(9, N1, Membership::of(vec![N1]));
-    // The term and vote, the leader's own entry, and the session.
+    // Three writes succeed: the term and vote, the leader's first entry, and the session.
     let store = FailingStore { image, takes: 3, go_on: waits };
     let node = Node::start(settings(1), store).expect("a formatted store");
     opened(&node).await;
     let (first, second, ()) = tokio::join!(node.propose(set(2, "1"), LONG), node.propose(set(3, "2"), LONG), async {
-        // Both are on their way to the store.
+        // Wait until both proposals are in flight to the store.
         while node.report().await.is_none_or(|report| report.log.len() < 4) {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
@@ -220,12 +221,12 @@ async fn a_node_does_not_start_with_settings_that_cannot_work() {
     assert!(matches!(refused, StartError::Config(ConfigError::Heartbeat { .. })), "{refused}");
 }
 
-/// The store's members count, and whoever runs the node is told that its settings name others.
+/// The store's membership takes precedence, and the hooks report that the settings differ.
 #[tokio::test]
 async fn a_node_whose_settings_name_other_voters_goes_on_with_those_of_its_store_and_says_so() {
     let (store, heard) = (MemoryStore::formatted(9, N1, &[N1]), Heard::default());
     let node = start(3, &store, &heard);
-    opened(&node).await; // alone, as its store says
+    opened(&node).await; // Succeeds because the store lists n1 as the only voter.
     let said = "the settings name the voters n1, n2, n3, and the store was made with n1: the store counts; to change \
                 members, ask the leader";
     assert_eq!(heard.all().first().map(String::as_str), Some(said));

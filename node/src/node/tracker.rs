@@ -1,7 +1,7 @@
-//! Has this replica caught up, and has a peer lost entries that it acknowledged?
+//! Detects whether this replica has caught up and whether a peer has lost acknowledged entries.
 //!
-//! [`Tracker`] reads both from the messages of Raft and Paxos, and from the `reports` of Byzantine replicas. Health checks
-//! use the answers. The protocols do not, so a wrong answer cannot harm safety.
+//! [`Tracker`] infers both from Raft and Paxos messages, and from the `reports` of Byzantine replicas. Only health
+//! checks use the results. The protocols do not, so a wrong result cannot violate safety.
 
 #[cfg(test)]
 mod tests;
@@ -14,35 +14,35 @@ use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use super::protocols::Native;
 
-/// A message's evidence of progress.
+/// Evidence of replication progress, extracted from a message.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Sign {
-    /// A leader's commit index. A new Raft leader's is too low until its entry is of the leader's term (§5.4.2).
+    /// A leader's commit index. In Raft it may be too low until the leader commits an entry of its own term (§5.4.2).
     Commit(LogIndex, Option<Term>),
-    /// This index is committed, and later ones may be too.
+    /// A lower bound on the commit index.
     AtLeast(LogIndex),
-    /// The sender's disk holds the log up to this index.
+    /// The sender's log is durable up to this index.
     Holds(Moment, LogIndex),
-    /// The sender holds the log no further than this index.
+    /// The sender's log ends at or before this index.
     HoldsAtMost(Moment, LogIndex),
-    /// Both.
+    /// Both `Holds` and `HoldsAtMost`.
     HoldsExactly(Moment, LogIndex),
 }
 
-/// Orders one peer's answers, because links may reorder them. A later term may replace acknowledged entries.
+/// Orders one peer's responses, which may arrive out of order. A later term may overwrite acknowledged entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Moment {
     pub(crate) term: Term,
     pub(crate) round: u64,
 }
 
-/// A peer that has held less than it had acknowledged.
+/// A peer that lost log entries after acknowledging them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Loss {
     pub(crate) node: NodeId,
     pub(crate) acknowledged: LogIndex,
     pub(crate) held: LogIndex,
-    /// Whether the entries are still missing. A peer that has them again has still forgotten its votes.
+    /// Whether the entries are still missing. Even a peer that has recovered them has forgotten its votes.
     pub(crate) lacks: bool,
 }
 
@@ -53,19 +53,19 @@ struct Peer {
     loss: Option<Loss>,
 }
 
-/// One replica's view of its own progress and of its peers' disks.
+/// Tracks this replica's catch-up progress and its peers' durable logs.
 #[derive(Debug, Default)]
 pub(crate) struct Tracker {
-    /// The replica has caught up once it has applied this index, and is settled.
+    /// The replica has caught up once it has applied this index and `is_settled` is true.
     goal: LogIndex,
-    /// Whether its log has reached the cluster's commit index since it last fell behind.
+    /// Whether the log has reached the cluster's commit index since the replica last fell behind.
     is_settled: bool,
-    /// Only certified nodes get an entry.
+    /// Bounded, because only authenticated nodes get an entry.
     peers: BTreeMap<NodeId, Peer>,
 }
 
 impl Tracker {
-    /// Takes a message's sign after the replica has handled the message. Returns a loss if it is new.
+    /// Records the evidence from a message that the replica has handled. Returns any newly detected loss.
     pub(crate) fn on_sign<P: Native, M, H>(
         &mut self,
         from: NodeId,
@@ -90,7 +90,7 @@ impl Tracker {
         None
     }
 
-    /// A leader settles by its own commit index.
+    /// On a leader, takes the node's own commit index as the catch-up target.
     pub(crate) fn on_turn<P: Native, M, H>(&mut self, node: &Durable<P, M, H>) {
         if self.is_settled || P::IS_BYZANTINE {
             return;
@@ -102,7 +102,7 @@ impl Tracker {
         }
     }
 
-    /// The goal rises only while the log is behind. Otherwise a busy replica would never reach it.
+    /// Raises `goal` only while the log is behind. Otherwise a busy replica would never reach it.
     pub(super) fn on_commit(&mut self, index: LogIndex, is_current: bool, last: LogIndex) {
         if !self.is_settled || index > last {
             self.goal = self.goal.max(index);
@@ -128,12 +128,12 @@ impl Tracker {
         is_news.then(|| *peer.loss.insert(Loss { node, acknowledged: peer.acknowledged, held, lacks: true }))
     }
 
-    /// The index that the replica must still reach. It may equal `applied` while the commit index is unknown.
+    /// The index that the replica must apply to catch up. May equal `applied` while the commit index is unknown.
     pub(crate) fn catching_up_to(&self, applied: LogIndex) -> Option<LogIndex> {
         (!self.is_settled || applied < self.goal).then_some(self.goal.max(applied))
     }
 
-    /// The index that each peer has last acknowledged to this replica.
+    /// The last index that each peer acknowledged to this replica.
     pub(crate) fn acknowledged(&self) -> Vec<(NodeId, LogIndex)> {
         self.peers.iter().map(|(node, peer)| (*node, peer.acknowledged)).collect()
     }

@@ -9,26 +9,26 @@ use quorumscope_core::clocks::Agreed;
 use quorumscope_core::executor;
 use quorumscope_core::types::{Mono, Now, Time, Wall};
 
-/// The clocks of one process, and its estimate of the cluster's time.
+/// A process's clocks and its estimate of the cluster's global time.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     started: Mono,
     started_at: Time,
     epoch_unix_us: u64,
     agreed: Agreed,
-    /// The latest time that a protocol may see.
+    /// An upper bound on the wall time reported to the protocol.
     limit: Option<Wall>,
 }
 
 impl Clock {
-    /// A clock whose global time counts from this moment of unix time.
+    /// Creates a clock whose global time starts at `epoch_unix_us`, in microseconds since the Unix epoch.
     #[must_use]
     pub fn since_epoch(epoch_unix_us: u64) -> Self {
         let started_at = Time(unix_now_us().saturating_sub(epoch_unix_us));
         Self { started: mono(), started_at, epoch_unix_us, agreed: Agreed::default(), limit: None }
     }
 
-    /// Both readings for one step. The wall time is the one that a majority confirms, once the node has direct links.
+    /// Reads the monotonic and wall clocks. With direct peer connections, the wall time is the one a majority confirms.
     #[must_use]
     pub fn now(&self) -> Now {
         let now = self.agreed.read(own_now());
@@ -44,18 +44,18 @@ impl Clock {
         (self.agreed, self.limit) = (agreed, limit);
     }
 
-    /// The estimate of global time that belongs to a reading of the monotonic clock. It never steps back.
+    /// Converts a monotonic reading to estimated global time, which never goes backwards.
     #[must_use]
     pub fn global(&self, mono: Mono) -> Time {
         self.started_at + (mono - self.started)
     }
 
-    /// A reading of the monotonic clock in microseconds of unix time.
+    /// Converts a monotonic reading to microseconds since the Unix epoch.
     pub(crate) fn unix_us(&self, mono: Mono) -> u64 {
         self.epoch_unix_us.saturating_add(self.global(mono).0)
     }
 
-    /// How long until the monotonic clock shows `deadline`.
+    /// The time remaining until `deadline`, or zero if it has passed.
     #[must_use]
     pub fn until(&self, deadline: Mono) -> Duration {
         Duration::from_micros((deadline - mono()).0)
@@ -72,19 +72,19 @@ impl executor::Clock for Clock {
     }
 }
 
-/// This machine's own clocks.
+/// Reads the local clocks, without adjusting them to the cluster's time.
 pub(crate) fn own_now() -> Now {
     Now { mono: mono(), wall: Wall(unix_now_us()) }
 }
 
-/// The wall clock in microseconds of unix time; 0 before 1970.
+/// The wall-clock time in microseconds since the Unix epoch, or 0 if the clock is set before 1970.
 #[must_use]
 pub fn unix_now_us() -> u64 {
     let unix = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     u64::try_from(unix.as_micros()).unwrap_or(u64::MAX)
 }
 
-/// The processor time of the calling thread. Zero on systems without such a clock.
+/// The CPU time of the calling thread. Zero on systems without such a clock.
 pub(crate) fn thread_time() -> Duration {
     #[cfg(unix)]
     return rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime).try_into().unwrap_or_default();
@@ -97,7 +97,7 @@ fn mono() -> Mono {
     use rustix::time::{ClockId, clock_gettime};
     #[cfg(any(target_os = "linux", target_os = "android"))]
     const COUNTS_SUSPEND: ClockId = ClockId::Boottime;
-    // On Apple's systems this one counts suspend.
+    // On Apple systems, `CLOCK_MONOTONIC` includes time spent suspended.
     #[cfg(not(any(target_os = "linux", target_os = "android")))]
     const COUNTS_SUSPEND: ClockId = ClockId::Monotonic;
     let reading = clock_gettime(COUNTS_SUSPEND);

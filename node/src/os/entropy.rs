@@ -2,7 +2,7 @@
 //!
 //! The operating system supplies each seed or secret. All other random numbers derive from the seeds.
 
-/// The operating system has no randomness to give.
+/// The operating system's random number generator is unavailable.
 #[derive(Debug, thiserror::Error)]
 #[error("the operating system gives no random bytes: {0}")]
 pub struct NoEntropy(getrandom::Error);
@@ -10,27 +10,27 @@ pub struct NoEntropy(getrandom::Error);
 /// Returns an unpredictable seed.
 ///
 /// # Errors
-/// The operating system has no randomness to give.
+/// Fails if the operating system's random number generator is unavailable.
 pub fn random_seed() -> Result<u64, NoEntropy> {
     let mut bytes = [0; 8];
     getrandom::fill(&mut bytes).map_err(NoEntropy)?;
     Ok(u64::from_le_bytes(bytes))
 }
 
-/// 256 random bits.
+/// Returns 256 random bits.
 ///
 /// # Errors
-/// The operating system has no randomness to give.
+/// Fails if the operating system's random number generator is unavailable.
 pub fn random_secret() -> Result<[u8; 32], NoEntropy> {
     let mut bytes = [0; 32];
     getrandom::fill(&mut bytes).map_err(NoEntropy)?;
     Ok(bytes)
 }
 
-/// A URL-safe secret of 128 bits.
+/// Returns a random 128-bit token in hexadecimal, safe for use in URLs.
 ///
 /// # Errors
-/// The operating system has no randomness to give.
+/// Fails if the operating system's random number generator is unavailable.
 pub fn random_token() -> Result<String, NoEntropy> {
     Ok(format!("{:016x}{:016x}", random_seed()?, random_seed()?))
 }

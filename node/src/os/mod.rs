@@ -5,7 +5,7 @@ pub(crate) mod entropy;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Locks a mutex. No holder panics halfway through a change, so a poisoned lock still guards a whole value.
+/// Locks a mutex, ignoring poisoning. No holder panics in the middle of an update, so the value is still consistent.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,7 +1,7 @@
-//! Sessions that belong to a subject.
+//! Sessions owned by an authenticated subject.
 //!
-//! The name of such a session is not its client in the log. The gateway derives that client from the name and the
-//! subject. So another subject that presents the name reaches no open session.
+//! The session ID given to the caller differs from the client ID in the log. The gateway derives the client ID from the
+//! session ID and the subject, so another subject that presents the same session ID finds no open session.
 
 use bytes::Bytes;
 use quorumscope_core::entry::Proposal;
@@ -12,11 +12,11 @@ use super::{Gateway, OWNED, Wish, client_of, home};
 use crate::node::handle::{Caller, Session};
 use crate::node::propose::{Placed, ProposeError};
 
-/// The number of the request that closes a session. It is above those of all other requests.
+/// The request number that closes a session. Greater than all other request numbers.
 const LAST_NUMBER: RequestNumber = RequestNumber(1 << 53);
 
 impl Session {
-    /// The session that this name stands for if `owner` presents it. A session without an owner stands for itself.
+    /// Resolves this session ID for `owner`. A session without an owner is returned unchanged.
     #[must_use]
     pub fn of(self, owner: Owner) -> Self {
         match home(self.client) {
@@ -47,7 +47,7 @@ impl Gateway {
     }
 }
 
-/// The command of a proposal in a session.
+/// Extracts the command from a session proposal.
 pub(super) fn command_of(proposal: Option<&Proposal>) -> Option<Bytes> {
     match Payload::decode(&proposal?.payload)? {
         Payload::Command { command, .. } => Some(command),
@@ -55,8 +55,8 @@ pub(super) fn command_of(proposal: Option<&Proposal>) -> Option<Bytes> {
     }
 }
 
-/// Passes a result on only if it answers this proposal's command. The check lies here, because a protocol may answer a
-/// known number without asking the state machine.
+/// Checks that the result belongs to this proposal's command. The gateway must do this, because a protocol may respond
+/// to a known request number without consulting the state machine.
 pub(super) fn own_result(placed: Placed, proposal: Option<&Proposal>) -> Result<Placed, ProposeError> {
     let Some(SessionAnswer::Bound { request, result }) = placed.result.as_deref().and_then(SessionAnswer::decode)
     else {

@@ -1,4 +1,4 @@
-//! The gateway against the real session layer.
+//! Tests of the gateway against the real session layer.
 
 use quorumscope_core::machine::kv::KeyValue;
 use quorumscope_core::machine::session::{Owner, SESSION_IDLE_LIMIT, Sessions};
@@ -77,6 +77,7 @@ fn the_gateway_replaces_its_expired_session() {
     assert_eq!(previous(second).as_deref(), Some("old"));
 }
 
+/// A command queued behind a failed session open is rejected. One that is already in the log has an unknown outcome.
 #[test]
 fn a_command_behind_a_lost_session_opening_is_refused_and_one_in_the_log_is_not() {
     let mut cluster = Cluster::new();
@@ -90,6 +91,7 @@ fn a_command_behind_a_lost_session_opening_is_refused_and_one_in_the_log_is_not(
     assert!(!proposed.try_recv().unwrap().unwrap_err().is_refusal());
 }
 
+/// A duplicate is applied only once, and the rejection of a resubmission is reported as an unknown outcome.
 #[test]
 fn a_repeated_command_executes_once_and_its_refusal_promises_nothing() {
     let mut cluster = Cluster::new();

@@ -1,10 +1,11 @@
-//! How does a replica get a quorum's signatures over a backup?
+//! Collects a quorum's signatures over a backup.
 //!
-//! A stable checkpoint would not do: an idle cluster's last one lacks the newest writes. So the replica orders a read,
-//! and names its applied index. Each voter rebuilds the state at that index from its own snapshot and log, and signs it.
-//! A voter whose snapshot is newer already says so, and the replica begins another round at a later index.
+//! A stable checkpoint is not enough, because an idle cluster's last checkpoint lacks the latest writes. Instead the
+//! replica sends a read through the log and asks the voters to sign the state at its applied index. Each voter rebuilds
+//! that state from its own snapshot and log. A voter whose snapshot is already newer declines, and the replica starts
+//! another round at a later index.
 //!
-//! Bounded: a replica keeps one question of each voter, and rebuilds one state at a time for them, in their order.
+//! Resource use is bounded: a replica queues one request per voter and rebuilds one state at a time, in arrival order.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -34,34 +35,34 @@ use crate::node::signatures::Members;
 use crate::setup::backup::{self, Signatures};
 use crate::setup::config::ProtocolKind;
 
-/// A round fails only if a checkpoint, an epoch or a lost link comes between.
+/// Maximum number of attempts. A round fails only if a checkpoint, an epoch change or a disconnect interrupts it.
 const ROUNDS: u32 = 8;
 
-/// A round waits this long for the voters, and this many times as long as the replica took for its own copy.
+/// A round's timeout: this base duration, plus this multiple of the time the replica took to build its own copy.
 const WAIT: (Duration, u32) = (Duration::from_secs(10), 4);
 
-/// Names the state of a backup.
+/// Identifies the state that a backup contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct State {
     epoch: u64,
     index: LogIndex,
 }
 
-/// The questions that a replica has to answer, and its own.
+/// Pending signature requests, both incoming and outgoing.
 #[derive(Debug, Default)]
 pub(super) struct Signing {
-    /// Each has its job once this replica has applied the index.
+    /// Requests from peers. The `Job` is set once this replica has applied the requested index.
     asked: VecDeque<(NodeId, State, Option<Job>)>,
-    /// A thread shares it while it rebuilds a state for a peer.
+    /// Cloned by the thread that is rebuilding a state for a peer, so the reference count shows whether one is running.
     busy: Arc<()>,
-    /// Its own question, the voters that have not answered, and the channel for their answers.
+    /// This replica's own request, the voters that have not responded, and the channel for their responses.
     own: Option<(State, Vec<NodeId>, Answers)>,
 }
 
-/// Each voter with its signature, or with `None` if it refuses.
+/// Carries each voter's signature, or `None` if the voter declines.
 type Answers = mpsc::Sender<(NodeId, Option<Signature>)>;
 
-/// All that another thread needs to rebuild a state and to sign it.
+/// The inputs that a background thread needs to rebuild and sign a state.
 #[derive(Debug)]
 struct Job {
     protocol: ProtocolKind,
@@ -72,14 +73,14 @@ struct Job {
     signer: Arc<dyn Signer>,
 }
 
-/// One attempt to have a state signed.
+/// One attempt to collect signatures over a state.
 #[derive(Debug)]
 pub(crate) struct Round {
     node: NodeId,
     epoch: Epoch,
     job: Job,
     members: Arc<Members>,
-    /// The voters that got the question.
+    /// The number of voters that the request was sent to.
     asked: usize,
     answers: mpsc::Receiver<(NodeId, Option<Signature>)>,
 }
@@ -90,7 +91,7 @@ impl Signing {
         self.asked.push_back((from, state, None));
     }
 
-    /// Only a voter's first answer counts, so the channel has room.
+    /// Only a voter's first response is forwarded, so the channel cannot overflow.
     pub(super) fn on_signed(&mut self, from: NodeId, state: State, signature: Option<Signature>) {
         if let Some((_, silent, answers)) = self.own.as_mut().filter(|(own, ..)| *own == state)
             && let Some(place) = silent.iter().position(|voter| *voter == from)
@@ -111,7 +112,7 @@ impl Job {
 }
 
 impl<P: Native> EventLoop<P> {
-    /// `None` unless this replica votes in that epoch and can rebuild that state.
+    /// Returns `None` unless this replica is a voter in `epoch` and can rebuild the state at `index`.
     fn job(&self, State { epoch, index }: State) -> Option<Job> {
         let (proofs, members) = self.executor.protocol().epochs()?;
         let (cluster, signer) = self.signer.clone().filter(|_| members.is_voter(self.node))?;
@@ -133,7 +134,8 @@ impl<P: Native> EventLoop<P> {
         Some(Round { node: self.node, epoch, job, members: Arc::clone(replica.keyring.members()), asked, answers })
     }
 
-    /// Answers the questions of peers. It freezes each state at once, before a checkpoint replaces it.
+    /// Serves signature requests from peers. Each state is frozen as early as possible, before a
+    /// checkpoint replaces it.
     pub(in crate::node) fn sign_for_peers(&mut self) {
         let Some(replica) = self.replica.as_mut().filter(|replica| !replica.signing.asked.is_empty()) else { return };
         let (mut asked, mut idle) = (std::mem::take(&mut replica.signing.asked), None);
@@ -170,7 +172,7 @@ impl<P: Native> EventLoop<P> {
 }
 
 impl Round {
-    /// The backup file, if a quorum signs in time.
+    /// Returns the backup file, or `None` if no quorum signs in time.
     async fn finish(self) -> Option<Bytes> {
         let Self { node, epoch, job, members, mut asked, mut answers } = self;
         let (protocol, cluster, began) = (job.protocol, job.cluster, Instant::now());
@@ -196,7 +198,7 @@ impl Round {
 }
 
 impl Handle {
-    /// A signed backup file that holds every write acknowledged before the call. `None`: no quorum signed.
+    /// Returns a signed backup file with every write acknowledged before the call, or `None` if no quorum signed.
     pub(crate) async fn signed_backup(&self) -> Result<Option<Bytes>, ProposeError> {
         for _ in 0..ROUNDS {
             self.read(FORMAT_KEY.into(), ReadHow::Index).await?;

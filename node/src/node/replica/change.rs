@@ -1,8 +1,8 @@
-//! Who may change the voters of a Byzantine cluster?
+//! Authorizes membership changes in a Byzantine cluster.
 //!
-//! Only the operator. A token is not enough, because a replica that receives one may lie, and could use it again. The
-//! operator signs each change with the key of the cluster's authority, which no node has. The signature names the
-//! cluster and the epoch, so it counts once. Every replica verifies it with `ca.crt`.
+//! Only the operator may change the voters. A token is not enough, because a Byzantine replica that receives one could
+//! replay it. The operator signs each change with the cluster's CA key, which no node has. The signature covers the
+//! cluster ID and the epoch, so it is valid only once. Every replica verifies it against `ca.crt`.
 
 use std::sync::Arc;
 
@@ -18,20 +18,20 @@ use crate::node::handle::{Control, Handle};
 use crate::node::protocols::Native;
 use crate::setup::keys::SecretKey;
 
-/// A change of the voters under PBFT, `HotStuff` or the hybrid.
+/// A membership change for PBFT, `HotStuff` or the hybrid protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VoterChange {
-    /// The nodes that get a vote.
+    /// The nodes to add as voters.
     pub add: Vec<NodeId>,
-    /// The voters that leave.
+    /// The voters to remove.
     pub remove: Vec<NodeId>,
-    /// The epoch that it ends: `epoch` in `/raft/status`.
+    /// The current epoch, which this change ends. Reported as `epoch` by `/raft/status`.
     pub epoch: u64,
-    /// Differs from that of each earlier change in this epoch. Replicas order no number twice.
+    /// A request number that must be unique within the epoch. Replicas order each number at most once.
     pub number: u64,
 }
 
-/// Stands in for the operator's key, to put a received signature into a bundle.
+/// A `Signer` that returns a precomputed signature. Used to put the operator's signature into a bundle.
 #[derive(Debug)]
 struct Received(Signature);
 
@@ -46,7 +46,7 @@ impl Signer for Received {
 }
 
 impl VoterChange {
-    /// The body of `POST /raft/members` for this cluster. `authority` is the key in `ca.key`.
+    /// Builds the signed request body for `POST /raft/members`. `authority` is the key in `ca.key`.
     #[must_use]
     pub fn signed(&self, cluster: u64, authority: &SecretKey) -> serde_json::Value {
         let operator = Ed25519Signer::new(Identity::Client(OPERATOR), authority.bytes());
@@ -61,21 +61,23 @@ impl VoterChange {
         epoch::Request { epoch: self.epoch, change }
     }
 
-    /// The operator's bundle, with a signature that is not verified yet.
+    /// Builds the operator's bundle. Does not verify `signature`.
     pub(crate) fn bundle(&self, cluster: u64, signature: Signature) -> Arc<Bundle> {
         Arc::new(self.request().signed(cluster, RequestNumber(self.number), &Received(signature)))
     }
 }
 
 impl Handle {
-    /// Gives the operator's bundle to all voters. Returns whether its signature holds, or `None` if the node does not run.
+    /// Submits the operator's bundle to all voters. Returns whether its signature is valid, or
+    /// `None` if the node is not running.
     pub(crate) async fn submit_change(&self, bundle: Arc<Bundle>) -> Option<bool> {
         self.ask(|answer| Control::Replica(Request::Change(bundle, answer))).await
     }
 }
 
 impl<P: Native> EventLoop<P> {
-    /// The executor does not verify its own node's bundles, and peers would count a bad one against this node.
+    /// Verifies the bundle first: the executor trusts local bundles, and peers would blame this
+    /// node for an invalid one.
     pub(super) fn submit_change(&mut self, bundle: Arc<Bundle>) -> bool {
         let (Some(replica), Some((cluster, _))) = (&self.replica, &self.signer) else { return false };
         let holds = replica.keyring.members().verify(&[bundle.claim(*cluster)]).is_ok();

@@ -1,11 +1,13 @@
-//! How does a replica learn the key of a replica that its configuration does not list?
+//! Learns the public keys of replicas that are not in the configuration file.
 //!
-//! A certificate of the cluster's authority binds a node to its key, so any peer may pass it on, even a liar. A replica
-//! sees the certificate when the new node connects. It stores it in its data folder and repeats it to its peers. So it
-//! can verify that node's signatures after a restart, and so can a peer that never met the node.
+//! A certificate from the cluster's CA binds a node to its key, so any peer may forward it, even a Byzantine one. A
+//! replica sees the certificate when the new node connects, stores it in its data directory and forwards it to its
+//! peers. The replica can then verify that node's signatures after a restart, as can peers that never connected to the
+//! node.
 //!
-//! A key gives no vote. It stays after a removal, because epoch proofs and stored certificates hold its signatures.
-//! Memory is bounded by the certificates that the operator has issued.
+//! Knowing a key does not make its node a voter. Keys are kept after a node is removed, because epoch proofs and stored
+//! quorum certificates contain its signatures. Memory use is bounded by the number of certificates the operator has
+//! issued.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write as _};
@@ -21,33 +23,32 @@ use crate::node::signatures::Members;
 use crate::setup::config::{NodeConfig, Role};
 use crate::setup::tls::Issuer;
 
-/// Each node with its certificate.
 type Certificates = Vec<(NodeId, Bytes)>;
 
-/// The file in the data folder. It holds the certificates in postcard.
+/// The file in the data directory that holds the postcard-encoded certificates.
 const FILE: &str = "certificates";
 
-/// A replica repeats the certificates this often, because a link may lose them.
+/// Interval for resending the certificates, since packets can be lost.
 const REPEAT_EVERY: Span = Span::from_secs(5);
 
 #[derive(Debug)]
 pub(super) struct Keyring {
     members: Arc<Members>,
-    /// `None` if `ca.crt` is unreadable. The node's links do not start then.
+    /// `None` if `ca.crt` is unreadable, in which case the peer transport fails to start.
     issuer: Option<Issuer>,
-    /// Every configuration lists their keys.
+    /// The initial members, whose keys are in every configuration file.
     founders: Vec<NodeId>,
     certificates: BTreeMap<NodeId, Bytes>,
     file: PathBuf,
-    /// How many certificates the file holds. A thread shares it while it writes.
+    /// The number of certificates in the file. The writing thread holds a clone while it runs.
     saved: Arc<AtomicUsize>,
-    /// The peers that were connected when it last sent the certificates.
+    /// The peers that were connected when the certificates were last sent.
     told: Vec<NodeId>,
     next_repeat: Mono,
 }
 
 impl Keyring {
-    /// A damaged file costs nothing for good, because the peers repeat its content.
+    /// Loads the stored certificates. A corrupt file is ignored, because peers resend its contents.
     pub(super) fn load(config: &NodeConfig, members: Arc<Members>) -> Self {
         let issuer = Issuer::of(config).ok();
         let operator = issuer.as_ref().and_then(Issuer::key);
@@ -75,7 +76,8 @@ impl Keyring {
         &self.members
     }
 
-    /// Takes new certificates, up to the first bad one. So a liar's packet costs one failed verification.
+    /// Adds new certificates, stopping at the first invalid one, so that a malicious packet costs
+    /// one failed verification.
     pub(super) fn learn(&mut self, certificates: Vec<(NodeId, Bytes)>) {
         for (node, certificate) in certificates {
             if self.founders.contains(&node) || self.certificates.contains_key(&node) {
@@ -91,7 +93,7 @@ impl Keyring {
         }
     }
 
-    /// The peers that need the certificates now, and the certificates. It also starts to store new ones.
+    /// Returns the certificates and the peers that they are due to be sent to. Also starts saving new certificates.
     pub(super) fn due(
         &mut self,
         now: Mono,
@@ -110,7 +112,7 @@ impl Keyring {
         Some((self.told.iter().copied().filter(|peer| !told.contains(peer)).collect(), all))
     }
 
-    /// The next repetition tries again after a failure.
+    /// Saves the certificates in the background. A failed write is retried at the next resend.
     fn save(&self, all: &[(NodeId, Bytes)]) {
         if Arc::strong_count(&self.saved) > 1 || self.saved.load(Ordering::Relaxed) == all.len() {
             return;

@@ -1,10 +1,10 @@
-//! What a node does under a Byzantine protocol, beside the protocol.
+//! Node features that only Byzantine protocols need.
 //!
-//! The core's epochs change the voters. This module gives them the operator's request (`change`) and the keys of new
-//! replicas (`keyring`). `backup` collects a quorum's signatures over a state.
+//! The core changes membership through epochs. This module supplies the operator's request (`change`) and the keys of
+//! new replicas (`keyring`). `backup` collects a quorum's signatures over a state.
 //!
-//! Only the voters of the current epoch may submit requests or ask for a signature. A removed replica keeps its link,
-//! because it must learn of its removal and may have to serve the last state. The protocols ignore its votes.
+//! Only voters of the current epoch may submit requests or ask for signatures. A removed replica stays connected,
+//! because it must learn of its removal and may have to serve the final state. The protocols ignore its votes.
 
 mod backup;
 pub(crate) mod change;
@@ -27,7 +27,7 @@ use super::signatures::Members;
 use crate::setup::config::{NodeConfig, ProtocolKind};
 use keyring::Keyring;
 
-/// The part of an event loop that only a Byzantine replica has.
+/// Event loop state specific to Byzantine protocols.
 #[derive(Debug)]
 pub(crate) struct Replica {
     protocol: ProtocolKind,
@@ -35,7 +35,7 @@ pub(crate) struct Replica {
     signing: backup::Signing,
 }
 
-/// The epoch that a replica is in.
+/// A replica's current epoch.
 #[derive(Clone, Debug)]
 pub(crate) struct Epoch {
     /// The proofs of all epochs so far.
@@ -47,24 +47,24 @@ pub(crate) struct Epoch {
 #[derive(Debug)]
 pub(crate) enum Request {
     Epoch(oneshot::Sender<Epoch>),
-    /// The operator's bundle. The answer says whether its signature holds.
+    /// Submits the operator's bundle. The response is whether its signature is valid.
     Change(Arc<Bundle>, oneshot::Sender<bool>),
     Backup(oneshot::Sender<backup::Round>),
 }
 
-/// What replicas send each other. New variants go last.
+/// A message between replicas, outside the consensus protocol. Append new variants at the end.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Notice {
-    /// The certificates of nodes that joined after the first ones, as DER.
+    /// The DER certificates of nodes that joined after the cluster was created.
     Certificates(Vec<(NodeId, bytes::Bytes)>),
-    /// The sender makes a backup, and asks for a signature over this state.
+    /// Requests a signature over this state, for a backup.
     Sign(backup::State),
-    /// The answer. `None`: the sender no longer has that state.
+    /// The response to `Sign`. The signature is `None` if the sender no longer has that state.
     Signed(backup::State, Option<quorumscope_core::crypto::Signature>),
 }
 
 impl Replica {
-    /// Adds the keys in the data folder to `members`.
+    /// Also adds the keys stored in the data directory to `members`.
     pub(crate) fn new(config: &NodeConfig, members: Arc<Members>) -> Self {
         let (protocol, keyring) = (config.cluster.protocol, Keyring::load(config, members));
         Self { protocol, keyring, signing: backup::Signing::default() }
@@ -78,19 +78,19 @@ impl Epoch {
 }
 
 impl Handle {
-    /// `None` if the node does not run, or its protocol has no epochs.
+    /// Returns the current epoch, or `None` if the node has stopped or its protocol has no epochs.
     pub(crate) async fn epoch(&self) -> Option<Epoch> {
         self.ask(|answer| Control::Replica(Request::Epoch(answer))).await
     }
 }
 
 impl<P: Native> EventLoop<P> {
-    /// The members of the current epoch, or else those of the applied log.
+    /// The membership of the current epoch or, for protocols without epochs, as of the applied index.
     pub(super) fn members(&self) -> &Membership {
         self.executor.protocol().epochs().map_or_else(|| self.executor.members(), |(_, members)| members)
     }
 
-    /// Whether a Byzantine protocol gives this node no vote: it has not joined yet, or it was removed.
+    /// Whether the protocol is Byzantine and `node` is not a voter: it has not joined yet or was removed.
     pub(super) fn is_outsider(&self, node: NodeId) -> bool {
         self.replica.is_some() && !self.members().is_voter(node)
     }
@@ -100,7 +100,7 @@ impl<P: Native> EventLoop<P> {
         Some(Epoch { proofs: proofs.to_vec(), members: members.clone() })
     }
 
-    /// A dropped sender tells the caller that the node cannot answer.
+    /// If the node cannot serve the request, it drops the response channel.
     pub(super) fn on_replica_request(&mut self, request: Request) {
         match request {
             Request::Epoch(answer) => {
@@ -129,7 +129,7 @@ impl<P: Native> EventLoop<P> {
         }
     }
 
-    /// Learns the keys of connected nodes, and passes them on.
+    /// Learns the keys of connected nodes and forwards their certificates.
     pub(super) fn share_keys(&mut self, now: Mono) {
         let (Some(Replica { keyring, .. }), Some(peers)) = (&mut self.replica, &self.peers) else { return };
         peers.certificates().into_iter().for_each(|shown| keyring.learn(vec![shown]));

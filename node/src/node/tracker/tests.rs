@@ -1,4 +1,4 @@
-//! The evidence that makes a replica ready, and the evidence that names a peer.
+//! Tests of catch-up tracking and of detecting peers that lost entries.
 
 use super::*;
 
@@ -8,6 +8,7 @@ fn at(term: u64, round: u64) -> Moment {
     Moment { term: Term(term), round }
 }
 
+/// Installing a snapshot does not count as catching up.
 #[test]
 fn a_snapshot_is_no_goal_and_the_goal_rises_until_the_log_has_caught_up() {
     let mut tracker = Tracker::default();
