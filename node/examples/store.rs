@@ -1,8 +1,8 @@
-//! Measures the durable store: commits a second beside a bare append loop, and the time to open a long log.
+//! Benchmarks the durable store: commits per second compared with a bare append loop, and the time to open a long log.
 //!
 //! `cargo run --release -p quorumscope-node --example store -- [FOLDER] [MEGABYTES]`
 //!
-//! It works in a temporary folder inside `FOLDER` (default `.`). The long log has `MEGABYTES` of frames (default 1000).
+//! Runs in a temporary directory inside `FOLDER` (default `.`). The long log has `MEGABYTES` of frames (default 1000).
 
 use std::error::Error;
 use std::fs::File;
@@ -23,7 +23,7 @@ use quorumscope_node::{DiskSettings, DiskStore, Identity, Store};
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
 static RECORD: [u8; 256] = [b'x'; 256];
-/// The store and the bare loop take turns, so that other load slows both alike.
+/// The store and the bare loop alternate, so that background load affects both equally.
 const ROUNDS: usize = 11;
 const TURN: Duration = Duration::from_millis(300);
 /// A snapshot compacts the log at this length, so that the store recycles segments as a running node does.
@@ -63,7 +63,7 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-/// Commits a second during one turn.
+/// Measures commits per second for the duration `TURN`.
 fn rate(mut commit: impl FnMut() -> Result<()>) -> Result<f64> {
     let (began, mut commits) = (Instant::now(), 0);
     while began.elapsed() < TURN {

@@ -1,7 +1,7 @@
-//! How does a write become durable?
+//! Durable storage.
 //!
-//! `store` is the interface, `disk` implements it on files, and `writer` calls it from a thread. `router` lets many
-//! groups share one sync.
+//! `store` defines the interface, `disk` implements it with files, and `writer` calls it from a dedicated thread.
+//! `router` lets several groups share one sync.
 
 pub(crate) mod disk;
 pub(crate) mod router;

@@ -1,16 +1,18 @@
-//! Does a group's write go to the shared log, or to the group's own store? This file decides, without I/O.
+//! Routes each group's writes to the shared log or to the group's own store. Does no I/O.
 //!
-//! Small appends go to the shared log, where one sync covers all groups. Votes, truncations, snapshots and large appends
-//! go to the group's own store. So do the appends of a group that writes alone, which would gain nothing.
+//! Small appends go to the shared log, where one sync covers all groups. Votes, truncations, snapshots and large
+//! appends go to the group's own store. So do the appends of a group that is the only writer, since sharing would gain
+//! nothing.
 //!
-//! Three rules keep the two paths in order:
+//! Three rules keep the two paths ordered:
 //!
-//! 1. A write to the own store begins with all entries that the group has in the shared log. One frame holds them.
-//! 2. A group appends to the shared log only while its own store has no write under way.
-//! 3. The shared log drops an entry only after each group has its part in its own store.
+//! 1. A write to a group's store begins with all entries that the group has in the shared log, in the same frame.
+//! 2. A group appends to the shared log only while its own store has no write in flight.
+//! 3. The shared log drops an entry only after every group has its part in its own store.
 //!
-//! The shared log grows in *rounds*. After each round all groups copy their entries, also the idle ones, and the log
-//! drops the round. It takes no third round before that, which bounds its size and the memory of its entries.
+//! The shared log grows in *rounds*. After each round, all groups (even idle ones) copy their entries to their own
+//! stores, and the log drops the round. A third round cannot start before that, which bounds the log's disk and memory
+//! use.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -24,59 +26,60 @@ use quorumscope_core::types::{ClientId, Digest, Incarnation, LogIndex, RequestNu
 
 use super::disk::{Mark, Record, append};
 
-/// A group writes alone after this many turns in which no other group wrote.
+/// A group counts as the only writer after this many event loop iterations without a write from another group.
 const ALONE_AFTER: u32 = 32;
 
-/// The shared log writes each entry a second time. Beyond this size, that costs more than a sync.
+/// Maximum append size for the shared log. It writes each entry twice, which beyond this size costs more than a sync.
 const SHARED_BYTES: usize = 128 << 10;
 
-/// A group holds back at most this many writes while its own store is busy. Its writer bounds the rest.
+/// Maximum number of writes that a group holds back while its own store is busy. Its writer's queue bounds the rest.
 const HELD_WRITES: usize = 1_024;
 
-/// A frame fills at least one block.
+/// The minimum size of a frame: one block.
 const FRAME_BYTES: u64 = 4_096;
 
-/// No election makes the entries of the shared log, so all have one term.
+/// The shared log has no elections, so all its entries have the same term.
 const TERM: Term = Term(1);
 
 /// The state of the shared log.
 #[derive(Debug)]
 pub(crate) struct Router {
-    /// The last entry that was handed to the shared log.
+    /// The index of the last entry submitted to the shared log.
     last: LogIndex,
-    /// The last durable one.
+    /// The index of the last durable entry.
     written: LogIndex,
-    /// What the next entry will hold.
+    /// The records for the next entry.
     records: Vec<Record>,
     /// The size of the current round, and the size at which it ends.
     bytes: u64,
     round_bytes: u64,
-    /// The end of the previous round, until the log has dropped it.
+    /// The last index of the previous round, until the log has dropped that round.
     ended: Option<LogIndex>,
-    /// The store of the group that wrote last, and for how many turns it has been the only one.
+    /// The store that wrote last, and the number of consecutive iterations in which it was the only writer.
     streak: (u64, u32),
 }
 
-/// The writes of one group that are on their way.
+/// One group's in-flight writes.
 #[derive(Debug, Default)]
 pub(crate) struct Lane {
-    /// Writes that have no path yet.
+    /// Writes that have not been routed yet.
     held: Vec<Write<HardState>>,
-    /// The entries that went to the shared log and not yet to the own store, under the last of their tickets.
+    /// Entries that are in the shared log but not yet in the group's store, merged into one write with the last ticket.
     copies: Option<Write<HardState>>,
-    /// The first entry of the shared log that a start would need.
+    /// The first shared log entry that recovery would need.
     needs: Option<LogIndex>,
-    /// The write that takes those copies to the own store, until it is durable.
+    /// The in-flight write that moves `copies` to the group's store.
     copying: Option<Ticket>,
-    /// The unfinished entries of the shared log, each with the last ticket that it holds.
+    /// In-flight shared log entries, each with the last ticket that it contains.
     shared: VecDeque<(LogIndex, Ticket)>,
-    /// The last write to the own store, until it is durable.
+    /// The last in-flight write to the group's store.
     own: Option<Ticket>,
     durable: Option<Ticket>,
 }
 
 impl Lane {
-    /// Takes the last durable tickets of the own store and of the shared log. Returns the group's last durable ticket.
+    /// Records the last durable tickets of the group's store and the shared log. Returns the
+    /// group's last durable ticket.
     pub(crate) fn on_written(&mut self, own: Option<Ticket>, shared: Option<Ticket>) -> Option<Ticket> {
         self.own.take_if(|last| own >= Some(*last));
         if self.copying.take_if(|copying| own >= Some(*copying)).is_some() {
@@ -106,15 +109,15 @@ impl Lane {
 }
 
 impl Router {
-    /// A shared log that ends at `last`. No group needs its entries.
+    /// Creates a router for a shared log that ends at `last` and whose entries no group needs.
     pub(crate) fn new(last: LogIndex, round_bytes: u64) -> Self {
         let ended = (last > LogIndex::ZERO).then_some(last);
         Self { last, written: last, records: Vec::new(), bytes: 0, round_bytes, ended, streak: (0, 0) }
     }
 
-    /// Takes a group's new writes, and returns the writes for its own store. Call it for each group in each turn.
+    /// Routes a group's new writes and returns those for its own store. Call it for every group in every iteration.
     ///
-    /// `mark` is the end of the own store, or `None` if the group must keep out of the shared log.
+    /// `mark` is the end of the group's store, or `None` if the group must not use the shared log.
     pub(crate) fn route(
         &mut self,
         lane: &mut Lane,
@@ -144,10 +147,10 @@ impl Router {
         Vec::new()
     }
 
-    /// Ends a turn, and returns its write to the shared log. `needed` is the first entry that any group needs, and
-    /// `written` the last durable ticket of the shared log.
+    /// Ends an event loop iteration and returns its write to the shared log, if any. `needed` is the first entry that
+    /// any group needs, and `written` is the shared log's last durable ticket.
     ///
-    /// A disk that `is_tight` ends the round at once, so that the shared log gives its space back.
+    /// If `is_tight` (disk space is low), the round ends immediately so that the shared log releases its space.
     pub(crate) fn end_turn(
         &mut self,
         needed: Option<LogIndex>,
@@ -194,12 +197,12 @@ impl Router {
     }
 }
 
-/// A write to the shared log has one entry, whose index is the ticket's number.
+/// Each write to the shared log has one entry, whose index is the ticket's sequence number.
 fn index_of(ticket: Option<Ticket>) -> LogIndex {
     LogIndex(ticket.map_or(0, |ticket| ticket.sequence))
 }
 
-/// A store frees its log behind a snapshot. The state of the shared log is in the groups' stores.
+/// A store only compacts its log up to a snapshot. This one is empty, because the data is in the groups' stores.
 fn empty_snapshot(index: LogIndex) -> Arc<Snapshot> {
     let (log_time, membership, digest) = (Wall(0), Membership::default(), Digest(0));
     let meta = SnapshotMeta { index, term: TERM, log_time, membership, digest, subscription: None };

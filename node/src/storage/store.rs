@@ -1,9 +1,10 @@
-//! Storage for hard state, snapshot and log.
+//! Storage for the hard state, snapshot and log.
 //!
-//! A store takes writes in batches, in ticket order. A batch is durable when the call returns. If a write fails, the
-//! node stops and does not retry, because the disk's content is unknown after a failed sync.
+//! A store accepts batches of writes in ticket order. A batch is durable when the call returns. If a write fails, the
+//! node stops instead of retrying, because the disk's contents are unknown after a failed sync.
 //!
-//! [`MemoryStore`] outlives its node, not its process. [`DiskStore`](crate::DiskStore) survives a power cut.
+//! [`MemoryStore`] survives a node restart but not a process exit. [`DiskStore`](crate::DiskStore)
+//! survives a power loss.
 
 use std::sync::{Arc, Mutex};
 
@@ -16,80 +17,80 @@ use crate::storage::disk::{Damage, Disk, Refusal};
 
 /// The store of one node. All calls block.
 pub trait Store<H>: Send + 'static {
-    /// Reads the store and counts this start: the incarnation in the image is new and durable.
+    /// Opens the store, durably increments its incarnation and returns its contents.
     ///
     /// # Errors
-    /// The node must not start. The error says what the operator does.
+    /// On an error the node must not start. The message tells the operator what to do.
     fn open(&mut self) -> Result<DiskImage<H>, StoreError>;
 
-    /// Makes a batch durable, whole or not at all. On a full disk it waits for room.
+    /// Writes a batch atomically and durably. If the disk is full, blocks until there is space.
     ///
     /// # Errors
-    /// Nothing is known about the batch; the node stops.
+    /// On an error the batch may or may not be durable, and the node must stop.
     fn write(&mut self, batch: &[Write<H>]) -> Result<(), StoreError>;
 
-    /// Records how far the log is synced. Call it 100 ms after the last write, and before a stop.
+    /// Records how far the log is synced. Call it 100 ms after the last write, and before shutdown.
     ///
     /// # Errors
-    /// The node stops.
+    /// On an error the node must stop.
     fn idle(&mut self) -> Result<(), StoreError> {
         Ok(())
     }
 
-    /// Raises the format durably. The same or a lower level changes nothing.
+    /// Durably upgrades the on-disk format. Does nothing if the format is already at least `level`.
     ///
     /// # Errors
-    /// This release does not know the level, or the write failed. The node stops.
+    /// Fails if this release does not support `level` or the write fails. The node must then stop.
     fn set_format(&mut self, level: u8) -> Result<(), StoreError> {
         let _ = level;
         Ok(())
     }
 
-    /// The handle for other threads.
+    /// Returns a handle for use by other threads.
     fn disk(&self) -> Disk;
 }
 
-/// Why a store failed, and what the operator does. The remedy for a [loss](Self::is_loss) depends on the cluster.
+/// A storage error. How to recover from [data loss](Self::is_loss) depends on the kind of cluster.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {
-    /// A write does not continue the log.
+    /// A write would leave a gap in the log.
     #[error(transparent)]
     Gap(#[from] Gap),
-    /// The folder is missing or empty.
+    /// The data directory is missing or empty.
     #[error("the data folder holds no store; check that its disk is mounted")]
     NotFormatted,
-    /// `init` found a store.
+    /// `init` found an existing store.
     #[error("the data folder already holds a store; start the node on it, or choose an empty folder")]
     Formatted,
-    /// The store is open elsewhere.
+    /// The store is already open elsewhere.
     #[error("another process uses the data folder; stop it, or give this node its own folder")]
     Locked,
     /// The store belongs to another cluster, node, key or protocol.
     #[error("the store belongs to {0}; check the data folder and the configuration")]
     Foreign(String),
-    /// A new cluster has replaced this store's cluster.
+    /// The store's cluster was replaced by a new cluster.
     #[error("the store was retired when its cluster was replaced; start the new cluster's node instead")]
     Retired,
-    /// A newer release has raised the format.
+    /// A newer release has upgraded the on-disk format.
     #[error("the store needs format {found}, and this node knows formats up to {known}; run the newer release")]
     NewerFormat {
         /// The store's format.
         found: u8,
-        /// The newest format of this release.
+        /// The newest format that this release supports.
         known: u8,
     },
     /// The log ends before a frame that was synced.
     #[error("the log ends at frame {found}, but frame {synced} was synced")]
     LostTail {
-        /// The last good frame.
+        /// The number of the last valid frame.
         found: u64,
-        /// The frame that the slots name.
+        /// The number of the last synced frame, according to the `slots` file.
         synced: u64,
     },
-    /// A Raft log or snapshot is damaged. A peer can repair it.
+    /// A Raft log or snapshot is corrupt. It can be repaired from a peer.
     #[error("the store is damaged: {}", .0.what)]
     Damaged(Damage),
-    /// The store is damaged, and no peer can repair it.
+    /// The store is corrupt and cannot be repaired from a peer.
     #[error("the store is damaged beyond repair: {0}")]
     Unusable(String),
     /// A peer's image cannot repair the store.
@@ -98,13 +99,13 @@ pub enum StoreError {
     /// The operating system reported an error.
     #[error("{0}; check the disk and the data folder, then start the node again")]
     Io(String),
-    /// The file system has no room. A running store waits instead.
+    /// The file system is full. A running store waits for space instead of returning this error.
     #[error("{0}; free space on the data folder's disk, then try again")]
     Full(String),
 }
 
 impl StoreError {
-    /// Whether the store is missing or damaged.
+    /// Whether the store is missing or corrupt.
     #[must_use]
     pub fn is_loss(&self) -> bool {
         matches!(self, Self::NotFormatted | Self::LostTail { .. } | Self::Damaged(_) | Self::Unusable(_))
@@ -118,7 +119,7 @@ impl From<Foreign> for StoreError {
     }
 }
 
-/// A store in memory that several starts of one node share.
+/// An in-memory store. Clones share their contents, so a node can restart from it.
 #[derive(Clone, Debug)]
 pub struct MemoryStore<H> {
     contents: Arc<Mutex<Contents<H>>>,
@@ -138,19 +139,19 @@ impl<H: Hard> MemoryStore<H> {
         Self { contents: Arc::new(Mutex::new(Contents { image, last: None })), disk: Disk::default() }
     }
 
-    /// A store that bootstrap has formatted for `node`, in a cluster that begins with these voters.
+    /// Creates a freshly bootstrapped store for `node`, with these initial voters.
     #[must_use]
     pub fn formatted(cluster: u64, node: NodeId, voters: &[NodeId]) -> Self {
         Self::new(DiskImage::formatted(cluster, node, Membership::of(voters.to_vec())))
     }
 
-    /// What the store holds now.
+    /// Returns a copy of the current contents.
     #[must_use]
     pub fn image(&self) -> DiskImage<H> {
         lock(&self.contents).image.clone()
     }
 
-    /// The last write that it holds.
+    /// The ticket of the last write.
     #[must_use]
     pub fn last_ticket(&self) -> Option<Ticket> {
         lock(&self.contents).last

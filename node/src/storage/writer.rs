@@ -1,7 +1,7 @@
 //! The thread that writes to the store.
 //!
-//! It takes all writes that arrived while the store was busy, so one sync covers them (group commit). A disk that hangs
-//! blocks only this thread, and so does a full one. After a failure it ends: a failed sync is never retried.
+//! The thread batches all writes that arrived while the store was busy, so one sync covers them (group commit). A hung
+//! or full disk blocks only this thread. It exits after an error, because a failed sync is never retried.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
@@ -18,37 +18,37 @@ use super::disk::Disk;
 use super::store::{Store, StoreError};
 use crate::os::lock;
 
-/// The store hears that it is idle after this time without a write.
+/// `Store::idle` is called after this long without a write.
 const IDLE_AFTER: Duration = Duration::from_millis(100);
 
-/// The log names a write that takes longer than this. It comes close to the shortest election timeout.
+/// Writes slower than this are logged. The value is close to the minimum election timeout.
 const SLOW_SYNC: Duration = Duration::from_millis(100);
 
-/// A write that waits this long marks a slow disk.
+/// The disk counts as slow once a write has waited this long.
 pub(crate) const SLOW_DISK: Duration = Duration::from_micros(quorumscope_federation::process::SLOW_DISK.0);
 
-/// A node stops if this many writes wait for its disk. The protocols' windows keep a working disk far below.
+/// The node stops if more writes than this are queued. The protocols' windows keep a healthy disk far below the limit.
 const MAX_QUEUED_WRITES: usize = 65_536;
 
-/// One batch takes no more writes once it holds this many bytes of entries.
+/// A batch is closed once its entries reach this many bytes.
 const BATCH_BYTES: usize = 4 << 20;
 
-/// A snapshot that found no room is tried again after this time. Each try costs as much as the state is large.
+/// Retry delay for a snapshot that did not fit on disk. Each attempt takes time proportional to the state size.
 const SNAPSHOT_PAUSE: Duration = Duration::from_secs(2);
 
-/// The last durable ticket, and why there will be no other.
+/// The writer's progress: the last durable ticket, and the error that stopped it, if any.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Written {
     pub(crate) through: Option<Ticket>,
     pub(crate) failed: Option<StoreError>,
 }
 
-/// The event loop's end of the writer. Dropping it discards the writes that have not begun, and ends the thread.
+/// The event loop's handle to the writer thread. Dropping it discards queued writes and ends the thread.
 #[derive(Debug)]
 pub(crate) struct Writer<H> {
     shared: Arc<Shared<H>>,
     disk: Disk,
-    /// The last ticket of each unfinished call of `expect`, and when it began.
+    /// For each unfinished call to `expect`, its last ticket and start time.
     unwritten: VecDeque<(Ticket, Mono)>,
 }
 
@@ -82,18 +82,18 @@ impl<H: Send + 'static> Writer<H> {
 }
 
 impl<H> Writer<H> {
-    /// Queues writes. The error is the invariant that does not hold.
+    /// Queues writes. On overflow, returns the violated invariant.
     pub(crate) fn write(&mut self, now: Mono, writes: &mut Vec<Write<H>>) -> Result<(), &'static str> {
         self.expect(now, writes);
         self.queue(writes)
     }
 
-    /// Counts writes as unfinished from now on, whichever store takes them.
+    /// Starts tracking writes as pending, whichever store they are routed to.
     pub(crate) fn expect(&mut self, now: Mono, writes: &[Write<H>]) {
         self.unwritten.extend(writes.last().map(|last| (last.ticket, now)));
     }
 
-    /// Queues writes that are counted already. The error is the invariant that does not hold.
+    /// Queues writes that `expect` already tracks. On overflow, returns the violated invariant.
     pub(crate) fn queue(&self, writes: &mut Vec<Write<H>>) -> Result<(), &'static str> {
         if writes.is_empty() {
             return Ok(());
@@ -104,7 +104,7 @@ impl<H> Writer<H> {
         })
     }
 
-    /// The event loop has heard that this write is durable.
+    /// Marks all writes up to `ticket` as durable.
     pub(crate) fn on_written(&mut self, ticket: Ticket) {
         while self.unwritten.pop_front_if(|(last, _)| *last <= ticket).is_some() {}
     }
@@ -169,10 +169,10 @@ impl<H> Shared<H> {
     }
 }
 
-/// Makes a snapshot and stages its file. This blocks, so call it on another thread. The error stops the node.
+/// Builds a snapshot and stages its file. Blocks, so call it on a background thread. An error is fatal to the node.
 ///
-/// `None`: the file found no room, and the caller tries again with the state of that moment, which deletes may have
-/// shrunk. A Byzantine checkpoint must be of `exactly` this state, so it waits for room.
+/// Returns `None` if the file does not fit. The caller then retries with a newer state, which deletes may have shrunk.
+/// A Byzantine checkpoint must capture `exactly` this state, so it waits for space instead.
 pub(crate) fn make_snapshot<M: Machine>(
     state: Frozen<M>,
     blank: M,

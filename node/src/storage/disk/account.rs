@@ -1,59 +1,60 @@
-//! Does the disk have room? This file decides, without I/O.
+//! Disk space accounting, without I/O.
 //!
-//! The stores on one file system share one account. Their *budget* is the free space and all their files, so only other
-//! programs change it. Each store *claims* the files that it needs, and room for its next snapshot. The account also
-//! keeps a *margin* for deletes and for the requests under way. What remains is the *slack*. `volume` feeds the account.
+//! All stores on one file system share an account. Their *budget* is the free space plus the size of their files, so
+//! only other programs can change it. Each store *claims* (reserves) space for its live files and its next snapshot.
+//! The account also keeps a *margin* for deletes and in-flight requests. The remainder is the *slack*. `volume`
+//! supplies the measurements.
 
 use std::collections::BTreeMap;
 
-/// The margin is a sixteenth of the file system, within these bounds. A tiny file system gives a quarter.
+/// Bounds on the margin, which is 1/16 of the file system. On a tiny file system it is capped at 1/4.
 const MARGIN_BYTES: (u64, u64) = (8 << 20, 64 << 20);
 
-/// A command takes up to this many times its bytes: twice in the log, and twice in the next snapshot. With the room for
-/// its copies, it claims up to twice as much.
+/// Worst-case space amplification of a command: two copies in the log and two in the next snapshot. Including the space
+/// reserved for further copies, its claim can be twice that.
 const COST: u64 = 4;
 
-/// What one store needs, in bytes.
+/// The space reserved for one store, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Claim {
-    /// The segments and the snapshot that a start reads, and the room for that start.
+    /// The segments and snapshot needed for recovery, plus the space that a restart needs.
     pub(super) files: u64,
-    /// The part of the claim that a snapshot frees. Mostly it is the used part of these segments.
+    /// The part of the claim that a snapshot would free, mostly the used part of the segments.
     pub(super) log: u64,
-    /// An estimate of the next snapshot's file, and of what the log repeats until then.
+    /// The estimated size of the next snapshot file, plus the data that the log rewrites until then.
     pub(super) next: u64,
-    /// The file of a snapshot that found no room. It corrects the estimate.
+    /// The size of a snapshot that did not fit. Used as a lower bound for `next`.
     pub(super) refused: u64,
-    /// Commands that were admitted and are not in the log yet.
+    /// Commands that were admitted but are not in the log yet.
     pub(super) admitted: u64,
 }
 
-/// A file system at one moment, in bytes.
+/// A file system's total and free space, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Space {
     pub(super) size: u64,
     pub(super) free: u64,
 }
 
-/// The space of all stores on one file system. It has room until its first measurement.
+/// Space accounting for all stores on one file system. Assumes enough space until the first measurement.
 #[derive(Debug, Default)]
 pub(super) struct Account {
-    /// The last measurement, and the budget then.
+    /// The last measurement and the budget derived from it.
     measured: Option<(Space, u64)>,
     claims: BTreeMap<u64, Claim>,
-    /// The sum of the claims. Each `next` in it is at least its store's `refused`.
+    /// The sum of all claims. Each store contributes the larger of `next` and `refused` to `next`.
     total: Claim,
     low: bool,
 }
 
 impl Account {
-    /// Takes a measurement. `own` is the length of all files of the stores.
+    /// Records a measurement. `own` is the total size of the stores' files.
     pub(super) fn on_measured(&mut self, space: Space, own: u64) {
         self.measured = Some((space, space.free.saturating_add(own)));
         self.judge();
     }
 
-    /// Changes the claim of a store.
+    /// Updates a store's claim.
     pub(super) fn claim(&mut self, store: u64, change: impl FnOnce(&mut Claim)) {
         let claim = self.claims.entry(store).or_default();
         let old = *claim;
@@ -66,13 +67,13 @@ impl Account {
         self.judge();
     }
 
-    /// A store has closed. Its files count like another program's from the next measurement on.
+    /// Removes a closed store. From the next measurement on, its files count as another program's.
     pub(super) fn close(&mut self, store: u64) {
         self.claim(store, |claim| *claim = Claim::default());
         self.claims.remove(&store);
     }
 
-    /// Says whether a command that adds this many bytes may be ordered, and counts it if so.
+    /// Returns whether a command that adds `bytes` may be proposed, and reserves the space if so.
     pub(super) fn admit(&mut self, store: u64, bytes: u64) -> bool {
         let cost = (2 * self.total.admitted).saturating_add(bytes).saturating_mul(COST);
         let fits = !self.low && cost <= self.slack().saturating_add(self.margin() / 2);
@@ -82,37 +83,37 @@ impl Account {
         fits
     }
 
-    /// Whether the node must refuse all that adds data.
+    /// Whether the node must reject all commands that add data.
     pub(super) fn is_low(&self) -> bool {
         self.low
     }
 
-    /// Whether a snapshot should free the log now. That begins before the first refusal, and often prevents it.
+    /// Whether a snapshot should compact the log now. Becomes true before writes are rejected, which often avoids that.
     pub(super) fn is_tight(&self) -> bool {
         self.low || self.slack() < self.total.log
     }
 
-    /// Whether a snapshot's file fits beside the files that the stores need, and leaves some room for the log.
+    /// Whether a snapshot of this size fits next to the stores' live files and leaves some space for the log.
     pub(super) fn fits(&self, bytes: u64) -> bool {
         self.budget().saturating_sub(self.total.files) >= bytes.saturating_add(self.margin() / 8)
     }
 
-    /// How much one store may hold without need: in a spare segment, or in too large a reserve.
+    /// How much non-essential space one store may hold, as a spare segment or an oversized reserve.
     pub(super) fn allowance(&self) -> u64 {
         self.slack() / 4 / self.stores()
     }
 
-    /// The part of the margin that one store holds against other programs.
+    /// The part of the margin that one store preallocates, so that other programs cannot take it.
     pub(super) fn share(&self) -> u64 {
         self.margin() / 2 / self.stores()
     }
 
-    /// The room that a store needs for its next snapshot.
+    /// The space that a store needs for its next snapshot.
     pub(super) fn next(&self, store: u64) -> u64 {
         self.claims.get(&store).map_or(0, |claim| claim.next.max(claim.refused))
     }
 
-    /// What the stores may still take before the node refuses data.
+    /// How many more bytes the stores may use before the node rejects new data.
     pub(super) fn slack(&self) -> u64 {
         self.budget().saturating_sub(self.claimed())
     }
@@ -138,10 +139,10 @@ impl Account {
         self.claims.len().max(1) as u64
     }
 
-    /// Leaving the low state takes more room than staying out of it, so the answer does not flap.
+    /// Updates `low`, with hysteresis so that the state does not flap.
     ///
-    /// The stores never take the last free bytes while they have slack. So too few of them mean that another program
-    /// fills the disk, and the stores keep their spare files for deletes.
+    /// The stores never use the last free bytes while they have slack. Very little free space therefore means that
+    /// another program is filling the disk, and the stores keep their spare files for deletes.
     fn judge(&mut self) {
         let margin = self.margin();
         let (slack, free) = if self.low { (margin / 4, margin / 4) } else { (0, margin / 8) };
@@ -155,7 +156,7 @@ mod tests {
 
     const MIB: u64 = 1 << 20;
 
-    /// An empty disk of 100 MiB. Its margin has 8 MiB.
+    /// An empty 100 MiB disk, which has a margin of 8 MiB.
     fn account() -> Account {
         let mut account = Account::default();
         account.on_measured(Space { size: 100 * MIB, free: 100 * MIB }, 0);

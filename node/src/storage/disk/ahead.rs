@@ -1,33 +1,33 @@
-//! Which parts of a snapshot's file does a node hold in memory?
+//! A read-ahead cache for parts of a snapshot file.
 //!
-//! A transfer that misses its part asks again one heartbeat later. The part must still be there then, however many
-//! transfers run. So a part that was asked for keeps its place for a while, and a part that was only read ahead gives way.
+//! After a cache miss, a transfer retries one heartbeat later. The part must still be cached then, however many
+//! transfers are running. Requested parts are therefore pinned for a while, whereas prefetched parts can be evicted.
 
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
-/// A transfer finds this many parts ready after the one that it asked for.
+/// The number of parts to prefetch after the requested one.
 const AHEAD: usize = 3;
-/// Most parts in memory. Further transfers wait until one ends.
+/// Maximum number of cached parts. Further transfers wait until one finishes.
 const KEPT: usize = 32;
-/// A part keeps its place for this time after a transfer last needed it.
+/// How long a part stays cached after a transfer last needed it.
 const LEASE: Duration = Duration::from_secs(5);
 
-/// The parts that transfers need.
+/// The cached and pending parts.
 #[derive(Default)]
 pub(super) struct Ahead(Vec<Part>);
 
 struct Part {
     number: usize,
-    /// `None` until it is read.
+    /// `None` until the part has been read from disk.
     bytes: Option<Bytes>,
     is_asked: bool,
     needed: Instant,
 }
 
 impl Ahead {
-    /// A transfer asks for one of `parts` parts. `None` if it is not read yet.
+    /// Requests part `asked` of a file with `parts` parts. Returns `None` if it has not been read yet.
     pub(super) fn ask(&mut self, now: Instant, asked: usize, parts: usize) -> Option<Bytes> {
         self.0.retain(|part| part.number + 1 != asked && now < part.needed + LEASE);
         for number in (asked..parts).take(AHEAD + 1) {
@@ -49,7 +49,7 @@ impl Ahead {
         self.0.iter().filter(|part| part.bytes.is_none()).min_by_key(|part| !part.is_asked).map(|part| part.number)
     }
 
-    /// A part was read, or with `None` could not be.
+    /// Stores the result of reading a part. `bytes` is `None` if the read failed.
     pub(super) fn on_read(&mut self, number: usize, bytes: Option<Bytes>) {
         self.0.retain(|part| part.number != number || bytes.is_some());
         if let Some(part) = self.find(number) {
@@ -68,7 +68,8 @@ mod tests {
 
     const PARTS: usize = 200;
 
-    /// Each transfer asks once a heartbeat, and then the disk reads all that is wanted. Returns the heartbeats and reads.
+    /// Runs the transfers to completion. In each heartbeat, every transfer makes one request and the disk then reads
+    /// all pending parts. Returns the number of heartbeats and reads.
     fn finish(ahead: &mut Ahead, start: Instant, mut transfers: Vec<usize>) -> (u32, usize) {
         let (mut beats, mut reads) = (0, 0);
         while !transfers.is_empty() && beats < 10_000 {
@@ -85,6 +86,7 @@ mod tests {
         (beats, reads)
     }
 
+    /// A single transfer has one cache miss, reads each part once and leaves one part cached.
     #[test]
     fn one_transfer_misses_once_reads_each_part_once_and_leaves_one_behind() {
         let mut ahead = Ahead::default();

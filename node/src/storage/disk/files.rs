@@ -1,7 +1,8 @@
-//! The files beside the current segment: spare segments and snapshots.
+//! Manages spare segments and snapshot files.
 //!
-//! The writer, the snapshot thread and the keeper thread share them. The keeper does all slow work, so that a write
-//! never waits for it: it zeroes and recycles segments, deletes files, holds the reserve and updates the slots.
+//! The writer, the snapshot thread and the keeper (the background maintenance thread) share this state. The keeper does
+//! all slow work so that writes never wait for it: it zeroes and recycles segments, deletes files, maintains the
+//! reserve file and updates the slots.
 
 use std::collections::VecDeque;
 use std::io;
@@ -25,23 +26,23 @@ use crate::storage::store::StoreError;
 pub(super) const LOG: &str = "log-";
 pub(super) const SNAPSHOT: &str = "snapshot-";
 
-/// A large file is synced after each piece of this size. A sync of the log waits for at most one piece.
+/// Large files are synced after each piece of this size, so a log sync waits for at most one piece.
 const PIECE: usize = 512 << 10;
-/// Most segments that wait for reuse. The keeper deletes the others.
+/// Maximum number of segments kept for reuse. The keeper deletes the rest.
 const SPARES: usize = 4;
-/// A disk without slack gets segments of this size. They grow as they are written.
+/// Initial segment size on a disk without slack. These segments grow as they are written.
 const SMALL_SEGMENT: u64 = 64 << 10;
-/// Most snapshot files that wait for a write to name them.
+/// Maximum number of staged snapshot files, which no log frame references yet.
 const STAGED: usize = 4;
-/// A large snapshot is not compressed if the disk has room for this many of its size.
+/// A large snapshot is left uncompressed if the slack is at least this multiple of its size.
 const AMPLE: u64 = 4;
 
-/// The name of a segment or a snapshot.
+/// The file name of a segment or snapshot.
 pub(super) fn name(kind: &str, number: u64) -> String {
     format!("{kind}{number:010}")
 }
 
-/// The number and the length of each file of one kind, in order.
+/// Returns the number and length of each file of one kind, sorted by number.
 pub(super) fn numbered(listing: &[(String, u64)], kind: &str) -> Vec<(u64, u64)> {
     let parse = |(name, length): &(String, u64)| Some((name.strip_prefix(kind)?.parse().ok()?, *length));
     let mut files: Vec<_> = listing.iter().filter_map(parse).collect();
@@ -49,10 +50,10 @@ pub(super) fn numbered(listing: &[(String, u64)], kind: &str) -> Vec<(u64, u64)>
     files
 }
 
-/// Takes the pieces of a file in order.
+/// A callback that receives the pieces of a file in order.
 type Pieces<'a> = &'a mut dyn FnMut(&[u8]) -> io::Result<()>;
 
-/// Passes on what `write` writes, in pieces of [`PIECE`] bytes, until one of them fails.
+/// Forwards the output of `write` to `out` in pieces of [`PIECE`] bytes, stopping at the first error.
 fn in_pieces(write: &dyn Fn(Sink<'_>), out: Pieces<'_>) -> io::Result<()> {
     let (mut piece, mut result) = (Vec::new(), Ok(()));
     write(&mut |mut bytes| {
@@ -70,19 +71,19 @@ fn in_pieces(write: &dyn Fn(Sink<'_>), out: Pieces<'_>) -> io::Result<()> {
     result.and_then(|()| if piece.is_empty() { Ok(()) } else { out(&piece) })
 }
 
-/// A segment's file.
+/// A log segment file.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Segment {
     pub(super) number: u64,
     pub(super) length: u64,
-    /// The highest index of its entries. The segment is obsolete once the base reaches it.
+    /// The highest entry index in the segment. The segment is obsolete once the log's base reaches it.
     pub(super) highest: LogIndex,
 }
 
-/// What the threads hand to each other. No thread holds this lock during I/O.
+/// File bookkeeping shared between threads. Its lock is never held during I/O.
 #[derive(Default)]
 pub(super) struct Shelf {
-    /// Segments with a durable name and no frame, in order.
+    /// Empty segments whose directory entries are durable, in order.
     pub(super) spares: VecDeque<Segment>,
     /// Segments that the log no longer needs.
     pub(super) obsolete: Vec<Segment>,
@@ -91,19 +92,19 @@ pub(super) struct Shelf {
     pub(super) last_segment: u64,
     pub(super) last_snapshot: u64,
     staged: Vec<(LogIndex, Digest, SnapshotFile)>,
-    /// The bytes of the snapshots that are being written.
+    /// Total size of the snapshots currently being written.
     staging: u64,
-    /// The first failure. The store accepts no write after it.
+    /// The first error. The store rejects all writes after it.
     failure: Option<StoreError>,
 }
 
 impl Shelf {
-    /// The bytes of the snapshots that have taken their room and have no name in the log yet.
+    /// Total size of the snapshots that occupy disk space but that the log does not reference yet.
     pub(super) fn placed_bytes(&self) -> u64 {
         self.staging + self.staged.iter().map(|(.., file)| file.stored).sum::<u64>()
     }
 
-    /// Moves the spare segments beyond this many bytes to the trash.
+    /// Moves spare segments to the trash until their total size is at most `bytes`, or `SMALL_SEGMENT` if larger.
     pub(super) fn limit_spares(&mut self, bytes: u64) {
         while self.spares.iter().map(|spare| spare.length).sum::<u64>() > bytes.max(SMALL_SEGMENT) {
             self.trash.extend(self.spares.pop_back().map(|spare| name(LOG, spare.number)));
@@ -111,26 +112,26 @@ impl Shelf {
     }
 }
 
-/// An open folder.
+/// An open data directory.
 pub(super) struct Files {
     pub(super) folder: Arc<dyn Folder>,
     pub(super) volume: Arc<Volume>,
-    /// The store's number in the volume's account.
+    /// The store's ID in the volume's account.
     pub(super) number: u64,
     pub(super) gauges: Arc<Gauges>,
     pub(super) segment_bytes: u64,
-    /// A snapshot of this size stays only in its file.
+    /// Snapshots of at least this size are kept only on disk, not in memory.
     large_bytes: u64,
     pub(super) shelf: Mutex<Shelf>,
     pub(super) slots: Mutex<Slots>,
     /// The number of the last synced frame.
     pub(super) synced: AtomicU64,
-    /// The secret, by which a shared log names this store. `None` if it has no such log.
+    /// The store's secret, which identifies it in the shared log. `None` if it does not use a shared log.
     pub(super) shares_as: Option<u64>,
     pub(super) closed: AtomicBool,
-    /// Whether the start is over.
+    /// Whether startup has completed.
     pub(super) runs: AtomicBool,
-    /// The length of the reserve's file.
+    /// The size of the reserve file.
     pub(super) reserve: Mutex<u64>,
 }
 
@@ -162,7 +163,7 @@ impl Files {
         }
     }
 
-    /// Runs `work` unless the store has failed, and remembers a failure. A failed sync is never tried again.
+    /// Runs `work` unless the store has already failed, and records any error, so a failed sync is never retried.
     pub(super) fn guarded<T>(&self, work: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
         let failure = lock(&self.shelf).failure.clone();
         failure.map_or_else(work, Err).inspect_err(|error| {
@@ -174,8 +175,8 @@ impl Files {
         self.volume.steadily(|| self.folder.remove(name))
     }
 
-    /// Makes a file durable under a temporary name, then renames it and syncs the folder. Only a `needed` file may take
-    /// the reserves.
+    /// Creates a file atomically: writes and syncs a temporary file, renames it and syncs the directory. Only a
+    /// `needed` file may use reserved space.
     fn put(&self, name: &str, needed: bool, fill: impl FnOnce(Pieces<'_>) -> io::Result<()>) -> io::Result<()> {
         let temporary = format!("{name}.tmp");
         let file = self.folder.open(&temporary, true)?;
@@ -194,7 +195,7 @@ impl Files {
         self.folder.sync().inspect_err(|_| drop(self.remove(name)))
     }
 
-    /// Writes a snapshot's file. A later write names it.
+    /// Writes a snapshot file for a later log write to reference.
     pub(super) fn stage(
         self: &Arc<Self>,
         index: LogIndex,
@@ -219,7 +220,7 @@ impl Files {
         data
     }
 
-    /// The durable file of a snapshot: the staged one, or else a new one.
+    /// Returns a durable file for the snapshot: the staged one if it exists, otherwise a newly written one.
     pub(super) fn file_of(&self, snapshot: &Snapshot) -> Result<SnapshotFile, StoreError> {
         let (meta, mut found) = (&snapshot.meta, None);
         let mut shelf = lock(&self.shelf);
@@ -241,7 +242,7 @@ impl Files {
         })
     }
 
-    /// Lets the file stand in for the memory of a large snapshot that has the same bytes.
+    /// Backs a large snapshot's data with its file instead of memory, if their checksums match.
     pub(super) fn stand_in(self: &Arc<Self>, file: &SnapshotFile, data: &Blob) -> Result<(), StoreError> {
         let is_large = !file.compressed && file.length >= self.large_bytes;
         let Some(bytes) = data.in_memory().filter(|_| is_large) else { return Ok(()) };
@@ -253,7 +254,7 @@ impl Files {
         Ok(())
     }
 
-    /// Whether a snapshot goes to its file piece by piece. Compression needs all of it in memory, but saves scarce room.
+    /// Whether to stream a snapshot to disk uncompressed. Compression saves space but needs all data in memory.
     fn streams(&self, length: u64) -> bool {
         length >= self.large_bytes && self.account(|account| account.slack()) / AMPLE >= length
     }
@@ -266,7 +267,8 @@ impl Files {
         Ok(SnapshotFile { length: data.len() as u64, compressed: packed.is_some(), ..file })
     }
 
-    /// The log cannot go on without a snapshot that a write names, so that one `waits` for room.
+    /// Writes a snapshot file. If `waits` is set, blocks until there is space: the log cannot proceed without a
+    /// snapshot that a write references.
     fn write_snapshot(
         &self,
         length: u64,
@@ -284,7 +286,7 @@ impl Files {
         Ok((SnapshotFile { number, stored: length, length, checksum: outline.checksum, compressed: false }, outline))
     }
 
-    /// Writes a snapshot into the room of the reserve. A file that cannot fit is not begun, because it would stop the log.
+    /// Writes a snapshot using the reserved space. Fails up front if it cannot fit, because a full disk blocks the log.
     fn place(&self, file: &str, length: u64, write: &dyn Fn(Sink<'_>)) -> io::Result<Outline> {
         let fits = || self.account(|account| account.fits(length));
         lock(&self.shelf).staging += length;
@@ -312,21 +314,21 @@ impl Files {
         let mut shelf = lock(&self.shelf);
         shelf.staging -= length;
         if refused {
-            // An earlier snapshot may never get its name. A write that does name it makes its file again.
+            // Staged snapshots may never be referenced, so free them. A write that needs one recreates its file.
             let staged = std::mem::take(&mut shelf.staged);
             shelf.trash.extend(staged.iter().map(|(.., file)| name(SNAPSHOT, file.number)));
         }
         result
     }
 
-    /// Records the last synced frame in the slots, if it is news.
+    /// Records the last synced frame in the slots, if it has changed.
     pub(super) fn prove(&self) -> Result<(), StoreError> {
         let mut slots = lock(&self.slots);
         self.guarded(|| {
             let synced = self.synced.load(Relaxed);
             let proven = std::mem::replace(&mut slots.label.synced, synced);
             match if proven == synced { Ok(()) } else { slots.write() } {
-                // A file system that copies on write needs room even here. The next round tries again.
+                // A copy-on-write file system needs free space even for an overwrite. The next round retries.
                 Err(StoreError::Full(_)) => slots.label.synced = proven,
                 written => written?,
             }
@@ -334,7 +336,7 @@ impl Files {
         })
     }
 
-    /// One round of the keeper. A full disk delays the work; any other error stops the store.
+    /// Runs one round of the keeper's maintenance. A full disk postpones the work; any other error fails the store.
     pub(super) fn tend(&self) -> Result<(), StoreError> {
         self.prove()?;
         let measure = || if self.measures() { self.measure() } else { Ok(()) };
@@ -371,12 +373,12 @@ impl Files {
         Ok(())
     }
 
-    /// Zeroes a segment unless one is spare. The first segments are small, so a new store starts at once.
+    /// Preallocates a zeroed segment if there is no spare. The first segments are small, so a new store starts quickly.
     pub(super) fn keep_a_spare(&self) -> io::Result<()> {
         let shelf = lock(&self.shelf);
         let (has_one, last) = (!shelf.spares.is_empty(), shelf.last_segment);
         drop(shelf);
-        // Zeroing must not take the space of the snapshot that would free the log. Meanwhile the current segment grows.
+        // Leave space for the snapshot that would compact the log. Without a spare, the current segment grows.
         let (allowance, margin) = self.account(|account| (account.allowance(), account.margin()));
         let affordable = if last == 0 { u64::MAX } else { SMALL_SEGMENT.max(allowance - allowance % SMALL_SEGMENT) };
         let length = self.segment_bytes.min(SMALL_SEGMENT << (2 * (last + 1).min(16))).min(affordable);
@@ -390,7 +392,7 @@ impl Files {
         Ok(())
     }
 
-    /// Makes a segment without bytes, for a log that must leave its segment and has no spare one.
+    /// Creates a zero-length segment, for when the log must switch segments and has no spare.
     pub(super) fn empty_segment(&self) -> io::Result<Segment> {
         let number = self.next_segment();
         self.folder.open(&name(LOG, number), true)?.sync()?;

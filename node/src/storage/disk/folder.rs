@@ -1,6 +1,6 @@
-//! The file operations that the store needs, and their real implementation.
+//! The file system interface of the store, and its real implementation.
 //!
-//! The power-cut test runs the same store on a simulated folder.
+//! The power loss test runs the same store on a simulated directory.
 
 use std::cell::RefCell;
 use std::fs::{self, TryLockError};
@@ -13,48 +13,48 @@ use std::time::Duration;
 use super::account::Space;
 use super::volume::Volume;
 
-/// A write that waits for room tries again after this time.
+/// Retry interval for a write that is waiting for disk space.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// The unit of a write. A power cut may keep, lose or spoil each unsynced block.
+/// The unit of writing, in bytes. A power loss may keep, lose or corrupt each unsynced block.
 pub(super) const BLOCK: usize = 4096;
 
-/// Held while a process uses the folder.
+/// A guard for the exclusive lock on a directory.
 pub(super) type Lock = Box<dyn Send>;
 
-/// One flat folder. A new, changed or removed name is durable after [`Folder::sync`].
+/// A flat directory. Creating, renaming or removing a file is durable only after [`Folder::sync`].
 pub(super) trait Folder: Send + Sync {
-    /// Creates the folder durably, unless it exists.
+    /// Durably creates the directory if it does not exist.
     fn make(&self) -> io::Result<()>;
     /// Returns `None` if another store holds the lock.
     fn lock(&self) -> io::Result<Option<Lock>>;
-    /// The name and the length of each file.
+    /// Returns the name and length of each file.
     fn list(&self) -> io::Result<Vec<(String, u64)>>;
-    /// Opens a file, and creates it if asked to. It keeps the content.
+    /// Opens a file without truncating it. If `create` is set, creates a missing file.
     fn open(&self, name: &str, create: bool) -> io::Result<Box<dyn File>>;
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
     fn remove(&self, name: &str) -> io::Result<()>;
     fn sync(&self) -> io::Result<()>;
     fn space(&self) -> io::Result<Space>;
-    /// The file system. All folders on it return the same one.
+    /// The directory's file system. Directories on the same file system return the same `Volume`.
     fn volume(&self) -> io::Result<Arc<Volume>>;
-    /// Waits a moment for room.
+    /// Sleeps briefly while waiting for disk space.
     fn pause(&self) -> io::Result<()>;
 }
 
-/// One file. Its content and its length are durable after [`File::sync`].
+/// An open file. Its contents and length are durable only after [`File::sync`].
 pub(super) trait File: Send {
-    /// Fills the whole buffer. A buffer from [`aligned`] is filled faster.
+    /// Fills the whole buffer. Reads are faster with a buffer from [`aligned`].
     fn read(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()>;
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
-    /// Takes space for `length` bytes without writing them.
+    /// Allocates space for `length` bytes without writing them.
     fn allocate(&self, length: u64) -> io::Result<()>;
-    /// Gives up the space behind `length` bytes.
+    /// Truncates the file to `length` bytes.
     fn shorten(&self, length: u64) -> io::Result<()>;
     fn sync(&self) -> io::Result<()>;
 }
 
-/// A folder of the operating system.
+/// A directory on the real file system.
 pub(super) struct RealFolder(pub(super) PathBuf);
 
 impl Folder for RealFolder {
@@ -115,7 +115,7 @@ impl Folder for RealFolder {
     }
 }
 
-/// Unlocks explicitly: a child process shares the descriptor between its fork and its exec.
+/// Unlocks explicitly on drop, because a child process shares the descriptor between fork and exec.
 struct Locked(fs::File);
 
 impl Drop for Locked {
@@ -124,7 +124,8 @@ impl Drop for Locked {
     }
 }
 
-/// Returns `length` bytes of `buffer` that start on a block, as direct I/O needs. It replaces a buffer that is too short.
+/// Returns a block-aligned slice of `length` bytes from `buffer`, for direct I/O. Reallocates
+/// `buffer` if it is too short.
 pub(super) fn aligned(buffer: &mut Vec<u8>, length: usize) -> &mut [u8] {
     if buffer.len() < length + BLOCK {
         *buffer = vec![0; length + BLOCK];
@@ -133,12 +134,13 @@ pub(super) fn aligned(buffer: &mut Vec<u8>, length: usize) -> &mut [u8] {
     &mut buffer[start..start + length]
 }
 
-/// A direct write copies at most this much at once.
+/// Maximum size of a single direct write, which bounds the copy buffer.
 const DIRECT_BYTES: usize = 1 << 20;
 
 struct RealFile {
     file: fs::File,
-    /// The same file without the page cache. Only a start reads the log, so caching it would waste memory and time.
+    /// The same file, opened for direct I/O. The log is only read at startup, so caching it would
+    /// waste memory and time.
     direct: Option<fs::File>,
     buffer: RefCell<Vec<u8>>,
 }
@@ -177,7 +179,7 @@ impl File for RealFile {
 
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         match self.direct.as_ref().map(|direct| self.write_direct(direct, offset, bytes)) {
-            // This file system needs another alignment.
+            // This file system needs a different alignment. Fall back to buffered I/O.
             Some(Err(error)) if error.kind() == io::ErrorKind::InvalidInput => self.file.write_all_at(bytes, offset),
             Some(written) => written,
             None => self.file.write_all_at(bytes, offset),

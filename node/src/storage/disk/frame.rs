@@ -1,7 +1,7 @@
-//! The bytes of the log.
+//! The on-disk format of the log.
 //!
-//! A frame is one batch of writes. It starts on a block and is padded to the end of a block, so a torn write cannot
-//! spoil an earlier frame. It counts whole or not at all.
+//! A frame holds one batch of writes and is atomic. It starts on a block boundary and is padded to a whole number of
+//! blocks, so a torn write cannot corrupt an earlier frame.
 //!
 //! ```text
 //! length of the body (8) | CRC32C of the body (4) | CRC32C of these 12 bytes (4) | body (postcard) | zeros
@@ -19,24 +19,26 @@ use crate::storage::store::StoreError;
 
 const HEADER: usize = 16;
 
-/// One batch, and the state that it leads to.
+/// One batch of writes and the resulting log position.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Frame<H> {
-    /// The last frame that this one needs. A start frame names an earlier one if it repeats the frames between.
+    /// The last frame that this one depends on. A start frame (the first after a restart) names an earlier one if it
+    /// rewrites the frames in between.
     pub(super) follows: u64,
     pub(super) position: Position,
-    /// The whole hard state after this frame. The first frame of a segment, a start frame and each frame of Raft hold it.
+    /// The full hard state after this frame. Present in a segment's first frame, in every Raft frame, and in a start
+    /// frame that rewrites earlier data.
     pub(super) hard: Option<H>,
-    /// The partial writes of the hard state, if the frame does not hold the whole.
+    /// Incremental hard state updates, used if `hard` is `None`.
     pub(super) changes: Vec<H>,
-    /// Each entry replaces the log from its index on.
+    /// Each entry overwrites the log from its index onward.
     pub(super) entries: Entries,
 }
 
-/// What every frame repeats. The log ends at `last`, which records a truncation.
+/// Log metadata repeated in every frame. `last` is the end of the log, which is how truncations are recorded.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Position {
-    /// The frame's number, from 1. It only rises.
+    /// The frame number, starting at 1 and strictly increasing.
     pub(super) number: u64,
     pub(super) incarnation: Incarnation,
     pub(super) base: Base,
@@ -44,29 +46,30 @@ pub(super) struct Position {
     pub(super) snapshot: Option<Arc<(SnapshotMeta, SnapshotFile)>>,
 }
 
-/// Names and describes the file of a snapshot.
+/// Identifies and describes a snapshot file.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct SnapshotFile {
     pub(super) number: u64,
-    /// The length of the file.
+    /// The file size in bytes.
     pub(super) stored: u64,
-    /// The length of the snapshot's data.
+    /// The uncompressed size in bytes.
     pub(super) length: u64,
     /// CRC32C of the file.
     pub(super) checksum: u32,
-    /// Format 2 compresses with LZ4.
+    /// Whether the file is LZ4-compressed, which requires format 2 or later.
     pub(super) compressed: bool,
 }
 
-/// The start value of both checksums.
+/// The initial value of both checksums in a frame.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Seed(u32);
 
 impl Seed {
-    /// The slots hold the secret, so their checksums cannot depend on it.
+    /// The fixed seed for the slots. They store the secret, so their checksums cannot depend on it.
     pub(super) const SLOTS: Self = Self(0x5153_4C54);
 
-    /// The segment's number hides the old frames of a recycled file. The secret hides a frame inside a client's value.
+    /// The segment number invalidates stale frames in a recycled file. The secret prevents a client's value from being
+    /// mistaken for a frame.
     pub(super) fn new(secret: u64, segment: u64) -> Self {
         Self(crc32c::crc32c_append(crc32c::crc32c(&secret.to_le_bytes()), &segment.to_le_bytes()))
     }
@@ -75,7 +78,7 @@ impl Seed {
         crc32c::crc32c_append(self.0, bytes).to_le_bytes()
     }
 
-    /// Encodes `body` as whole blocks. It reuses the memory of `buffer`.
+    /// Encodes `body` as a frame padded to whole blocks, reusing the allocation of `buffer`.
     pub(super) fn seal(self, body: &impl Serialize, mut buffer: Vec<u8>) -> Result<Vec<u8>, StoreError> {
         buffer.clear();
         buffer.resize(HEADER, 0);
@@ -90,7 +93,7 @@ impl Seed {
         Ok(buffer)
     }
 
-    /// The body at the start of `bytes` and the length of its blocks, if both checksums hold.
+    /// Returns the body and padded length of the frame at the start of `bytes`, if both checksums match.
     pub(super) fn unseal(self, bytes: &[u8]) -> Option<(&[u8], usize)> {
         let (header, rest) = bytes.split_first_chunk::<HEADER>()?;
         let length = usize::try_from(u64::from_le_bytes(*header.first_chunk()?)).ok()?;

@@ -1,4 +1,4 @@
-//! What other threads see of a store: its numbers, its injected faults and its snapshot files.
+//! A thread-safe handle to a store, for statistics, fault injection and staging snapshots.
 
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError, Weak};
@@ -13,37 +13,37 @@ use super::shared::Mark;
 use crate::os::lock;
 use crate::storage::store::StoreError;
 
-/// A handle to a store's disk, for any thread. The default has no files and always has room.
+/// A thread-safe handle to a store's disk. The default value has no files and never runs out of space.
 #[derive(Clone, Debug, Default)]
 pub struct Disk(pub(super) Arc<Gauges>);
 
-/// The numbers of a store. The first store of a [`SharedLog`](crate::SharedLog) counts that log too.
+/// Disk statistics of a store. The first store of a [`SharedLog`](crate::SharedLog) includes the shared log's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
-    /// Free space on the file system, at most a second old.
+    /// Free space on the file system, measured at most a second ago.
     pub free_bytes: u64,
-    /// What the stores on the file system may still take before the node refuses data.
+    /// How many more bytes the stores on this file system may use before the node rejects new data.
     pub room_bytes: u64,
-    /// The used part of the segments that the log needs.
+    /// Bytes used in the live log segments.
     pub log_bytes: u64,
-    /// The file of the current snapshot.
+    /// The size of the current snapshot file.
     pub snapshot_bytes: u64,
-    /// Batches that became durable.
+    /// The number of batches written and synced.
     pub syncs: u64,
-    /// The time that these batches took, injected faults included.
+    /// The total time spent on those batches, including injected delays.
     pub sync_micros: u64,
-    /// The format that the store writes; 0 if it has no files.
+    /// The on-disk format version, or 0 if the store has no files.
     pub format: u8,
 }
 
-/// Injected faults.
+/// Disk faults to inject.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskFaults {
-    /// Each write waits this long.
+    /// Extra latency for each write.
     pub delay: Duration,
-    /// Each write waits until this is switched off.
+    /// Blocks all writes until this is cleared.
     pub hangs: bool,
-    /// The disk reports that it has no room.
+    /// Makes the disk report that it is full.
     pub full: bool,
 }
 
@@ -52,13 +52,13 @@ pub(super) struct Gauges {
     pub(super) log_bytes: AtomicU64,
     pub(super) snapshot_bytes: AtomicU64,
     pub(super) format: AtomicU8,
-    /// Whether a write waits for room.
+    /// Whether a write is blocked on disk space.
     pub(super) stalled: AtomicBool,
-    /// Whether the node has ended, so that nothing may wait for room.
+    /// Set when the node stops, to cancel waits for disk space.
     pub(super) abandoned: AtomicBool,
-    /// `None` until a store opens a folder.
+    /// `None` until a store opens a directory.
     pub(super) files: Mutex<Option<Weak<Files>>>,
-    /// The shared log, if this store counts its bytes and syncs as its own.
+    /// The shared log, if this store includes its bytes and syncs in its own statistics.
     counted: OnceLock<Disk>,
     syncs: AtomicU64,
     sync_micros: AtomicU64,
@@ -68,12 +68,12 @@ pub(super) struct Gauges {
 }
 
 impl Disk {
-    /// Writes a snapshot's file and blocks until it is durable. The write that names the snapshot then costs one frame.
-    /// `write` must write the same bytes each time.
+    /// Writes a snapshot file and blocks until it is durable, so that the write that references the snapshot costs only
+    /// one frame. `write` must produce the same bytes on every call.
     ///
     /// # Errors
-    /// [`StoreError::Full`] if the file finds no room. The file cannot be written, or the store is closed. The log is
-    /// unchanged.
+    /// [`StoreError::Full`] if the file does not fit. Also fails on an I/O error or if the store is closed. The log is
+    /// unchanged in all cases.
     pub fn stage_snapshot(
         &self,
         index: LogIndex,
@@ -90,26 +90,26 @@ impl Disk {
         !self.is_blocked() && self.files().is_none_or(|files| !files.account(|account| account.is_low()))
     }
 
-    /// Says whether the node may order a command that adds this many bytes. If so, they count until they are written.
+    /// Returns whether the node may propose a command that adds `bytes`. If so, reserves the space until it is written.
     #[must_use]
     pub fn admit(&self, bytes: usize) -> bool {
         let admits = |files: Arc<Files>| files.account(|account| account.admit(files.number, bytes as u64));
         !self.is_blocked() && self.files().is_none_or(admits)
     }
 
-    /// Whether a write has found no space and waits for it.
+    /// Whether a write is blocked on disk space.
     #[must_use]
     pub fn is_stalled(&self) -> bool {
         self.0.stalled.load(Relaxed)
     }
 
-    /// Whether room is so scarce that a snapshot should free the log now.
+    /// Whether space is low enough that a snapshot should compact the log now.
     #[must_use]
     pub fn is_tight(&self) -> bool {
         self.0.full.load(Relaxed) || self.files().is_some_and(|files| files.account(|account| account.is_tight()))
     }
 
-    /// Ends each wait for room, because the node has ended.
+    /// Cancels all waits for disk space. Called when the node stops.
     pub(crate) fn abandon(&self) {
         self.0.abandoned.store(true, Relaxed);
     }
@@ -118,13 +118,14 @@ impl Disk {
         self.0.abandoned.load(Relaxed)
     }
 
-    /// The store's last frame, if its appends may go to a shared log. They must not pass an injected fault.
+    /// The store's last frame, or `None` if its appends may not use a shared log. They must not
+    /// bypass an injected fault.
     pub(crate) fn mark(&self) -> Option<Mark> {
         let files = self.files().filter(|_| !self.is_stalled() && *lock(&self.0.faults) == DiskFaults::default())?;
         Some(Mark { store: files.shares_as?, frame: files.synced.load(Relaxed) })
     }
 
-    /// Adds the numbers of a shared log to this store's, so that the sums over a node's groups are right.
+    /// Adds a shared log's statistics to this store's, so that totals over a node's groups are correct.
     pub(super) fn count_too(&self, log: &Self) {
         self.0.counted.get_or_init(|| log.clone());
     }
@@ -137,7 +138,7 @@ impl Disk {
         lock(&self.0.files).as_ref()?.upgrade()
     }
 
-    /// The current numbers.
+    /// Returns the current statistics.
     #[must_use]
     pub fn usage(&self) -> Usage {
         let space = self.files().map(|files| files.account(|account| (account.free(), account.slack())));
@@ -154,14 +155,14 @@ impl Disk {
         }
     }
 
-    /// Replaces all faults. A waiting write follows the new ones.
+    /// Replaces the injected faults. Also affects a write that is already waiting.
     pub fn set_faults(&self, faults: DiskFaults) {
         *lock(&self.0.faults) = faults;
         self.0.full.store(faults.full, Relaxed);
         self.0.faults_changed.notify_all();
     }
 
-    /// Waits as the faults say, then runs and counts one write.
+    /// Applies the injected faults, then runs one write and records its duration.
     pub(crate) fn write(&self, write: impl FnOnce() -> Result<(), StoreError>) -> Result<(), StoreError> {
         let began = Instant::now();
         let mut faults = lock(&self.0.faults);

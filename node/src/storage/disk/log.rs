@@ -1,6 +1,6 @@
 //! Appends frames to the current segment.
 //!
-//! The log keeps the hard state and the term of each index in memory. It keeps no entry and no snapshot data.
+//! Only the hard state and the term of each index are kept in memory, not the entries or the snapshot data.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,26 +19,27 @@ use super::{Doing, Durable, SYNCING, is_full};
 use crate::os::lock;
 use crate::storage::store::StoreError;
 
-/// The log frees a larger buffer after use.
+/// Write buffers larger than this are freed after use.
 const BUFFER_BYTES: usize = 4 << 20;
 
-/// An entry may add this much to the state beside its payload.
+/// The estimated state size that an entry adds on top of its payload.
 const ENTRY_BYTES: u64 = 64;
 
-/// The state may hold its latest changes a second time, for watchers.
+/// The state may hold a second copy of this many bytes of recent changes, for watchers.
 const HISTORY_BYTES: u64 = 4 << 20;
 
-/// A Byzantine hard state holds the commands since the snapshot. A view change and a start after a crash each write them
-/// again. The store keeps room for this many copies, under every protocol that writes its hard state in parts.
+/// The number of hard state copies to reserve space for, if the protocol writes its hard state incrementally. A
+/// Byzantine hard state contains all commands since the snapshot, and both a view change and crash recovery rewrite
+/// them.
 const COPIES: u64 = 3;
 
-/// Where the next frame goes.
+/// The end of the log, where the next frame is written.
 pub(super) struct End {
-    /// The earlier segments that the log may need, in order.
+    /// Earlier segments that may still be needed, in order.
     pub(super) earlier: Vec<Segment>,
     pub(super) segment: Segment,
     pub(super) offset: u64,
-    /// What the last frame says.
+    /// The position recorded in the last frame.
     pub(super) position: Position,
 }
 
@@ -53,15 +54,15 @@ pub(super) struct Log<H> {
     /// The first entry of each term after the base.
     terms: Vec<Base>,
     buffer: Vec<u8>,
-    /// The last index and the bytes of each frame's entries after the snapshot, and the sum of these bytes.
+    /// For each frame since the snapshot, its last index and entry bytes; and the sum of those bytes.
     unsaved: (VecDeque<(LogIndex, u64)>, u64),
-    /// The bytes of the whole hard state in the segment's first frame.
+    /// The size of the full hard state in the segment's first frame.
     opening: u64,
 }
 
 impl<H: Durable> Log<H> {
-    /// Writes a start frame that leads to `image`. It holds the entries from `from` on and needs the frames up to
-    /// `follows`.
+    /// Writes a start frame, after which the log equals `image`. The frame contains the entries from index `from`
+    /// onward and depends on the frames up to `follows`.
     pub(super) fn start(
         files: Arc<Files>,
         end: End,
@@ -83,7 +84,7 @@ impl<H: Durable> Log<H> {
             (None, _) => {}
         }
         image.log.iter().for_each(|entry| log.count(&Arc::clone(entry).into()));
-        // The hard state of a Byzantine protocol holds whole batches. A start on a full disk has no room to repeat them.
+        // A Byzantine hard state contains whole batches. Avoid rewriting it, or a restart could fail on a full disk.
         let repeats = from < LogIndex::MAX || follows < log.end.position.number || as_raft(&log.hard).is_some();
         let entries = image.log.iter().filter(|entry| entry.index >= from).cloned().collect();
         log.switch(false)?;
@@ -109,7 +110,7 @@ impl<H: Durable> Log<H> {
         }
         self.count(&entries);
         self.switch(batch.iter().any(|write| write.snapshot.is_some()))?;
-        // Raft's term and vote are in every frame, so the frames behind a hole still tell them.
+        // Raft's term and vote are in every frame, so they can be recovered from the frames after a hole.
         self.append(self.end.position.number, as_raft(&self.hard).is_none().then_some(changes), entries)?;
         if !replaced.is_empty() {
             lock(&self.files.shelf).trash.extend(replaced);
@@ -118,14 +119,14 @@ impl<H: Durable> Log<H> {
         Ok(())
     }
 
-    /// Counts entries for the size of the next snapshot. Truncated ones count until a snapshot passes them.
+    /// Adds entries to the size estimate of the next snapshot. Truncated entries count until a snapshot covers them.
     fn count(&mut self, entries: &Entries) {
         let bytes = entries.iter().map(|entry| entry.payload.len() as u64 + ENTRY_BYTES).sum();
         self.unsaved.0.extend(entries.last().map(|last| (last.index, bytes)));
         self.unsaved.1 += bytes;
     }
 
-    /// Points the position at a durable file of the snapshot. Returns the file that it replaces.
+    /// Points the position at a durable file for the snapshot. Returns the name of the file that it replaces.
     fn name_snapshot(&mut self, snapshot: &Snapshot) -> Result<Option<String>, StoreError> {
         let named = &mut self.end.position.snapshot;
         let length = snapshot.data.len() as u64;
@@ -138,7 +139,7 @@ impl<H: Durable> Log<H> {
         Ok(named.replace(Arc::new((snapshot.meta.clone(), file))).map(|old| name(SNAPSHOT, old.1.number)))
     }
 
-    /// Writes and syncs one frame. Without `changes`, the frame holds the whole hard state.
+    /// Writes and syncs one frame. If `changes` is `None`, the frame contains the full hard state.
     fn append(&mut self, follows: u64, changes: Option<Vec<H>>, entries: Entries) -> Result<(), StoreError> {
         let End { segment, offset, position, .. } = &mut self.end;
         position.number += 1;
@@ -162,12 +163,12 @@ impl<H: Durable> Log<H> {
         Ok(())
     }
 
-    /// Gives up the segments that the log no longer needs, and claims the rest. The last frame had `written` bytes of
-    /// commands.
+    /// Releases obsolete segments and updates the store's space claim. `written` is the payload size of the last
+    /// frame's entries.
     fn settle(&mut self, written: u64) {
         let (End { earlier, segment, offset, position }, files) = (&mut self.end, &self.files);
         let (saved, stored) = position.snapshot.as_ref().map_or_else(Default::default, |it| (it.0.index, it.1.stored));
-        // The entries that a snapshot covers serve only slow followers, and memory still has them.
+        // Entries covered by a snapshot are only kept for slow followers, and they are still in memory.
         let covered = if files.account(|account| account.is_tight()) { saved } else { LogIndex::ZERO };
         let obsolete = earlier.iter().take_while(|old| old.highest <= covered.max(position.base.index)).count();
         if obsolete > 0 {
@@ -189,12 +190,13 @@ impl<H: Durable> Log<H> {
         });
     }
 
-    /// Leaves a full segment. If no segment is spare, the current one grows instead.
+    /// Switches to a new segment if the current one is full. If there is no spare, the current one grows instead.
     ///
-    /// On a tight disk the frame that names a snapshot begins a new segment, because only whole segments can be freed.
+    /// If space is tight, a frame that references a new snapshot starts a segment, because only
+    /// whole segments can be freed.
     fn switch(&mut self, names_snapshot: bool) -> Result<(), StoreError> {
         let (End { earlier, segment, offset, .. }, files) = (&mut self.end, &self.files);
-        // A new segment repeats the hard state. A large one must not fill segment after segment by itself.
+        // Each segment starts with the full hard state. Do not let a large one fill segment after segment by itself.
         let is_filled = *offset >= segment.length.min(files.segment_bytes).max(2 * self.opening);
         if !is_filled && !names_snapshot {
             return Ok(());
@@ -206,7 +208,7 @@ impl<H: Durable> Log<H> {
         }
         let mut shelf = lock(&files.shelf);
         shelf.limit_spares(allowance.saturating_mul(2));
-        // The keeper may have finished a segment after the log went past its number.
+        // The keeper may have finished preparing a segment after the log moved past its number.
         while let Some(passed) = shelf.spares.pop_front_if(|spare| spare.number < segment.number) {
             shelf.trash.push(name(LOG, passed.number));
         }

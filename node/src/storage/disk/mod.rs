@@ -1,14 +1,14 @@
 //! The durable store: a log of checksummed frames in recycled segments, and snapshots in plain files.
 //!
-//! `docs/storage.md` describes the layout and the recovery.
+//! `docs/storage.md` describes the layout and recovery.
 //!
 //! - `frame` encodes a batch, `log` appends it, and `recover` reads it back.
-//! - `slots` holds the store's identity and the last frame that is known to be synced.
-//! - `files` prepares segments and writes snapshots.
-//! - `account` decides whether the disk has room, and `volume` holds the reserve and waits for room.
+//! - `slots` holds the store's identity and the last frame known to be synced.
+//! - `files` prepares segments and writes snapshots. Its background thread is called the keeper.
+//! - `account` tracks free space. `volume` maintains the reserve and waits for space.
 //! - `gauges` is the handle for other threads.
-//! - `repair` decides whether a peer's image may replace a damaged log.
-//! - `shared` opens the stores of many groups with the log that they share.
+//! - `repair` decides whether a peer's image may replace a corrupt log.
+//! - `shared` opens the stores of several groups together with their shared log.
 //! - `folder` is the only module that calls the file system.
 
 mod account;
@@ -54,25 +54,25 @@ use log::{End, Log};
 use recover::Recovered;
 use slots::{Label, SLOTS, Slots, UNFINISHED};
 
-/// The newest format that this release reads and writes. Format 2 compresses snapshots. Format 3 has revisions.
+/// The newest on-disk format that this release supports. Format 2 adds snapshot compression, and format 3 revisions.
 pub const NEWEST_FORMAT: u8 = 3;
 
 const SYNCING: &str = "syncing";
 
-/// The keeper updates the slots and measures free space this often.
+/// Interval at which the keeper updates the slots and measures free space.
 const KEEPER_PERIOD: Duration = Duration::from_secs(1);
 
-/// A hard state that a [`DiskStore`] can hold. The hard state of every protocol is one.
+/// A hard state that a [`DiskStore`] can persist. Implemented by the hard state of every protocol.
 pub trait Durable: Hard + Serialize + DeserializeOwned + Send + 'static {}
 
 impl<H: Hard + Serialize + DeserializeOwned + Send + 'static> Durable for H {}
 
-/// Whose store it is. A store opens only for the identity that formatted it.
+/// The owner of a store. A store can only be opened with the identity that it was formatted with.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
-    /// The cluster's id.
+    /// The cluster ID.
     pub cluster: u64,
-    /// The node.
+    /// The node ID.
     pub node: NodeId,
     /// The node's public key.
     pub key: [u8; 32],
@@ -81,7 +81,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Describes this identity by what differs from the expected one.
+    /// Describes how this identity differs from `expected`, for an error message.
     fn unlike(&self, expected: &Self) -> String {
         let describe = |it: &Self| format!("{} of the {} cluster {:016x}", it.node, it.protocol, it.cluster);
         match (describe(self), describe(expected)) {
@@ -91,23 +91,23 @@ impl Identity {
     }
 }
 
-/// Where and how a store keeps its files.
+/// Settings for a disk store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskSettings {
-    /// The data folder.
+    /// The data directory.
     pub folder: PathBuf,
-    /// Whose store it is.
+    /// The store's owner.
     pub identity: Identity,
-    /// The size of a segment of the log.
+    /// The size of a log segment in bytes.
     pub segment_bytes: u64,
-    /// A snapshot of this size stays only in its file, uncompressed, if the disk has ample room.
+    /// Snapshots of at least this many bytes are kept only on disk, uncompressed, if there is ample free space.
     pub large_snapshot_bytes: u64,
-    /// The store acts like the release whose newest format this is.
+    /// The newest format to use. A lower value makes the store behave like an older release.
     pub max_format: u8,
 }
 
 impl DiskSettings {
-    /// Segments of 64 MiB, large snapshots from 16 MiB on, and the newest format.
+    /// Creates default settings: 64 MiB segments, a large-snapshot threshold of 16 MiB and the newest format.
     #[must_use]
     pub fn new(folder: impl Into<PathBuf>, identity: Identity) -> Self {
         let (segment_bytes, large_snapshot_bytes) = (64 << 20, 16 << 20);
@@ -119,13 +119,13 @@ impl DiskSettings {
     }
 }
 
-/// A store in a folder. It holds the folder's lock from [`Store::open`] until it is dropped.
+/// A store backed by a directory. Holds the directory's lock from [`Store::open`] until it is dropped.
 pub struct DiskStore<H> {
     settings: DiskSettings,
     folder: Arc<dyn Folder>,
     disk: Disk,
     open: Option<Open<H>>,
-    /// Whether a [`SharedLog`] opens it.
+    /// Whether the store is opened through a [`SharedLog`].
     shares: bool,
 }
 
@@ -136,30 +136,31 @@ struct Open<H> {
 }
 
 impl<H: Durable> DiskStore<H> {
-    /// A store that touches its folder only in [`Store::open`].
+    /// Creates a store. Does not access the directory until [`Store::open`].
     #[must_use]
     pub fn new(settings: DiskSettings) -> Self {
         let folder = Arc::new(RealFolder(settings.folder.clone()));
         Self { folder, settings, disk: Disk::default(), open: None, shares: false }
     }
 
-    /// Formats a folder with `image`, in the format `max_format`. After a crash the folder holds the whole store or none.
+    /// Atomically initializes a directory with `image`, in format `max_format`. A crash leaves a
+    /// complete store or none.
     ///
     /// # Errors
-    /// The folder holds a store, the image is another node's, or the folder cannot be written.
+    /// Fails if the directory already contains a store or is not writable, or if the image belongs to another node.
     pub fn init(settings: &DiskSettings, image: &DiskImage<H>) -> Result<(), StoreError> {
         Self::new(settings.clone()).format(image, draw_secret()?)
     }
 
-    /// Marks a store so that it never starts again, and returns its content. A second call returns the same content.
+    /// Marks a store as retired, so that it can never start again, and returns its contents. Idempotent.
     ///
     /// # Errors
-    /// As [`Store::open`]. A damaged store is retired too.
+    /// As for [`Store::open`]. A corrupt store is still marked as retired.
     pub fn retire(settings: &DiskSettings) -> Result<DiskImage<H>, StoreError> {
         Self::new(settings.clone()).mark_retired()
     }
 
-    /// A number that each formatting draws anew. It is zero until the store is open.
+    /// A random ID that changes each time the store is formatted. Zero until the store is open.
     #[must_use]
     pub fn id(&self) -> u32 {
         let digest = |open: &Open<H>| Hash256::of(&lock(&open.log.files.slots).label.secret.to_le_bytes());
@@ -171,7 +172,7 @@ impl<H: Durable> DiskStore<H> {
             Err(error) if error.kind() == ErrorKind::NotFound => return Err(StoreError::NotFormatted),
             lock => lock.doing("locking", "the data folder")?.ok_or(StoreError::Locked)?,
         };
-        // The last process may have stopped between a rename and the folder's sync.
+        // The previous process may have crashed between a rename and the directory sync.
         self.folder.sync().doing(SYNCING, "the data folder")?;
         Ok((lock, self.folder.list().doing("listing", "the data folder")?))
     }
@@ -208,7 +209,7 @@ impl<H: Durable> DiskStore<H> {
     fn slots(&self, listing: &[(String, u64)]) -> Result<Slots, StoreError> {
         if listing.iter().any(|(name, _)| name == SLOTS) {
             let slots = Slots::read(&*self.folder, &self.settings)?;
-            // A frame without the entries of the shared log would void them.
+            // Writing a frame without first replaying the shared log would invalidate the entries there.
             let is_whole = self.shares || !slots.label.shares;
             if is_whole { Ok(slots) } else { Err(StoreError::Foreign("a node of many groups".into())) }
         } else if holds_store(listing) {
@@ -226,7 +227,7 @@ impl<H: Durable> DiskStore<H> {
         recover::recover(&*self.folder, &listing, &slots.label)?.image
     }
 
-    /// Recovers, lets `decide` change the result, and makes it durable under the next incarnation.
+    /// Recovers the store, lets `decide` modify the result, and persists it under the next incarnation.
     fn start(
         &mut self,
         decide: impl FnOnce(&mut Recovered<H>) -> Result<(), StoreError>,
@@ -274,7 +275,7 @@ impl<H: Durable> DiskStore<H> {
     fn start_keeper(&mut self) -> Result<(), StoreError> {
         let open = self.opened()?;
         let files = open.log.files.clone();
-        // The next write reports a failure of the keeper.
+        // If the keeper fails, the next write reports the error.
         let keep = move || {
             while !files.closed.load(Relaxed) && files.tend().is_ok() {
                 thread::park_timeout(KEEPER_PERIOD);
@@ -290,11 +291,11 @@ impl<H: Durable> DiskStore<H> {
 }
 
 impl DiskStore<raft::HardState> {
-    /// Repairs a damaged store from a peer's image, as [`repair`] decides. One frame makes the change, so a crash leaves
-    /// the store damaged or repaired. A store that is not damaged keeps its content.
+    /// Repairs a corrupt store from a peer's image, if [`repair`] accepts it. The repair is a single frame, so a crash
+    /// leaves the store either unchanged or repaired. An intact store keeps its contents.
     ///
     /// # Errors
-    /// [`StoreError::Refused`] if the image is not safe to take. Otherwise as [`Store::open`].
+    /// [`StoreError::Refused`] if the image is not safe to use. Otherwise as for [`Store::open`].
     pub fn repair(settings: &DiskSettings, peer: DiskImage<raft::HardState>) -> Result<(), StoreError> {
         Self::new(settings.clone()).take_over(peer)
     }
@@ -329,7 +330,7 @@ impl<H: Durable> Store<H> for DiskStore<H> {
 
     fn idle(&mut self) -> Result<(), StoreError> {
         let files = &self.opened()?.log.files;
-        // A command that was admitted and has not arrived by now was refused later.
+        // Any admitted command that has not been written by now was rejected later on.
         files.claim(|claim| claim.admitted = 0);
         files.prove()
     }
@@ -371,7 +372,8 @@ fn is_data(name: &str) -> bool {
     name.starts_with(LOG) || name.starts_with(SNAPSHOT)
 }
 
-/// Data without slots is a damaged store, unless `init` left it unfinished.
+/// Whether the directory contains a store. Data files without slots count as a corrupt store, unless an interrupted
+/// `init` left them.
 fn holds_store(listing: &[(String, u64)]) -> bool {
     let has = |wanted: fn(&str) -> bool| listing.iter().any(|(name, _)| wanted(name));
     has(|name| name == SLOTS) || has(is_data) && !has(|name| name == UNFINISHED)
@@ -385,7 +387,7 @@ fn closed() -> StoreError {
     StoreError::Io("the store is not open".into())
 }
 
-/// A failed sync leaves the content unknown, also if it names a lack of space.
+/// Classifies an I/O error. A failed sync is never `Full`, because it leaves the file's contents unknown.
 fn io_error(doing: &str, what: &str, error: &io::Error) -> StoreError {
     let text = format!("{doing} {what}: {error}");
     if is_full(error) && doing != SYNCING { StoreError::Full(text) } else { StoreError::Io(text) }
@@ -395,7 +397,7 @@ fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
 }
 
-/// Says which operation failed.
+/// Adds the failed operation and its target to an I/O error.
 trait Doing<T> {
     fn doing(self, doing: &str, what: &str) -> Result<T, StoreError>;
 }

@@ -1,10 +1,11 @@
-//! Reads a folder and tells a torn write from damage. It writes nothing.
+//! Recovers a store from its directory, distinguishing torn writes from corruption. Never writes.
 //!
-//! A frame is written only after the one before it is synced. So a missing frame with a good one behind it is a hole,
-//! and a log that ends before the frame that the slots name has lost its tail. Any other bad end is a torn write.
+//! A frame is written only after the previous one is synced. A missing frame followed by a valid one is therefore a
+//! hole, and a log that ends before the frame recorded in the slots has lost its tail. Any other invalid tail is a torn
+//! write.
 //!
-//! A hole may have held a truncation, so it voids all entries before it. That does no harm where a snapshot covers them.
-//! Deleted segments leave such holes too.
+//! A hole may have contained a truncation, so it invalidates all earlier entries. This is harmless if a snapshot covers
+//! them. Deleted segments leave such holes too.
 
 use std::collections::VecDeque;
 use std::io::ErrorKind;
@@ -24,14 +25,14 @@ use super::slots::Label;
 use super::{Doing, Durable, io_error};
 use crate::storage::store::StoreError;
 
-/// What a folder holds.
+/// The result of recovery.
 pub(super) struct Recovered<H> {
-    /// The content, or why it is incomplete.
+    /// The recovered contents, or the reason that they are incomplete.
     pub(super) image: Result<DiskImage<H>, StoreError>,
     pub(super) end: End,
-    /// The segments behind the last frame.
+    /// The segments after the last frame.
     pub(super) spares: VecDeque<Segment>,
-    /// The start frame repeats the entries from this index on, and needs the frames up to this number.
+    /// For the start frame: the first index to rewrite, and the last frame that it depends on.
     pub(super) repeat: (LogIndex, u64),
 }
 
@@ -39,18 +40,18 @@ pub(super) struct Recovered<H> {
 #[derive(Default)]
 struct Replay<H> {
     position: Position,
-    /// `None` between a hole and the next whole hard state.
+    /// `None` between a hole and the next full hard state.
     hard: Option<H>,
     /// Consecutive entries up to `position.last`.
     log: VecDeque<Arc<Entry>>,
     /// The last frame's `follows`, and the lowest index of its entries.
     follows: u64,
     lowest: Option<LogIndex>,
-    /// The last frame's segment, and the offset behind it.
+    /// The last frame's segment number and end offset.
     end: Option<(u64, u64)>,
-    /// The last hole.
+    /// A description of the last hole.
     hole: Option<String>,
-    /// A read error that no good frame follows.
+    /// A read error with no valid frame after it.
     unreadable: Option<StoreError>,
 }
 
@@ -75,7 +76,8 @@ pub(super) fn recover<H: Durable>(
     };
     let spares = segments.split_off(segments.partition_point(|segment| segment.number <= current)).into();
     let segment = segments.pop().ok_or(lost)?;
-    // After a kill or a failed sync, the last frame may be in the page cache only. A second sync would not write it.
+    // After a kill or a failed sync, the last frame may exist only in the page cache. Syncing again
+    // may not persist it, so rewrite it.
     let repeat = if replay.position.number > label.synced {
         (replay.lowest.unwrap_or(LogIndex::MAX), replay.follows)
     } else {
@@ -126,7 +128,7 @@ impl<H: Durable> Replay<H> {
             offset += blocks;
             (behind_last, self.end, self.unreadable) = (offset, Some((number, offset as u64)), None);
         }
-        // An unreadable block is a bad block if a good frame follows. At the end it may hide an acknowledged frame.
+        // An unreadable block before a valid frame is just a bad block. At the tail it may hide an acknowledged frame.
         if let Some((_, error)) = unreadable.filter(|(offset, _)| *offset >= behind_last) {
             self.unreadable = Some(error);
         }
@@ -175,7 +177,7 @@ impl<H: Durable> Replay<H> {
             Some((meta, file)) => Some(read_snapshot(folder, meta, file)?.map_err(damaged)?),
             None => None,
         };
-        // Raft and Paxos keep some entries that their snapshot covers, for slow followers. They can do without them.
+        // Raft and Paxos retain some entries covered by the snapshot, for slow followers. Losing those is harmless.
         let missing = LogIndex(last.index.0.saturating_sub(self.log.len() as u64));
         if let Some(snapshot) = snapshot.as_ref().filter(|_| missing > base.index)
             && (missing..=last.index).contains(&snapshot.meta.index)
@@ -191,7 +193,7 @@ impl<H: Durable> Replay<H> {
     }
 }
 
-/// Loads a snapshot. The inner error says how its file is damaged.
+/// Loads a snapshot. The inner error describes a missing or corrupt file.
 fn read_snapshot(
     folder: &dyn Folder,
     meta: &SnapshotMeta,

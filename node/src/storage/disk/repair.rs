@@ -1,7 +1,8 @@
-//! Decides whether a peer's image may replace a damaged Raft log.
+//! Decides whether a peer's image may replace a corrupt Raft log.
 //!
-//! A damaged node must not cut its log at the hole: a leader may count on its entries. It takes over the log of a peer
-//! that is no less up to date than it was (Raft paper §5.4.1). That log holds every entry that the node helped to commit.
+//! A node must not truncate its log at a hole, because a leader may rely on the entries that it acknowledged. Instead
+//! it copies the log of a peer that is at least as up to date as its own was (Raft paper §5.4.1). That log contains
+//! every entry that the node helped to commit.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -12,43 +13,43 @@ use quorumscope_core::snapshot::Base;
 use quorumscope_core::storage::{DiskImage, Format};
 use quorumscope_core::types::{Incarnation, NodeId, Term};
 
-/// What the frames behind a hole tell about a Raft node.
+/// The state of a Raft node with a corrupt store, recovered from the frames after the hole.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Damage {
-    /// Which file is damaged, and where.
+    /// A description of which file is corrupt, and where.
     pub what: String,
-    /// The node's cluster.
+    /// The cluster ID.
     pub cluster: u64,
-    /// The node.
+    /// The node ID.
     pub node: NodeId,
-    /// Its current term.
+    /// The node's current term.
     pub term: Term,
-    /// Its vote in that term.
+    /// The candidate that the node voted for in that term, if any.
     pub vote: Option<NodeId>,
-    /// The last entry of its log.
+    /// The index and term of the node's last log entry.
     pub last: Base,
 }
 
-/// Why an image cannot repair a store. Another peer, or the same peer later, may do.
+/// The reason that an image cannot repair a store. Another peer, or the same peer later, may have a usable one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// The peer may lack an entry that the damaged node has acknowledged.
+    /// The peer's log is behind, so it may lack an entry that this node acknowledged.
     #[error("the peer's log ends at index {} of term {}, behind this node's", .0.index.0, .0.term.0)]
     Behind(Base),
     /// The image is not from another node of this cluster.
     #[error("the image is not from another node of this cluster")]
     Foreign,
-    /// The image is from an edge node, or its log does not continue its snapshot.
+    /// The image is from an edge node, or there is a gap between its snapshot and its log.
     #[error("the image does not hold the whole state")]
     Incomplete,
 }
 
-/// The image of a damaged node that takes over the log, the snapshot and a higher term of `peer`.
+/// Builds the repaired image from the log and snapshot of `peer`, adopting the peer's term if it is higher.
 ///
-/// The incarnation is 0. The store keeps its own count.
+/// The incarnation in the result is 0, because the store keeps its own count.
 ///
 /// # Errors
-/// The peer's image is not safe to take.
+/// Fails if the peer's image is not safe to use.
 pub fn repair(damage: &Damage, peer: DiskImage<HardState>) -> Result<DiskImage<HardState>, Refusal> {
     let format = peer.format.as_deref().filter(|peer| peer.cluster == damage.cluster && peer.node != damage.node);
     let format = Format { node: damage.node, ..format.ok_or(Refusal::Foreign)?.clone() };
@@ -71,7 +72,7 @@ pub fn repair(damage: &Damage, peer: DiskImage<HardState>) -> Result<DiskImage<H
     Ok(DiskImage { format: Some(Arc::new(format)), incarnation: Incarnation(0), hard, ..peer })
 }
 
-/// The hard state, if it is Raft's. Only Raft can repair a log from one peer.
+/// Downcasts the hard state to Raft's. Only Raft can repair a log from a single peer.
 pub(super) fn as_raft<H: Any>(hard: &H) -> Option<&HardState> {
     (hard as &dyn Any).downcast_ref()
 }

@@ -1,10 +1,10 @@
-//! How do the groups of a node share one sync?
+//! A log shared by all groups of a node, so that one sync covers them all.
 //!
-//! They append to one *shared log*, which is an ordinary store beside theirs. Each of its entries holds *records*: new
-//! entries of one group, and the last frame of that group's own store. The group's next frame repeats all these
-//! entries. So a record counts exactly while the frame that it names is the last one.
+//! The *shared log* is an ordinary store next to the groups' stores. Each of its entries holds *records*. A record
+//! contains new entries of one group and the number of the last frame in that group's own store. The group's next frame
+//! includes all those entries, so a record is live exactly as long as the frame that it names is the last one.
 //!
-//! A start puts the records that count into the group's start frame. `router` decides which writes come here.
+//! On startup, live records are copied into the group's start frame. `router` decides which writes use the shared log.
 
 use std::sync::Arc;
 
@@ -19,44 +19,46 @@ use super::recover::Recovered;
 use super::{DiskSettings, DiskStore, Identity};
 use crate::storage::store::StoreError;
 
-/// The shared log's folder, beside those of the groups.
+/// The shared log's directory, a sibling of the groups' directories.
 const FOLDER: &str = "shared";
 
-/// The groups copy their entries out of the shared log after each segment. A small one keeps that pause short.
+/// Groups copy their entries out of the shared log after each segment. Small segments keep that pause short.
 const SEGMENT_BYTES: u64 = 4 << 20;
 
 /// The last frame of a group's own store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Mark {
-    /// The store's secret. Each formatting draws a new one, so no record of a former store counts.
+    /// The store's secret. It changes with each formatting, which invalidates the records of a previous store.
     pub(crate) store: u64,
     pub(crate) frame: u64,
 }
 
-/// Entries that continue a group's log after this frame and after the earlier records that name it.
+/// Entries that continue a group's log after frame `after` and after any earlier records for the same frame.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Record {
     pub(crate) after: Mark,
     pub(crate) entries: Entries,
 }
 
-/// An open store, and what it holds.
+/// An open store and its recovered contents.
 pub type Opened = (DiskStore<HardState>, DiskImage<HardState>);
 
-/// The log that all groups of a node append to. `Groups::new` takes it.
+/// The log shared by all groups of a node. Pass it to `Groups::new`.
 pub struct SharedLog {
     pub(crate) store: DiskStore<HardState>,
-    /// Its last entry at this start. No group needs that one, or an earlier one.
+    /// The last index at startup. No group needs any entry up to this index.
     pub(crate) last: LogIndex,
 }
 
 impl SharedLog {
-    /// Opens the stores of all groups of a node, and their shared log. The first start makes that log.
+    /// Opens the stores of all of a node's groups and their shared log, which is created on first use.
     ///
-    /// The stores are subfolders of one folder. From now on they open only together, and only in this way.
+    /// The stores must be subdirectories of one directory. From then on they can only be opened
+    /// together, with this function.
     ///
     /// # Errors
-    /// As [`Store::open`](crate::Store::open), for any of the stores. [`StoreError::NotFormatted`] without a store.
+    /// As for [`Store::open`](crate::Store::open), for any of the stores.
+    /// [`StoreError::NotFormatted`] if `groups` is empty.
     pub fn open(groups: impl IntoIterator<Item = DiskSettings>) -> Result<(Self, Vec<Opened>), StoreError> {
         let stores: Vec<_> = groups.into_iter().map(DiskStore::new).collect();
         let first = &stores.first().ok_or(StoreError::NotFormatted)?.settings;
@@ -64,7 +66,7 @@ impl SharedLog {
             folder: first.folder.with_file_name(FOLDER),
             identity: Identity { protocol: "shared log".into(), ..first.identity.clone() },
             segment_bytes: first.segment_bytes.min(SEGMENT_BYTES),
-            // It needs no later format, so `max_format` never refuses it.
+            // The shared log needs no newer format, so it opens under any `max_format`.
             max_format: 1,
             ..*first
         });
@@ -77,12 +79,12 @@ impl SharedLog {
         Ok((log, groups))
     }
 
-    /// The groups leave the log after it has grown by this much.
+    /// The size of one round: groups copy their entries out each time the shared log has grown by this much.
     pub(crate) fn round_bytes(&self) -> u64 {
         self.store.settings.segment_bytes
     }
 
-    /// The shared log starts first. So its last frame is durable before a group relies on it.
+    /// Starts the shared log first, so that its last frame is durable before any group relies on it.
     pub(super) fn start(
         mut log: DiskStore<HardState>,
         mut stores: Vec<DiskStore<HardState>>,
@@ -124,7 +126,7 @@ fn records(image: &DiskImage<HardState>) -> Result<Vec<Record>, StoreError> {
     Ok(decoded.map_err(unknown)?.into_iter().flatten().collect())
 }
 
-/// Appends the records that count, so that the start frame holds their entries.
+/// Appends the live records to the recovered log, so that the start frame includes their entries.
 fn take_in<'a>(found: &mut Recovered<HardState>, records: impl Iterator<Item = &'a Record>) -> Result<(), StoreError> {
     let Ok(image) = &mut found.image else { return Ok(()) };
     let last = found.end.position.number;
@@ -141,7 +143,7 @@ fn take_in<'a>(found: &mut Recovered<HardState>, records: impl Iterator<Item = &
     Ok(())
 }
 
-/// A write that only appends.
+/// Builds a write that only appends entries.
 pub(crate) fn append(ticket: Ticket, append: Entries) -> Write<HardState> {
     Write { ticket, hard: None, truncate: None, append, snapshot: None, compact: None }
 }

@@ -1,7 +1,7 @@
-//! The file `slots`: whose store this is, and how far its log is known to be synced.
+//! The `slots` file: the store's identity and the last frame known to be synced.
 //!
-//! The file has two blocks with the same kind of content. A write goes to one block while the other is durable, so a
-//! power cut leaves at least one. The file proves a log's length from outside the log: one bad region cannot take both.
+//! The file has two blocks, or slots, with the same layout. Only one is written at a time, so at least one survives a
+//! power loss. Recording the log's length outside the log means that one bad disk region cannot destroy both.
 
 use quorumscope_core::membership::Membership;
 use serde::{Deserialize, Serialize};
@@ -12,16 +12,16 @@ use super::{DiskSettings, Doing, Identity, SYNCING};
 use crate::storage::store::StoreError;
 
 pub(super) const SLOTS: &str = "slots";
-/// The name of the file until `init` has finished.
+/// The file's name until `init` has finished.
 pub(super) const UNFINISHED: &str = "slots.tmp";
 
-/// The first byte has this bit if the store has a shared log. A release that would not read that log refuses the byte.
+/// Set in the format byte if the store uses a shared log, so that releases without shared logs reject the store.
 const SHARES: u8 = 0x80;
 
-/// The content of one slot.
+/// The contents of one slot.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Label {
-    /// The first byte in every format, so that an old release can refuse a new folder.
+    /// The format version. It is the first byte in every format, so that an older release can reject a newer store.
     pub(super) format: u8,
     /// The slot with the higher count is the newer one.
     pub(super) count: u64,
@@ -30,18 +30,18 @@ pub(super) struct Label {
     pub(super) retired: bool,
     pub(super) secret: u64,
     pub(super) identity: Identity,
-    /// The members that the cluster began with.
+    /// The cluster's initial membership.
     pub(super) members: Membership,
-    /// Whether a shared log may hold the end of this store's log. On disk it is a bit of `format`.
+    /// Whether a shared log may hold the tail of this store's log. Stored on disk as a bit of `format`.
     #[serde(skip)]
     pub(super) shares: bool,
 }
 
-/// The open file.
+/// The open `slots` file.
 pub(super) struct Slots {
     file: Box<dyn File>,
     pub(super) label: Label,
-    /// The slot of the next write.
+    /// The slot to write next.
     next: usize,
 }
 
@@ -53,7 +53,7 @@ impl Slots {
         Ok(slots)
     }
 
-    /// Reads the newer slot, and checks that the store belongs to this node and release.
+    /// Reads the newer slot and checks that the store belongs to this node and has a supported format.
     pub(super) fn read(folder: &dyn Folder, settings: &DiskSettings) -> Result<Self, StoreError> {
         let file = folder.open(SLOTS, false).doing("opening", SLOTS)?;
         let (mut labels, mut unreadable) = (Vec::new(), Ok(()));
@@ -78,7 +78,8 @@ impl Slots {
         if label.identity != settings.identity {
             return Err(StoreError::Foreign(label.identity.unlike(&settings.identity)));
         }
-        // The newer of two good slots may be in the page cache only. The older one is durable, so it is written last.
+        // If both slots are valid, the newer one may be only in the page cache. The older is
+        // durable, so overwrite it last.
         Ok(Self { file, label, next: if both { slot } else { 1 - slot } })
     }
 
@@ -96,7 +97,7 @@ impl Slots {
         Ok(())
     }
 
-    /// Makes the label durable in both slots, so that damage to one cannot take it back.
+    /// Makes the label durable in both slots, so that corruption of one cannot roll it back.
     pub(super) fn write_both(&mut self) -> Result<(), StoreError> {
         self.write()?;
         self.write()

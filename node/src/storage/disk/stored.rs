@@ -1,7 +1,7 @@
-//! How does a node send a large snapshot without holding it in memory?
+//! Serves large snapshots from disk instead of memory.
 //!
-//! It keeps the file open, and a checksum for each part. A thread reads a few parts ahead of each transfer, so the event
-//! loop never waits for the disk. A part that is damaged stops the store, and no peer sees it.
+//! The file stays open, with a checksum for each part. A background thread reads a few parts ahead of each transfer, so
+//! the event loop never waits for the disk. A corrupt part fails the store and is never sent to a peer.
 
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Instant;
@@ -16,17 +16,17 @@ use super::folder::File;
 use crate::os::lock;
 use crate::storage::store::StoreError;
 
-/// The unit of reading. It is the size of the protocols' chunks.
+/// The unit of reading, equal to the protocols' snapshot chunk size.
 const PART_BYTES: usize = 1 << 20;
 
-/// The checksums of a file's parts. It takes the file's bytes in pieces of any size.
+/// Computes the checksums of a file and its parts incrementally, from input of any size.
 #[derive(Default)]
 pub(super) struct Outline {
     pub(super) length: usize,
     /// CRC32C of the file.
     pub(super) checksum: u32,
     parts: Vec<u32>,
-    /// The first part stays in memory, so that a transfer begins at once.
+    /// The first part, kept in memory so that a transfer can start immediately.
     first: Vec<u8>,
 }
 
@@ -47,14 +47,14 @@ impl Outline {
     }
 }
 
-/// The uncompressed file of a snapshot. It stays readable after the keeper has deleted its name.
+/// An uncompressed snapshot file. Stays readable after the keeper has unlinked it.
 pub(super) struct Stored {
     name: String,
     file: Mutex<Box<dyn File>>,
     length: usize,
     checksums: Vec<u32>,
     first: Bytes,
-    /// The parts in memory, and whether a thread reads.
+    /// The cached parts, and whether a reader thread is running.
     ahead: Mutex<(Ahead, bool)>,
     files: Weak<Files>,
 }
@@ -104,7 +104,7 @@ impl Source for Stored {
         let part = ahead.ask(Instant::now(), asked, self.checksums.len());
         if !*is_reading && ahead.unread().is_some() {
             let (reader, thread) = (Arc::clone(&self), std::thread::Builder::new().name("reader".into()));
-            // Without a thread, the next call tries again.
+            // If the thread cannot be spawned, the next call retries.
             *is_reading = thread.spawn(move || reader.read_ahead()).is_ok();
         }
         Some(part.or_else(|| (asked == 0).then(|| self.first.clone()))?.slice(offset % PART_BYTES..))

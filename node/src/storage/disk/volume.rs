@@ -1,8 +1,8 @@
-//! The stores of this process on one file system: their account, their reserves, and the wait for room.
+//! Space management for all of this process's stores on one file system.
 //!
-//! A write that finds no space takes what the stores can spare, then their reserves, and then waits. The file system has
-//! refused that write, so nothing is unknown, and the same bytes may go to the same place again. A failed sync of the log
-//! is never repeated.
+//! If a write runs out of space, it first deletes the stores' spare files, then shrinks their reserve files, and then
+//! waits. Retrying is safe: the file system rejected the write, so the same bytes can be written to the same offset
+//! again. A failed log sync is never retried.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -18,7 +18,7 @@ use crate::storage::store::StoreError;
 
 pub(super) const RESERVE: &str = "reserve";
 
-/// Only a start takes this last part of a reserve. A start after a proven frame needs one block.
+/// The last part of a reserve, usable only at startup. A restart needs one block if the slots record the last frame.
 const START_BYTES: u64 = 16 * BLOCK as u64;
 
 /// One file system.
@@ -27,18 +27,18 @@ pub(super) struct Volume {
     pub(super) account: Mutex<Account>,
     stores: Mutex<Vec<Weak<Files>>>,
     last_store: AtomicU64,
-    /// Held while a store renames, deletes or allocates, so that a measurement counts no file twice and misses none.
+    /// Held during renames, deletes and allocations, so that a measurement counts each file exactly once.
     steady: Mutex<()>,
 }
 
 impl Volume {
-    /// The file system of this device. A process has few of them, and keeps each.
+    /// Returns the volume for a device. A process uses few volumes, so they are never freed.
     pub(super) fn of(device: u64) -> Arc<Self> {
         static VOLUMES: Mutex<BTreeMap<u64, Arc<Volume>>> = Mutex::new(BTreeMap::new());
         lock(&VOLUMES).entry(device).or_default().clone()
     }
 
-    /// Makes a store under a new number.
+    /// Creates and registers a store, passing its new ID to `make`.
     pub(super) fn join(&self, make: impl FnOnce(u64) -> Files) -> Arc<Files> {
         let files = Arc::new(make(self.last_store.fetch_add(1, Relaxed)));
         let mut stores = lock(&self.stores);
@@ -66,16 +66,16 @@ impl Files {
         self.account(|account| account.claim(self.number, change));
     }
 
-    /// The room for the next start.
+    /// The space reserved for the next startup.
     pub(super) fn start_bytes(&self) -> u64 {
         START_BYTES.min(self.segment_bytes)
     }
 
-    /// Measures the file system, and the folders of all stores on it.
+    /// Measures the file system and the directories of all stores on it.
     pub(super) fn measure(&self) -> io::Result<()> {
         let stores = self.volume.stores();
         self.volume.steadily(|| {
-            // A folder that cannot be listed counts like another program's.
+            // A directory that cannot be listed counts as another program's.
             let files = stores.iter().flat_map(|store| store.folder.list().unwrap_or_default());
             let own = files.map(|(_, length)| length).sum();
             let space = self.folder.space()?;
@@ -84,12 +84,12 @@ impl Files {
         })
     }
 
-    /// One keeper measures for all stores.
+    /// Whether this store's keeper is the one that measures the volume for all stores.
     pub(super) fn measures(&self) -> bool {
         self.volume.stores().first().is_none_or(|first| first.number == self.number)
     }
 
-    /// Lets the reserve follow the next snapshot's size. It holds that room against other programs.
+    /// Resizes the reserve file to track the next snapshot's size, so that other programs cannot take that space.
     pub(super) fn hold_reserve(&self) -> io::Result<()> {
         let placed = lock(&self.shelf).placed_bytes();
         let (next, share, allowance, margin) =
@@ -105,7 +105,7 @@ impl Files {
         }
         let free = self.folder.space()?.free;
         let length = wanted.min(*held + free.saturating_sub(margin / 2)).max(least.min(*held + free));
-        // If the file system cannot allocate ahead, the reserve is only counted.
+        // If the file system cannot preallocate, the reserve exists only in the accounting.
         if length > *held && self.resize_reserve(&mut held, length).is_err() {
             let before = *held;
             let _ = self.resize_reserve(&mut held, before);
@@ -140,7 +140,7 @@ impl Files {
         Ok(!names.is_empty())
     }
 
-    /// Frees some space on the file system. Returns whether it could. This store gives first.
+    /// Frees some space on the file system, trying this store before the others. Returns whether it freed any.
     fn make_room(&self, bytes: u64) -> io::Result<bool> {
         self.measure()?;
         let mut stores = self.volume.stores();
@@ -149,20 +149,20 @@ impl Files {
         freed.into_iter().find(|freed| !matches!(freed, Ok(false))).unwrap_or(Ok(false))
     }
 
-    /// Writes, and takes spare files and reserves if the disk is full.
+    /// Writes to a file, reclaiming spare files and reserves if the disk is full.
     pub(super) fn write(&self, file: &dyn File, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        // Each round deletes files or shortens a reserve.
+        // Terminates, because each iteration deletes files or shrinks a reserve.
         loop {
             match file.write(offset, bytes) {
                 Err(error) if is_full(&error) && self.make_room(bytes.len() as u64)? => {}
-                // A keeper may have been deleting a file meanwhile.
+                // Retry once: a keeper may have been deleting a file concurrently.
                 Err(error) if is_full(&error) => return self.volume.steadily(|| file.write(offset, bytes)),
                 result => return result,
             }
         }
     }
 
-    /// Repeats `work` until it finds room. It gives up during a start, and when the node ends.
+    /// Retries `work` while the disk is full. Does not retry during startup or after the node has stopped.
     pub(super) fn patiently<T>(&self, mut work: impl FnMut() -> Result<T, StoreError>) -> Result<T, StoreError> {
         let (stalled, mut result) = (&self.gauges.stalled, work());
         while let Err(StoreError::Full(what)) = &result

@@ -1,4 +1,4 @@
-//! Flipped bits, read errors and lost files: the store starts with all its content, or says what is wrong.
+//! Tests with flipped bits, read errors and missing files. The store must recover everything or report an error.
 
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::snapshot::Base;
@@ -11,7 +11,7 @@ use super::{Drawn, Parts, append, compact, content, count, formatted, last, noth
 use crate::storage::disk::folder::{BLOCK, Folder};
 use crate::{Refusal, Store, StoreError};
 
-/// How often each result was seen.
+/// The number of times that each outcome occurred.
 #[derive(Debug, Default)]
 struct Seen {
     started: u32,
@@ -29,7 +29,7 @@ fn check<H: Drawn>(machine: Machine, written: &DiskImage<H>, seen: &mut Seen) {
     let raft = crate::storage::disk::repair::as_raft(&written.hard);
     match open::<H>(machine) {
         Ok(image) => {
-            // The log may give up the entries that its snapshot covers.
+            // The log may drop entries that its snapshot covers.
             let mut shortened = written.clone();
             let compact = written.snapshot.as_ref().map(|snapshot| snapshot.meta.base());
             shortened.apply(&Write { compact, ..nothing() }).unwrap();
@@ -48,7 +48,7 @@ fn check<H: Drawn>(machine: Machine, written: &DiskImage<H>, seen: &mut Seen) {
     }
 }
 
-/// Damages each block of each file in turn, and removes each file.
+/// Corrupts each block of each file in turn, and removes each file.
 fn damage_everywhere<H: Drawn>() -> Seen {
     let mut seen = Seen::default();
     for seed in 0..count(12) {
@@ -58,7 +58,7 @@ fn damage_everywhere<H: Drawn>() -> Seen {
             world.open().unwrap();
             (0..10).for_each(|_| world.step().unwrap());
         }
-        // A read error must not shorten the log even before the slots prove its last frame.
+        // A read error must not shorten the log, even before the slots record its last frame.
         let unproven = world.machine();
         world.store.idle().unwrap();
         let proven = world.machine();
@@ -109,7 +109,8 @@ fn damage_to_one_slot_takes_back_neither_a_raised_format_nor_a_retirement() {
     }
 }
 
-/// A vote for n2 in term 4, and three entries. Each frame takes one block, and that of the second entry is damaged.
+/// Builds a store with a vote for n2 in term 4 and three entries, one block each, then corrupts the
+/// second entry's frame.
 fn with_hole(then: impl FnOnce(&mut World<HardState>)) -> World<HardState> {
     let mut world = World::new(0);
     world.init(&formatted(1)).unwrap();

@@ -1,4 +1,4 @@
-//! Full disks of many sizes. `World::open` checks at every start that nothing acknowledged is lost.
+//! Tests with full disks of many sizes. At every start, `World::open` checks that nothing acknowledged is lost.
 
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::snapshot::Base;
@@ -13,7 +13,7 @@ use crate::{Store, StoreError};
 
 const VALUE: usize = 3 * BLOCK;
 
-/// The log keeps this many entries before a snapshot, as Raft and Paxos do.
+/// Entries retained in the log before the snapshot index, as in Raft and Paxos.
 const RETAINED: u64 = 64;
 
 fn on_disk<H: Drawn>(seed: u64, blocks: u64) -> World<H> {
@@ -28,7 +28,7 @@ fn write<H: Drawn>(world: &mut World<H>, bytes: usize) {
     world.write(&[append(world.image(), vec![1; bytes])]).unwrap();
 }
 
-/// Stages and names a snapshot of the whole log. Format 1 does not compress it.
+/// Stages a snapshot of the whole log and writes the frame that references it. Format 1 does not compress it.
 fn snapshot<H: Drawn>(world: &mut World<H>, bytes: usize) -> Result<(), StoreError> {
     let end = last(world.image());
     let base = Base { index: LogIndex(end.index.0.saturating_sub(RETAINED)), ..end };
@@ -39,13 +39,13 @@ fn snapshot<H: Drawn>(world: &mut World<H>, bytes: usize) -> Result<(), StoreErr
     world.write(&[write])
 }
 
-/// Another program takes all free space.
+/// Simulates another program using up all free space.
 fn fill<H: Drawn>(world: &World<H>) {
     let machine = &mut world.folder.get().machine;
     machine.foreign += machine.free();
 }
 
-/// Adds values until even a snapshot makes no room for another. Returns the bytes of the state.
+/// Adds values until even a snapshot frees no space for more. Returns the state size in bytes.
 fn grow<H: Drawn>(world: &mut World<H>, mut state: usize) -> usize {
     loop {
         let before = state;
@@ -130,7 +130,7 @@ fn a_snapshot_without_room_leaves_the_log_running() {
     assert!(world.store.disk().has_room() && world.folder.get().pauses == 0);
 }
 
-/// Writes until one write has waited. The other program takes all that the store frees between two writes.
+/// Writes until one write has blocked. Between writes, another program takes all space that the store frees.
 fn stall<H: Drawn>(world: &mut World<H>, write: impl Fn(&World<H>) -> Write<H>) {
     while world.folder.get().pauses == 0 {
         fill(world);
@@ -143,7 +143,7 @@ fn stall<H: Drawn>(world: &mut World<H>, write: impl Fn(&World<H>) -> Write<H>) 
 fn a_write_without_room_waits_and_a_start_still_has_its_own() {
     let mut world = on_disk::<Parts>(0, 200);
     world.tend().unwrap();
-    // The hard state is larger than the room for a start.
+    // The hard state is larger than the space reserved for startup.
     stall(&mut world, |world| Write { hard: Some(Parts(vec![u64::MAX; 2_000])), ..append(world.image(), vec![1]) });
     assert!(!world.store.disk().is_stalled());
     world.store.idle().unwrap();
@@ -164,7 +164,8 @@ fn a_sync_that_fails_for_lack_of_space_stops_the_store() {
     assert_eq!((world.store.write(&[]), world.folder.get().pauses), (Err(failure), 0));
 }
 
-/// A follower takes drawn writes without asking for room, while another program fills the disk again and again.
+/// Simulates a follower that applies random writes without admission control while another program
+/// keeps filling the disk.
 fn drawn_run<H: Drawn>(seed: u64) -> u64 {
     let (mut world, mut pauses) = (on_disk::<H>(seed, 300), 0);
     for _ in 0..3 {

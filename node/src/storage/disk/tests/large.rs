@@ -1,4 +1,4 @@
-//! Snapshots that stay only in their file.
+//! Tests of large snapshots, which are kept only on disk.
 
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
@@ -12,7 +12,7 @@ use quorumscope_core::types::{LogIndex, Term};
 use super::{compact, formatted, nothing, settings};
 use crate::{DiskStore, Store};
 
-/// Many parts, and a short last one.
+/// A state that spans many parts, the last of which is short.
 fn state() -> Vec<u8> {
     (0..(14 << 10) + 1).flat_map(|number: u32| number.to_le_bytes().repeat(256)).collect()
 }
@@ -24,7 +24,7 @@ fn opened(folder: &Path) -> DiskStore<HardState> {
     store
 }
 
-/// A write of this state at this index, and the bytes that it names.
+/// Returns a write of a snapshot with this state at `index`, and the snapshot's data.
 fn received(index: u64, state: Vec<u8>) -> (Write<HardState>, Blob) {
     let base = Base { index: LogIndex(index), term: Term(1) };
     let write = compact(base, base, state);
@@ -32,7 +32,7 @@ fn received(index: u64, state: Vec<u8>) -> (Write<HardState>, Blob) {
     (write, data)
 }
 
-/// Stages the state in small pieces, as a node does with its own.
+/// Stages the state in small pieces, as a node does with its own snapshots.
 fn made(store: &DiskStore<HardState>, index: u64) -> (Write<HardState>, Blob) {
     let ((write, _), state) = (received(index, state()), state());
     let meta = write.snapshot.as_ref().unwrap().meta.clone();
@@ -40,7 +40,7 @@ fn made(store: &DiskStore<HardState>, index: u64) -> (Write<HardState>, Blob) {
     (Write { snapshot: Some(Arc::new(Snapshot { meta, data: data.clone() })), ..write }, data)
 }
 
-/// Reads as a protocol does: it asks again if a part is not at hand.
+/// Reads the data as a protocol does, retrying if a part is not cached yet.
 fn transfer(data: &Blob, chunk_bytes: u32) -> Vec<u8> {
     let mut bytes = Vec::new();
     while bytes.len() < data.len() {
@@ -82,6 +82,7 @@ fn a_received_or_recovered_snapshot_leaves_memory_once_it_is_restored() {
     }
 }
 
+/// The corrupt data is never sent to a peer.
 #[test]
 fn a_flipped_bit_reaches_no_peer_and_stops_the_store() {
     let folder = tempfile::tempdir().unwrap();
@@ -94,7 +95,7 @@ fn a_flipped_bit_reaches_no_peer_and_stops_the_store() {
     let error = store.write(&[nothing()]).unwrap_err().to_string();
     assert!(error.starts_with("snapshot-0000000001 does not match its checksum; check the disk"), "{error}");
 
-    // Nor does a second store take the readable start for the whole.
+    // A second store must not accept the readable prefix as the whole snapshot either.
     let (other, (write, _)) = (tempfile::tempdir().unwrap(), received(5, state()));
     let snapshot = Snapshot { meta: write.snapshot.as_ref().unwrap().meta.clone(), data };
     assert!(opened(other.path()).write(&[Write { snapshot: Some(Arc::new(snapshot)), ..write }]).is_err());

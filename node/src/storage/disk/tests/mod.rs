@@ -1,4 +1,4 @@
-//! Tests of the durable store, and the writes that they share.
+//! Tests of the durable store, and their shared helpers.
 
 mod damage;
 mod full;
@@ -32,7 +32,7 @@ fn count(usual: u64) -> u64 {
     usual * std::env::var("QUORUMSCOPE_STORE_EFFORT").map_or(1, |effort| effort.parse().expect("a whole number"))
 }
 
-/// Segments of four blocks, so that a short run fills and recycles many. Some drawn snapshots count as large.
+/// Uses segments of four blocks, so that a short run fills and recycles many. Some random snapshots count as large.
 fn settings(folder: impl Into<std::path::PathBuf>) -> DiskSettings {
     let identity = Identity { cluster: CLUSTER, node: NodeId(1), key: [1; 32], protocol: "raft".into() };
     DiskSettings {
@@ -55,7 +55,7 @@ fn last<H>(image: &DiskImage<H>) -> Base {
     image.log.last().map_or(image.base, |entry| Base { index: entry.index, term: entry.term })
 }
 
-/// A hard state that tests can draw.
+/// A hard state that tests can generate randomly.
 trait Drawn: Durable + Debug + PartialEq {
     fn draw(term: Term, rng: &mut Rng) -> Self;
 }
@@ -66,7 +66,7 @@ impl Drawn for HardState {
     }
 }
 
-/// A hard state of partial writes. It shows a write that is lost, and one that is applied twice.
+/// An incrementally written hard state that reveals both lost and duplicated writes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 struct Parts(Vec<u64>);
 
@@ -93,7 +93,7 @@ fn entry(index: u64, term: Term, payload: Vec<u8>) -> Arc<Entry> {
     Arc::new(Entry { index, term, kind, log_time, client, number, class, tags, payload: payload.into() })
 }
 
-/// A write of one entry behind the image's log.
+/// A write that appends one entry to the image's log.
 fn append<H>(image: &DiskImage<H>, payload: Vec<u8>) -> Write<H> {
     let Base { index, term } = last(image);
     Write { append: [entry(index.0 + 1, term.max(Term(1)), payload)].into_iter().collect(), ..nothing() }
@@ -107,13 +107,13 @@ fn compact<H>(at: Base, base: Base, data: Vec<u8>) -> Write<H> {
     Write { snapshot: Some(Arc::new(Snapshot { meta, data: data.into() })), compact: Some(base), ..nothing() }
 }
 
-/// Mostly a few bytes, sometimes up to three blocks.
+/// Generates a random payload: usually a few bytes, sometimes up to three blocks.
 fn draw_bytes(rng: &mut Rng) -> Vec<u8> {
     let length = if rng.below(5) == 0 { rng.below(3 * BLOCK as u64) } else { rng.below(40) };
     vec![1 + rng.below(255) as u8; length as usize]
 }
 
-/// Draws a write that continues the image: entries, a vote, a truncation, or an own or a received snapshot.
+/// Generates a random write that is valid for `image`: entries, a vote, a truncation, or a local or received snapshot.
 fn draw_write<H: Drawn>(image: &DiskImage<H>, rng: &mut Rng) -> Write<H> {
     let (mut write, Base { index, mut term }) = (nothing(), last(image));
     let covered = image.snapshot.as_ref().map_or(0, |snapshot| snapshot.meta.index.0);
@@ -144,7 +144,7 @@ fn draw_write<H: Drawn>(image: &DiskImage<H>, rng: &mut Rng) -> Write<H> {
     write
 }
 
-/// Draws one to three writes and applies them to the image.
+/// Generates one to three random writes and applies them to `image`.
 fn draw_batch<H: Drawn>(image: &mut DiskImage<H>, rng: &mut Rng) -> Vec<Write<H>> {
     let count = 1 + rng.below(5).saturating_sub(2);
     let draw = |_| {

@@ -1,4 +1,4 @@
-//! The power-cut test. `docs/storage.md` lists its invariants, and `World::open` checks them at every start.
+//! Power loss tests. `docs/storage.md` lists the invariants, and `World::open` checks them at every start.
 
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::snapshot::Base;
@@ -27,7 +27,7 @@ fn snapshot<H: Drawn>(world: &mut World<H>, bytes: usize) {
     world.write(&[compact(end, end, vec![7; bytes])]).unwrap();
 }
 
-/// Records a life from `init` to `retire`, and cuts it after each operation.
+/// Records a run from `init` to `retire`, and simulates a power loss after each operation.
 fn every_prefix<H: Drawn>() {
     let mut checked = 0;
     for seed in 0..count(1) {
@@ -65,7 +65,7 @@ fn a_restore_is_whole_or_absent() {
     world.cut_everywhere(false);
 }
 
-/// The start frame must repeat a frame that only the page cache holds, also if that start is cut short.
+/// The start frame must rewrite a frame that is only in the page cache, even if that startup is itself interrupted.
 #[test]
 fn a_start_after_a_kill_or_a_failed_sync_can_be_cut_anywhere() {
     let mut checked = 0;
@@ -83,7 +83,7 @@ fn a_start_after_a_kill_or_a_failed_sync_can_be_cut_anywhere() {
     println!("{checked} restarts");
 }
 
-/// A slot that only the page cache holds must not be the last good one while the other is written.
+/// A slot that is only in the page cache must not be the last valid one while the other is being written.
 #[test]
 fn two_crashes_cannot_take_both_slots() {
     let mut world = started::<HardState>(0);
@@ -93,7 +93,7 @@ fn two_crashes_cannot_take_both_slots() {
     world.cut_everywhere(true);
 }
 
-/// Four lives of a node. Each ends in a kill or a failed sync, and then perhaps in a power cut.
+/// Runs a node four times. Each run ends in a kill or a failed sync, sometimes followed by a power loss.
 fn drawn_run<H: Drawn>(seed: u64) {
     let mut world = if seed % 16 < 2 { World::<H>::new(seed) } else { started(seed) };
     for _ in 0..4 {
@@ -139,7 +139,7 @@ fn a_frame_inside_a_value_is_not_a_frame() {
     (0..6).for_each(|_| write(&mut other, vec![1]));
     let mut frame = vec![0; BLOCK];
     other.folder.open("log-0000000001", false).unwrap().read(7 * BLOCK as u64, &mut frame).unwrap();
-    // One of the copies starts on a block, wherever the value starts.
+    // One of the copies is block-aligned, wherever the value starts.
     let copies = (0..100).flat_map(|_| frame.iter().copied().take(BLOCK - 1)).collect();
 
     let mut world = started::<HardState>(2);
@@ -155,7 +155,7 @@ fn a_thousand_starts_leave_a_bounded_folder() {
     write(&mut world, vec![1]);
     snapshot(&mut world, 100);
     for start in 0..1000 {
-        // Each life leaves a snapshot's file that no frame names, or a part of it.
+        // Each run leaves behind a complete or partial snapshot file that no frame references.
         world.folder.get().killed_after = 2 + start % 5;
         let _ = world.store.disk().stage_snapshot(LogIndex(9), Default::default(), &|out| out(&[1; 100]));
         world.crash(|machine, rng| machine.cut(|| Fate::draw(rng)));

@@ -1,4 +1,4 @@
-//! The store on the real file system, with its keeper thread.
+//! Tests of the store on the real file system, with its keeper thread.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Explores the repair of a damaged log with real Raft nodes, drawn partitions and two crashes. No node lies.
+//! Randomized tests of log repair, with real Raft nodes, random partitions and two crashes. No node is Byzantine.
 
 use std::collections::BTreeMap;
 
@@ -21,14 +21,14 @@ use crate::repair;
 
 type Image = DiskImage<HardState>;
 
-/// What a damaged node does.
+/// The repair strategy of a node with a corrupt log.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Cure {
-    /// It calls [`repair`] with a peer's image, which may be old.
+    /// Calls [`repair`] with a peer's image, which may be stale.
     TakeOver,
-    /// Wrong: it cuts its log at the hole.
+    /// Unsafe: truncates the log at the hole.
     CutAtTheHole,
-    /// Wrong: it cuts its log at the hole if a majority lacks that entry. Otherwise it takes over.
+    /// Unsafe: truncates the log at the hole if a majority lacks that entry. Otherwise acts like `TakeOver`.
     CutWhatAMajorityLacks,
 }
 
@@ -38,7 +38,7 @@ enum Event {
     Return(usize),
 }
 
-/// The orders in which two crashes can overlap. The first and the second may hit any nodes, also the same one.
+/// The orders in which two crashes can overlap. Each crash may hit any node, including the same one twice.
 const ORDERS: [[Event; 4]; 3] = {
     use Event::{Crash, Return};
     [
@@ -48,7 +48,7 @@ const ORDERS: [[Event; 4]; 3] = {
     ]
 };
 
-/// The log alone decides here, so the state is empty.
+/// An empty state machine, since only the log matters here.
 struct Stateless;
 
 impl Machine for Stateless {
@@ -74,14 +74,14 @@ enum State {
     #[default]
     Up,
     Down,
-    /// It returns as soon as it can.
+    /// The node restarts as soon as it can.
     Returning,
 }
 
 struct Node {
     executor: Executor<Raft, Stateless>,
     state: State,
-    /// The damaged entry, or the base if the snapshot is damaged.
+    /// The index of the corrupt entry, or the log's base if the snapshot is corrupt.
     hole: Option<LogIndex>,
 }
 
@@ -91,7 +91,7 @@ struct Run {
     network: Vec<(usize, usize, Message)>,
     /// The images that peers have offered so far.
     offers: Vec<Image>,
-    /// The term of each committed entry, and the term in which a node first knew it.
+    /// For each committed index, the entry's term and the term in which a node first saw it committed.
     committed: BTreeMap<LogIndex, (Term, Term)>,
     leaders: BTreeMap<Term, usize>,
     cure: Cure,
@@ -100,7 +100,7 @@ struct Run {
     rng: Rng,
 }
 
-/// What went wrong.
+/// The error names the violated property.
 type Checked = Result<(), &'static str>;
 
 const LOST: &str = "a committed entry is lost";
@@ -171,7 +171,8 @@ impl Run {
         self.leaders.values().rev().copied().find(|node| leads(&self.nodes[*node]))
     }
 
-    /// Time passes, and a drawn group talks. Its first node's timer fires, and a leader there gets a command.
+    /// Advances time and lets a random subset of nodes exchange messages. The first node's timer fires, and if it is
+    /// the leader it may get a command.
     fn phase(&mut self) -> Checked {
         let (size, wait) = (self.nodes.len(), Span::from_millis(400));
         self.now = Now { mono: self.now.mono + wait, wall: self.now.wall + wait };
@@ -213,7 +214,7 @@ impl Run {
         *hole = hole.or(damaged.then(|| LogIndex(image.last_index().0.saturating_sub(back)).max(image.base.index)));
     }
 
-    /// The image that a damaged node starts with. `None` if it must stay silent for now.
+    /// The image that a node with a corrupt log restarts from. `None` if it must stay down for now.
     fn cured(&mut self, node: usize, hole: LogIndex) -> Option<Image> {
         let mut own = self.nodes[node].executor.image();
         let up = || self.nodes.iter().filter(|peer| peer.state == State::Up).map(|peer| peer.executor.image());
@@ -256,7 +257,7 @@ impl Run {
         })
     }
 
-    /// The number `case` selects the order, the two nodes, and which crashes damage the log.
+    /// Runs one scenario. `case` selects the order, the two nodes, and which crashes corrupt the log.
     fn explore(&mut self, case: usize) -> Checked {
         let size = self.nodes.len();
         let (order, damaged) = (ORDERS[case % 3], [[true, true], [true, false], [false, true]][case / 3 % 3]);
@@ -277,6 +278,7 @@ impl Run {
     }
 }
 
+/// The peer's log must be at least as up to date as the corrupt one was.
 #[test]
 fn taking_over_a_log_that_is_no_less_up_to_date_loses_no_committed_entry() {
     for size in [3, 5] {

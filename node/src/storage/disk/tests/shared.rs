@@ -1,6 +1,6 @@
-//! The power-cut test of the shared log: three groups, the real router, and a simulated folder for each store.
+//! Power loss tests of the shared log, with three groups, the real router and a simulated directory for each store.
 //!
-//! The test plays the writer threads, and finishes their writes in a drawn order.
+//! The tests stand in for the writer threads and complete their writes in random order.
 
 use std::collections::VecDeque;
 
@@ -18,7 +18,7 @@ use crate::{DiskFaults, DiskStore, SharedLog, Store, StoreError};
 
 const GROUPS: usize = 3;
 
-/// The place of the shared log, behind the groups.
+/// The index of the shared log in the per-store lists, after the groups.
 const SHARED: usize = GROUPS;
 
 /// A store with its writer's queue.
@@ -29,10 +29,10 @@ struct Path {
     syncs: u64,
 }
 
-/// What survives a process.
+/// The state that survives a process restart.
 struct Node {
     folders: Vec<Simulated>,
-    /// What a start may find in each group: the acknowledged content, then the content after each later write.
+    /// The valid recovery results for each group: the acknowledged contents, then the contents after each later write.
     allowed: Vec<VecDeque<(u64, DiskImage<HardState>)>>,
     rng: Rng,
 }
@@ -45,7 +45,7 @@ struct Process {
 }
 
 impl Node {
-    /// The groups' folders are those of a release without a shared log.
+    /// Formats the groups' directories as a release without a shared log would.
     fn new(seed: u64) -> Self {
         let folders: Vec<_> = (0..=GROUPS).map(|_| Simulated::new(Machine::new(), seed)).collect();
         for (folder, secret) in folders[..GROUPS].iter().zip(1..) {
@@ -54,7 +54,7 @@ impl Node {
         Self { folders, allowed: vec![[(0, formatted(1))].into(); GROUPS], rng: Rng::new(seed, 0) }
     }
 
-    /// Starts all stores and checks what they find.
+    /// Starts all stores and checks what they recover.
     fn start(&mut self) -> Result<Process, StoreError> {
         let stores = self.folders[..GROUPS].iter().map(|folder| store(folder, 2)).collect();
         let (log, opened) = SharedLog::start(store(&self.folders[SHARED], 1), stores, self.rng.bits())?;
@@ -69,7 +69,7 @@ impl Node {
         Ok(Process { paths, lanes: (0..GROUPS).map(|_| Lane::default()).collect(), router })
     }
 
-    /// One turn of the event loop. `draw` may give each group a write that continues its image.
+    /// Runs one event loop iteration. `draw` may return a new write for each group.
     fn turn(
         &mut self,
         process: &mut Process,
@@ -94,13 +94,13 @@ impl Node {
         shared.queue.extend(router.end_turn(needed, shared.through, is_tight));
     }
 
-    /// A turn in which these groups append, and then all writes finish.
+    /// Runs an iteration in which these groups append, then completes all writes.
     fn append(&mut self, process: &mut Process, groups: &[usize]) {
         self.turn(process, false, |group, image, _| groups.contains(&group).then(|| append(image, vec![1; 100])));
         process.paths.iter_mut().for_each(|path| path.finish(usize::MAX).unwrap());
     }
 
-    /// One drawn operation of a running node.
+    /// Performs one random operation of a running node.
     fn step(&mut self, process: &mut Process) -> Result<(), StoreError> {
         let path = &mut process.paths[self.rng.below(GROUPS as u64 + 2).min(SHARED as u64) as usize];
         match self.rng.below(20) {
@@ -147,7 +147,7 @@ impl Process {
     }
 }
 
-/// Five lives of a node. Each ends in a kill or a failed sync of one store, perhaps during the start.
+/// Runs a node five times. Each run ends in a kill or a failed sync of one store, possibly during startup.
 fn drawn_run(seed: u64) {
     let mut node = Node::new(seed);
     for _ in 0..5 {
@@ -213,6 +213,7 @@ fn an_idle_group_holds_no_old_segment() {
     node.start().unwrap();
 }
 
+/// The shared log also stays bounded.
 #[test]
 fn a_store_that_hangs_stops_no_other_group_and_the_shared_log_stays_bounded() {
     let mut node = Node::new(0);
@@ -226,6 +227,7 @@ fn a_store_that_hangs_stops_no_other_group_and_the_shared_log_stays_bounded() {
     node.start().unwrap();
 }
 
+/// The groups continue with their own stores.
 #[test]
 fn a_shared_log_that_hangs_gets_a_bounded_queue_and_the_groups_go_on() {
     let mut node = Node::new(0);

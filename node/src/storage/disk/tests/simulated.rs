@@ -1,7 +1,8 @@
-//! A folder in memory with a page cache. It records its state after each operation.
+//! An in-memory directory with a simulated page cache. Can record its state after each operation.
 //!
-//! A power cut keeps what was synced. Of the blocks, lengths and names written since, any subset survives, and a block
-//! may be garbage. A failed sync writes any subset of the blocks and marks all of them as clean.
+//! A power loss keeps everything that was synced. Any subset of the blocks, lengths and names written since then
+//! survives, and a block may contain garbage. A failed sync writes any subset of the dirty blocks and marks all of them
+//! as clean.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
@@ -13,7 +14,7 @@ use crate::storage::disk::account::Space;
 use crate::storage::disk::folder::{BLOCK, File, Folder, Lock};
 use crate::storage::disk::volume::Volume;
 
-/// What becomes of one unsynced change.
+/// The outcome of one unsynced change.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Fate {
     Lost,
@@ -31,7 +32,7 @@ impl Fate {
 
 #[derive(Clone, Default)]
 struct Content {
-    /// A missing block is zero.
+    /// Missing blocks read as zeros.
     blocks: BTreeMap<usize, Arc<[u8; BLOCK]>>,
     length: u64,
 }
@@ -66,12 +67,12 @@ pub(super) struct Machine {
     inodes: Vec<Arc<Inode>>,
     names: BTreeMap<String, usize>,
     durable_names: BTreeMap<String, usize>,
-    /// The unsynced changes of names: the name that goes, the name that comes, and the inode.
+    /// Unsynced directory changes: the removed name, the added name and the inode.
     renames: Vec<(Option<String>, Option<String>, usize)>,
     /// A file and a block that cannot be read.
     pub(super) unreadable: Option<(String, usize)>,
     pub(super) capacity: u64,
-    /// The bytes that other programs hold.
+    /// Bytes used by other programs.
     pub(super) foreign: u64,
 }
 
@@ -80,7 +81,7 @@ impl Machine {
         Self { capacity: 1 << 30, ..Self::default() }
     }
 
-    /// The machine after a power cut. `fate` decides on each unsynced change.
+    /// Simulates a power loss. `fate` decides the outcome of each unsynced change.
     pub(super) fn cut(mut self, mut fate: impl FnMut() -> Fate) -> Self {
         for (old, new, inode) in std::mem::take(&mut self.renames) {
             if fate() != Fate::Lost {
@@ -99,7 +100,7 @@ impl Machine {
         self
     }
 
-    /// The machine after the kernel has dropped its clean pages.
+    /// Simulates the kernel evicting all clean pages.
     pub(super) fn evict(mut self) -> Self {
         for inode in self.names.values() {
             let Inode { cached, durable, dirty } = Arc::make_mut(&mut self.inodes[*inode]);
@@ -110,7 +111,7 @@ impl Machine {
         self
     }
 
-    /// The machine with one bit of a synced file flipped.
+    /// Flips one bit of a synced file.
     pub(super) fn flip(mut self, name: &str, bit: u64) -> Self {
         let (inode, byte) = (Arc::make_mut(&mut self.inodes[self.names[name]]), bit as usize / 8);
         let block = inode.durable.blocks.entry(byte / BLOCK).or_insert_with(|| Arc::new([0; BLOCK]));
@@ -144,7 +145,7 @@ impl Machine {
         Ok(())
     }
 
-    /// The inode, at least `length` bytes long.
+    /// Extends an inode to at least `length` bytes and returns it.
     fn grown(&mut self, inode: usize, length: u64) -> io::Result<&mut Inode> {
         let more = length.saturating_sub(self.inodes[inode].cached.length);
         if more > self.free() {
@@ -165,9 +166,10 @@ pub(super) struct Running {
     pub(super) killed_after: u64,
     /// A sync of a file fails after this many syncs.
     pub(super) sync_fails_after: u64,
-    /// That sync names a lack of space as its cause.
+    /// Whether the failing sync reports a full disk.
     pub(super) sync_lacks_space: bool,
-    /// How often a write has waited for room. Other programs free a few blocks each time, or else the process is killed.
+    /// The number of waits for disk space. Each wait frees a few blocks of other programs, or kills
+    /// the process if none remain.
     pub(super) pauses: u64,
     volume: Arc<Volume>,
     /// Whether one of these faults has happened.

@@ -1,6 +1,6 @@
-//! Runs the store on a simulated folder, and knows at each moment what a restart may find.
+//! Runs the store on a simulated directory and tracks which recovery results are valid at each point.
 //!
-//! The test calls the keeper's rounds itself, so a seed decides the whole run.
+//! Tests run the keeper's rounds explicitly, so the seed determines the whole run.
 
 use std::sync::Arc;
 
@@ -12,14 +12,14 @@ use super::simulated::{Fate, Machine, Simulated};
 use super::{Drawn, append, content, draw_batch, nothing, settings};
 use crate::{Disk, DiskSettings, DiskStore, Store, StoreError};
 
-/// What a restart may find.
+/// The valid results of a restart.
 #[derive(Clone)]
 pub(super) struct Allowed<H> {
-    /// The acknowledged content, and the content after the operation under way.
+    /// The acknowledged contents, and the contents after the operation in progress.
     pub(super) images: Vec<DiskImage<H>>,
-    /// The errors that are right at this moment.
+    /// The errors that are acceptable at this point.
     errors: Vec<fn(&StoreError) -> bool>,
-    /// The incarnation of the last start that returned.
+    /// The incarnation of the last completed start.
     incarnation: u32,
     /// The last acknowledged format.
     format: u8,
@@ -37,12 +37,12 @@ pub(super) struct World<H> {
     pub(super) store: DiskStore<H>,
     pub(super) allowed: Allowed<H>,
     pub(super) rng: Rng,
-    /// The machine after each recorded operation, and what a restart may find there.
+    /// The machine after each recorded operation, with the valid results of restarting from it.
     history: Vec<(Machine, Allowed<H>)>,
 }
 
 impl<H: Drawn> World<H> {
-    /// An empty folder.
+    /// Starts with an empty directory.
     pub(super) fn new(seed: u64) -> Self {
         let errors: Vec<fn(&StoreError) -> bool> = vec![|error| *error == StoreError::NotFormatted];
         Self::on(
@@ -52,7 +52,7 @@ impl<H: Drawn> World<H> {
         )
     }
 
-    /// A new process on a machine.
+    /// Starts a new process on `machine`.
     pub(super) fn on(machine: Machine, allowed: Allowed<H>, seed: u64) -> Self {
         let folder = Simulated::new(machine, seed);
         Self { store: store(&folder, 2), folder, allowed, rng: Rng::new(seed, 0), history: Vec::new() }
@@ -71,13 +71,13 @@ impl<H: Drawn> World<H> {
         &self.allowed.images[0]
     }
 
-    /// Attaches what is allowed now to the operations since the last call.
+    /// Pairs the operations since the last call with the currently valid results.
     fn mark(&mut self) {
         let operations = self.folder.get().trace.as_mut().map(std::mem::take).unwrap_or_default();
         self.history.extend(operations.into_iter().map(|machine| (machine, self.allowed.clone())));
     }
 
-    /// An operation has returned, and `change` says what it has promised.
+    /// Records that an operation has returned. `change` applies its guarantees to the valid results.
     fn reported(&mut self, change: impl FnOnce(&mut Allowed<H>)) {
         self.mark();
         change(&mut self.allowed);
@@ -85,7 +85,7 @@ impl<H: Drawn> World<H> {
         self.history.extend(running.trace.is_some().then(|| (running.machine.clone(), self.allowed.clone())));
     }
 
-    /// Runs an operation that takes the store to `image`, whole or not at all.
+    /// Runs an operation that atomically changes the store's contents to `image`.
     fn change(
         &mut self,
         image: DiskImage<H>,
@@ -98,17 +98,17 @@ impl<H: Drawn> World<H> {
         Ok(())
     }
 
-    /// Formats in format 1.
+    /// Initializes the store with format 1.
     pub(super) fn init(&mut self, image: &DiskImage<H>) -> Result<(), StoreError> {
         self.change(image.clone(), |world| store(&world.folder, 1).format(image, world.rng.bits()))
     }
 
-    /// Starts the store and checks what it finds.
+    /// Starts the store and checks what it recovers.
     pub(super) fn open(&mut self) -> Result<(), StoreError> {
         self.store = store(&self.folder, 2);
         let image = self.store.start(|_| Ok(()))?;
         let (Allowed { images, incarnation, format, retired, .. }, found) = (&self.allowed, content(&image));
-        // A tight disk gives up the entries that the snapshot covers.
+        // If disk space is low, the store drops entries that the snapshot covers.
         let is_shortened = |image: &DiskImage<H>| {
             let (mut image, compact) = (image.clone(), image.snapshot.as_ref().map(|snapshot| snapshot.meta.base()));
             image.apply(&Write { compact, ..nothing() }).is_ok() && image == found
@@ -155,7 +155,7 @@ impl<H: Drawn> World<H> {
         self.reported(|allowed| allowed.retired = true);
     }
 
-    /// One drawn operation of a running node.
+    /// Performs one random operation of a running node.
     pub(super) fn step(&mut self) -> Result<(), StoreError> {
         match self.rng.below(20) {
             0..4 => self.tend(),
@@ -175,7 +175,7 @@ impl<H: Drawn> World<H> {
         }
     }
 
-    /// Ends the process. The next one finds the machine as `crash` leaves it.
+    /// Ends the process. `crash` computes the machine state that the next process sees.
     pub(super) fn crash(&mut self, crash: impl FnOnce(Machine, &mut Rng) -> Machine) {
         self.mark();
         let (machine, trace) = (self.machine(), self.folder.get().trace.take());
@@ -183,7 +183,7 @@ impl<H: Drawn> World<H> {
         self.folder.get().trace = trace;
     }
 
-    /// Starts on a healthy machine, or fails with an error that is right at this moment. Returns whether it started.
+    /// Restarts without faults and asserts that any error is acceptable. Returns whether the store started.
     pub(super) fn restart(&mut self) -> bool {
         let Err(error) = self.open() else { return true };
         assert!(self.allowed.permits(&error), "a crash prevents the start: {error}");
@@ -196,8 +196,8 @@ impl<H: Drawn> World<H> {
         false
     }
 
-    /// Ends the run after each recorded operation, in each way, and checks the restart. With `again`, it also ends each
-    /// restart after a kill in this manner. Returns the number of checked restarts.
+    /// Simulates every kind of crash after each recorded operation and checks the restart. If `again` is set, also
+    /// crashes each restart that follows a kill. Returns the number of restarts checked.
     pub(super) fn cut_everywhere(mut self, again: bool) -> usize {
         self.mark();
         let mut checked = 0;
@@ -208,7 +208,7 @@ impl<H: Drawn> World<H> {
                     world = world.recorded();
                 }
                 if world.restart() {
-                    // What the start has found must survive, and the log must go on.
+                    // The recovered contents must be durable, and the log must accept writes.
                     let write = append(world.image(), vec![1]);
                     if world.rng.below(2) == 0 {
                         world.write(&[write]).unwrap();
@@ -224,7 +224,7 @@ impl<H: Drawn> World<H> {
 }
 
 impl World<HardState> {
-    /// Repairs a damaged store, which then holds `repaired`.
+    /// Repairs a corrupt store and expects it to contain `repaired`.
     pub(super) fn repair(&mut self, peer: DiskImage<HardState>, repaired: DiskImage<HardState>) {
         self.allowed.images.clear();
         self.allowed.errors.push(|error| matches!(error, StoreError::Damaged(_)));
@@ -237,7 +237,8 @@ pub(super) fn store<H: Drawn>(folder: &Simulated, max_format: u8) -> DiskStore<H
     DiskStore { settings, folder: Arc::new(folder.clone()), disk: Disk::default(), open: None, shares: false }
 }
 
-/// A kill, then power cuts: each subset of up to four unsynced changes, garbage in each block, and a drawn mix.
+/// The machine after a kill, and after power losses that keep each subset of up to four unsynced changes, garble every
+/// block, or mix these randomly.
 fn endings(machine: Machine, rng: &mut Rng) -> Vec<Machine> {
     let mut unsynced = 0;
     machine.clone().cut(|| {
