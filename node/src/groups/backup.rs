@@ -1,4 +1,4 @@
-//! How does a replica's state get into a backup, and from there into a new store?
+//! Copies a replica's state into a backup, and from a backup into a new store.
 
 use quorumscope_core::executor::{Frozen, Machine};
 use quorumscope_core::membership::Membership;
@@ -18,21 +18,22 @@ pub(crate) struct Copied<M> {
 }
 
 impl<M: Machine + Clone> Group<M> {
-    /// `None` before the first entry, and while a snapshot is installed.
+    /// Returns `None` before the first entry is applied and while a snapshot is being installed.
     pub(super) fn copy(&self) -> Option<Copied<M>> {
         Some(Copied { meta: self.executor.applied_meta()?, state: self.executor.freeze(), blank: self.blank.clone() })
     }
 }
 
 impl<M: Machine> Copied<M> {
-    /// Blocks for a time proportional to the state. `None`: the machine cannot read its own last snapshot.
+    /// Builds the snapshot, blocking for a time proportional to the state size. Returns `None` if the state machine
+    /// cannot decode its own last snapshot.
     pub(super) fn make(self) -> Option<Snapshot> {
         let made = self.state.make(self.blank).ok()?;
         Some(Snapshot { meta: SnapshotMeta { digest: made.digest, ..self.meta }, data: made.data })
     }
 }
 
-/// Gives a blank machine the state of a backup's snapshot.
+/// Restores a backup's snapshot into an empty state machine.
 pub(super) fn read<M: Machine>(mut blank: M, saved: &Snapshot) -> Result<M, DaemonError> {
     blank.restore(saved).map(|()| blank).map_err(|_| damaged())
 }
@@ -41,7 +42,7 @@ pub(super) fn damaged() -> DaemonError {
     DaemonError::input(BackupError::Damaged)
 }
 
-/// The first snapshot of a new cluster's group. It holds `machine`, and continues above the backup's snapshot.
+/// Builds the initial snapshot of a restored group from `machine`, at an index above that of the backup's snapshot.
 pub(super) fn first_snapshot(saved: &Snapshot, machine: &impl Machine, voters: Vec<NodeId>) -> Snapshot {
     let (index, (digest, data)) = (LogIndex(saved.meta.index.0.saturating_add(RESTORED_ABOVE)), machine.snapshot(None));
     let meta = SnapshotMeta { index, term: Term(0), membership: Membership::of(voters), digest, ..saved.meta.clone() };

@@ -1,7 +1,7 @@
-//! How does a node format several stores, if it may die between two of them?
+//! Formats all stores of a node in a way that can resume after a crash.
 //!
-//! A second attempt formats the stores that are missing. It does so only if no store has ever had a term. Otherwise the
-//! node has run and lost a store, and a new one would let it vote twice.
+//! A second attempt formats the missing stores, but only if every existing store is still at term 0. Otherwise the node
+//! has run and lost a store, and a new one would let it vote twice in a term.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use quorumscope_core::types::{NodeId, Term};
 use crate::storage::disk::{DiskSettings, DiskStore};
 use crate::storage::store::{Store as _, StoreError};
 
-/// A store, the first voters of its group, and the state from which it begins.
+/// A store's settings, its group's initial voters and its initial snapshot, if any.
 pub(super) type NewStore = (DiskSettings, Vec<NodeId>, Option<Snapshot>);
 
 /// Formats all stores of a node.

@@ -22,13 +22,13 @@ use crate::storage::router::Lane;
 use crate::storage::store::Store;
 use crate::storage::writer::{SLOW_DISK, Writer, Written, make_snapshot};
 
-/// One node's replica of a group.
+/// The local replica of one Raft group.
 #[derive(Debug)]
 pub struct Group<M> {
     id: GroupId,
     pub(super) executor: Durable<Raft, M, Tally>,
     pub(super) blank: M,
-    /// The applied index, as the owner last heard it.
+    /// The applied index last reported to the owner.
     announced: LogIndex,
     proposals: Vec<Proposal>,
     reads: Vec<ReadRequest>,
@@ -36,13 +36,13 @@ pub struct Group<M> {
     pub(super) writer: Writer<HardState>,
     written: watch::Receiver<Written>,
     pub(super) lane: Lane,
-    /// The last write that the executor has heard of.
+    /// The last write reported to the executor as durable.
     durable: Option<Ticket>,
     disk: Disk,
     snapshot: Option<oneshot::Receiver<Result<Option<Taken>, String>>>,
-    /// When a tight disk may cause the next snapshot.
+    /// The earliest time at which low disk space may trigger another snapshot.
     pub(super) next_relief: Mono,
-    /// The preferred leaders while all nodes have room.
+    /// The preferred leaders while no node is low on disk space.
     pub(super) usual_zones: Vec<Vec<NodeId>>,
     work: Arc<Notify>,
     told_broken: bool,
@@ -50,25 +50,25 @@ pub struct Group<M> {
 }
 
 impl<M: Machine + Clone + Send + 'static> Group<M> {
-    /// Its protocol: role, leader, term and log.
+    /// The replica's Raft state: role, leader, term and log.
     #[must_use]
     pub fn raft(&self) -> &Raft {
         self.executor.protocol()
     }
 
-    /// Its state machine.
+    /// The replica's state machine.
     #[must_use]
     pub fn machine(&self) -> &M {
         self.executor.machine()
     }
 
-    /// The last entry that the machine has applied.
+    /// The index of the last applied entry.
     #[must_use]
     pub fn applied(&self) -> LogIndex {
         self.executor.applied()
     }
 
-    /// Its disk, for numbers and injected faults.
+    /// The replica's disk, for statistics and fault injection.
     #[must_use]
     pub fn disk(&self) -> &Disk {
         &self.disk
@@ -130,7 +130,7 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
         }
     }
 
-    /// Handles the disk, the snapshot, the clock and the queued inputs. Then it starts one batch of writes.
+    /// Processes completed writes and snapshots, timers and queued inputs, then starts one batch of writes.
     pub(super) fn turn(&mut self, now: Now, shared: &mut Shared, events: &mut Vec<Event>) {
         self.on_written(now, &shared.written, events);
         if let Some(made) = self.snapshot.as_mut().and_then(|made| made.try_recv().ok()) {
@@ -174,7 +174,7 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
         }
     }
 
-    /// Gives Raft one input, and turns its answers into events.
+    /// Passes one input to Raft and converts its responses into events.
     pub(super) fn step(&mut self, now: Now, input: Input<Message>, events: &mut Vec<Event>) {
         if matches!(input, Input::Receive { .. }) && self.is_stalled(now) {
             return;
@@ -197,7 +197,7 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
         events.extend(outbox.operator.drain(..).map(|answer| Event::Operator(self.id, answer)));
     }
 
-    /// Whether a write has waited for room for a while. Each message and each proposal could then queue another one.
+    /// Whether a write has waited `SLOW_DISK` for disk space. Input is then rejected, as it could queue more writes.
     fn is_stalled(&self, now: Now) -> bool {
         self.disk.is_stalled() && self.writer.wait(now.mono) >= SLOW_DISK
     }
@@ -215,14 +215,14 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
         }
     }
 
-    /// Raft asks for one snapshot at a time.
+    /// Starts a requested snapshot in the background. Raft requests only one at a time.
     fn begin_snapshot(&mut self) {
         let Some(state) = self.executor.outbox.snapshots.pop() else { return };
         let (blank, disk, work) = (self.blank.clone(), self.disk.clone(), self.work.clone());
         let (made, snapshot) = oneshot::channel();
         self.snapshot = Some(snapshot);
         tokio::task::spawn_blocking(move || {
-            // The group may be gone by then.
+            // The group may have been dropped by now.
             drop(made.send(make_snapshot(state, blank, &disk, false)));
             work.notify_one();
         });

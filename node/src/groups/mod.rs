@@ -1,14 +1,14 @@
-//! How does one process run many Raft groups?
+//! Runs multiple Raft groups in one process.
 //!
-//! [`Groups`] holds durable Raft groups over one set of [`Peers`]. Each group has its own store, writer thread and
-//! state machine. Use an enum for machines of several kinds. The groups append to one [`SharedLog`], so that one sync
-//! covers all of them.
+//! [`Groups`] holds durable Raft groups that share one set of [`Peers`]. Each group has its own store, writer thread
+//! and state machine. To mix several kinds of state machine, use an enum. The groups append to one [`SharedLog`], so
+//! that one sync covers all of them.
 //!
-//! The owner runs the loop: it awaits [`Groups::wait`] beside its own channels, then calls [`Groups::turn`] and handles
-//! the [`Event`]s. One turn makes one write to that log, and one flush to each peer. Read `group` next.
-//! [`federation`] and `shards` are two such owners.
+//! The owner drives the event loop: it awaits [`Groups::wait`] along with its own channels, then calls [`Groups::turn`]
+//! and handles the [`Event`]s. Each turn makes at most one write to the shared log and one flush to each peer. See
+//! `group` for a single replica. [`federation`] and `shards` are two such owners.
 //!
-//! Left out: records for the page, edges, spans, and the repair of a damaged log from a peer.
+//! Not supported: records for the web app, edge nodes, tracing spans, and repairing a corrupt log from a peer.
 
 mod backup;
 pub mod federation;
@@ -48,36 +48,36 @@ pub use group::Group;
 use shared::Shared;
 use tally::Tally;
 
-/// One turn takes at most this many packets, so that timers and disks get their turn.
+/// Maximum number of packets per turn, so that timers and disks are not starved.
 const PACKETS_PER_TURN: usize = 1_024;
 
-/// A wait ends after this time at the latest. A sleep does not count suspend, but the clock does.
+/// Maximum duration of one wait. Needed because the clock includes time spent suspended and a sleep does not.
 const LONGEST_WAIT: Span = Span::from_millis(100);
 
-/// Each store keeps a spare segment and a reserve, so many stores need smaller segments than one.
+/// Smaller than for a single store, because each store keeps a spare segment and a reserve.
 const SEGMENT_BYTES: u64 = 16 << 20;
 
-/// The first byte of a packet says whom it is for.
+/// Values of a packet's first byte, which selects its recipient.
 const FOR_OWNER: u8 = 0;
 const FOR_GROUP: u8 = 1;
 const FOR_ROOM: u8 = 2;
 
-/// The number of a group. It is the same on all nodes.
+/// The ID of a Raft group, identical on all nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct GroupId(pub u32);
 
-/// What a turn tells the owner.
+/// An event that a turn reports to the owner.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {
-    /// What this authenticated peer passed to [`Groups::send`], in postcard encoding.
+    /// A postcard-encoded message that an authenticated peer sent with [`Groups::send`].
     Message(NodeId, Bytes),
-    /// A group answers a proposal or a read.
+    /// A group's response to a proposal or read.
     Answer(GroupId, ClientId, RequestNumber, Outcome),
-    /// A group answers a change of members or a transfer of leadership.
+    /// A group's response to a membership change or leadership transfer.
     Operator(GroupId, OperatorAnswer),
     /// A group's state machine has applied entries or restored a snapshot.
     Applied(GroupId),
-    /// A group has stopped for this reason. The process should exit.
+    /// A group has stopped with this fatal error. The process should exit.
     Broken(GroupId, String),
 }
 
@@ -88,29 +88,29 @@ pub struct Groups<M> {
     clock: Clock,
     peers: Peers,
     packets: mpsc::Receiver<(NodeId, Bytes)>,
-    /// The packet that ended the last wait.
+    /// The packet that ended the last wait, not yet processed.
     first: Option<(NodeId, Bytes)>,
     groups: BTreeMap<GroupId, Group<M>>,
     shared: Shared,
-    /// The only nodes whose Raft messages count. `None` admits every peer.
+    /// The nodes whose Raft messages are accepted. `None` accepts all peers.
     admitted: Option<Vec<NodeId>>,
     rooms: Rooms,
-    /// When the node next looks at its disk.
+    /// The time of the next disk space check.
     next_look: Mono,
     /// Signals a finished write or snapshot, or a new input.
     work: Arc<Notify>,
 }
 
-/// An event loop that runs, and what its API needs.
+/// A running event loop and the resources that its API needs.
 pub(crate) struct Launched<H> {
     pub(crate) handle: H,
-    /// The event loop. It returns why it ended.
+    /// The event loop task, which returns the reason that it stopped.
     pub(crate) tasks: JoinSet<String>,
     pub(crate) listener: TcpListener,
     pub(crate) peers: Peers,
 }
 
-/// The store in the subfolder `name` of a node's data folder. It opens only under this name.
+/// Settings for the store in subdirectory `name` of a node's data directory. The store opens only under this name.
 #[must_use]
 pub fn disk_settings(config: &NodeConfig, name: &str) -> DiskSettings {
     let mut settings = settings::disk(config);
@@ -121,10 +121,10 @@ pub fn disk_settings(config: &NodeConfig, name: &str) -> DiskSettings {
 }
 
 impl<M: Machine + Clone + Send + 'static> Groups<M> {
-    /// A node without groups, on the links that [`Peers::start`] returned.
+    /// Creates a node with no groups, using the transport returned by [`Peers::start`].
     ///
     /// # Errors
-    /// The system refuses a thread.
+    /// Fails if the writer thread cannot be spawned.
     pub fn new(
         node: NodeId,
         (peers, packets): (Peers, mpsc::Receiver<(NodeId, Bytes)>),
@@ -146,12 +146,12 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
         })
     }
 
-    /// Starts a group from the image that its store gave when it was opened. Add each number once.
+    /// Starts a group from an open store and its recovered image. Each `id` must be added only once.
     ///
-    /// `blank` is the state before the first entry. `seed` must differ between nodes and between starts.
+    /// `blank` is the initial state machine. `seed` must differ between nodes and between restarts.
     ///
     /// # Errors
-    /// The settings make no sense, or the system refuses a thread.
+    /// Fails if `config` is invalid or the writer thread cannot be spawned.
     pub fn add(
         &mut self,
         id: GroupId,
@@ -170,7 +170,7 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
         Ok(())
     }
 
-    /// Kills all groups, and waits until their stores are free.
+    /// Kills all groups and waits until their stores are released.
     pub async fn close(self) {
         for group in self.groups.into_values() {
             group.close().await;
@@ -178,23 +178,23 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
         self.shared.close().await;
     }
 
-    /// Drops the Raft messages of all other nodes from now on.
+    /// Accepts Raft messages only from `nodes` from now on.
     pub fn admit_only(&mut self, nodes: Vec<NodeId>) {
         self.admitted = Some(nodes);
     }
 
-    /// This node's replica of a group.
+    /// Returns the local replica of a group.
     #[must_use]
     pub fn get(&self, id: GroupId) -> Option<&Group<M>> {
         self.groups.get(&id)
     }
 
-    /// All replicas of this node.
+    /// Iterates over all local replicas.
     pub fn iter(&self) -> impl Iterator<Item = (GroupId, &Group<M>)> {
         self.groups.iter().map(|(id, group)| (*id, group))
     }
 
-    /// The links.
+    /// The peer transport.
     #[must_use]
     pub fn peers(&self) -> &Peers {
         &self.peers
@@ -207,7 +207,7 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
         self.groups.values().map(|group| group.writer.wait(now)).max().unwrap_or_default()
     }
 
-    /// A replica for metrics and health checks, under this name.
+    /// Returns a replica's state for metrics and health checks, labelled `name`.
     pub(crate) fn read(&self, id: GroupId, name: String) -> Option<Reading> {
         let group = self.groups.get(&id)?;
         let mut now = group.observe(self.clock.now().mono);
@@ -215,18 +215,18 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
         Some(Reading { group: Some(name), now, disk: group.disk().clone() })
     }
 
-    /// Queues proposals, reads or an operator's request for the next turn. Returns `false` if the group is not here.
+    /// Queues proposals, reads or an operator request for the next turn. Returns `false` if the group does not exist.
     pub fn submit(&mut self, id: GroupId, input: Input<raft::Message>) -> bool {
         self.work.notify_one();
         self.groups.get_mut(&id).map(|group| group.submit(input)).is_some()
     }
 
-    /// Sends a message to the owner on another node. It may be lost. Returns `false` if it is lost already.
+    /// Sends a best-effort message to the owner on another node. Returns `false` if it was dropped locally.
     pub fn send(&self, to: NodeId, message: &impl Serialize) -> bool {
         send(&self.peers, to, &(FOR_OWNER, message))
     }
 
-    /// Waits until a turn has something to do, or until the owner's own deadline. Cancelling it loses nothing.
+    /// Waits until there is work for a turn, or until the deadline `until`. Cancel safe.
     pub async fn wait(&mut self, until: Option<Mono>) {
         let deadlines = self.groups.values().filter_map(|group| group.executor.next_deadline()).chain(until);
         let wake = deadlines.fold(self.clock.now().mono + LONGEST_WAIT, Mono::min);
@@ -237,11 +237,11 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
                 () = tokio::time::sleep(self.clock.until(wake)) => {}
             }
         }
-        // The links and the clients run first. They send what is queued, and fill this turn's batch.
+        // Let the links and clients run first, to flush queued messages and fill this turn's batch.
         tokio::task::yield_now().await;
     }
 
-    /// All groups share one time. The admitted nodes vote on it, or else the voters of the first group.
+    /// Updates the clock that all groups share, using the admitted nodes or else the first group's voters.
     fn agree_on_time(&mut self) {
         let first = self.groups.values().next().map(|group| &group.raft().membership().voters);
         let voters = self.admitted.as_ref().or(first).map_or(&[][..], Vec::as_slice);
@@ -249,12 +249,12 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
         self.peers.agree_on_time(&mut self.clock, voters, log_time);
     }
 
-    /// Handles all that is ready, starts writes and sends messages. It never blocks.
+    /// Processes all ready work, starts writes and sends messages. Never blocks.
     pub fn turn(&mut self, events: &mut Vec<Event>) {
         self.turn_admitting(events, |_, _, _| true);
     }
 
-    /// The same, but a replica takes a peer's message only if `admits` says so.
+    /// Like `turn`, but delivers a peer's Raft message only if `admits` returns `true`.
     pub fn turn_admitting(
         &mut self,
         events: &mut Vec<Event>,
@@ -278,7 +278,7 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
             }
         }
         self.tend_disk(self.clock.now().mono);
-        // After the packets: a node that was starved hears its leader before it misses it.
+        // Timers run after packets, so that a starved node sees queued heartbeats before it times out.
         self.shared.begin_turn();
         self.groups.values_mut().for_each(|group| group.turn(self.clock.now(), &mut self.shared, events));
         let needed = self.groups.values().filter_map(|group| group.lane.needs()).min();

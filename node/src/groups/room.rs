@@ -1,7 +1,8 @@
-//! What do many groups do about a full disk?
+//! Handles low disk space on a multi-group node.
 //!
-//! They share the disk, so the node tells its peers once for all of them. Each group makes snapshots that free its log.
-//! A leader hands over through Raft's preferred leaders, which wait for calm and for a peer that has caught up.
+//! The groups share a disk, so the node sends its peers one notice for all of them. Each group takes snapshots to
+//! compact its log. Leadership moves through Raft's preferred-leader mechanism, which waits until the leader is idle
+//! and a peer has caught up.
 
 use quorumscope_core::executor::Machine;
 use quorumscope_core::protocol::Input;
@@ -12,11 +13,11 @@ use super::{FOR_ROOM, GroupId, Groups, send};
 use crate::node::relief::connected;
 use crate::node::room::RELIEF_EVERY;
 
-/// The node looks at its disk this often.
+/// Interval between disk space checks.
 const LOOK_EVERY: Span = Span::from_millis(100);
 
 impl<M: Machine + Clone + Send + 'static> Groups<M> {
-    /// Says whether a command that adds this many bytes may go to a group. This node and a quorum must have room.
+    /// Whether a group may accept a command that adds `bytes`. This node and a quorum must have enough disk space.
     #[must_use]
     pub fn admits(&self, id: GroupId, bytes: usize) -> bool {
         self.groups.get(&id).is_none_or(|group| {
@@ -31,7 +32,7 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
         }
     }
 
-    /// Tells the peers of the disk, hands over, and frees the logs.
+    /// Notifies peers of the disk's state and, if space is low, transfers leadership and compacts the logs.
     pub(super) fn tend_disk(&mut self, now: Mono) {
         if now < self.next_look {
             return;

@@ -1,4 +1,4 @@
-//! The shared log in the event loop: its router, and the thread that writes it.
+//! The event loop's side of the shared log: its router and writer thread.
 
 use std::sync::Arc;
 
@@ -15,9 +15,10 @@ use crate::storage::writer::{Writer, Written};
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) router: Router,
-    /// What the thread had reported when this turn began.
+    /// The writer's progress at the start of this turn.
     pub(super) written: Written,
-    /// Whether the disk was short of room then. Each group then keeps to its own store, whose snapshots free space.
+    /// Whether disk space was low at the start of this turn. Groups then use their own stores,
+    /// where snapshots free space.
     pub(super) is_tight: bool,
     writer: Writer<HardState>,
     reports: watch::Receiver<Written>,
@@ -49,7 +50,7 @@ impl Shared {
     }
 }
 
-/// Starts a store's writer thread. Each of its reports signals `work`.
+/// Starts a store's writer thread. Each progress report notifies `work`.
 pub(super) fn start_writer(
     store: impl Store<HardState>,
     work: Arc<Notify>,

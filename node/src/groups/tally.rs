@@ -1,4 +1,4 @@
-//! The counters of one group's replica. They mean what those of a key-value node mean.
+//! Counters for one group's replica, with the same meaning as those of a key-value node.
 
 use std::collections::BTreeMap;
 
@@ -15,12 +15,12 @@ use crate::node::observed::{Counters, Elections};
 pub(super) struct Tally {
     pub(super) counters: Counters,
     pub(super) elections: Elections,
-    /// When each unanswered command was submitted. Raft bounds their number, and answers each.
+    /// The submission time of each pending command. Bounded, because Raft limits them and responds to each.
     pub(super) pending: BTreeMap<(ClientId, RequestNumber), Mono>,
 }
 
 impl Tally {
-    /// The repetition of a pending command does not count.
+    /// A retry of a pending command is not counted again.
     pub(super) fn on_submitted(&mut self, now: Mono, proposal: &Proposal) {
         self.pending.entry((proposal.client, proposal.number)).or_insert_with(|| {
             self.counters.submitted += 1;
@@ -47,7 +47,7 @@ impl<M: Machine> Hook<Raft, M> for Tally {
         RecordId::default()
     }
 
-    /// Only a leader's own entries have clients.
+    /// Only entries that this node proposed as leader have a waiting client.
     fn needs_result(&self, raft: &Raft, entry: EntryRef<'_>) -> bool {
         raft.role() == Role::Leader && entry.term == raft.current_term()
     }

@@ -1,4 +1,4 @@
-//! Two groups on three nodes, with real sockets and disks. One task turns all nodes.
+//! Tests of two groups on three nodes, with real sockets and disks. One task drives all nodes.
 
 use std::hash::{DefaultHasher, Hasher as _};
 
@@ -15,7 +15,8 @@ use crate::{DiskFaults, DiskStore};
 
 const GROUPS: [GroupId; 2] = [GroupId(1), GroupId(7)];
 
-/// All commands, one after the other. Then its last result, and how many results were still held at the next command.
+/// A state machine that concatenates all commands. The other fields are its last result and the number of results that
+/// were still referenced when the next command was applied.
 #[derive(Clone, Debug, Default)]
 struct Tape(Vec<u8>, Option<Bytes>, usize);
 
@@ -105,7 +106,7 @@ impl Site {
             .await
     }
 
-    /// Repeats a command until it is applied. An election may apply it twice.
+    /// Retries a command until it is applied. A leader change may cause it to be applied twice.
     async fn write(&mut self, id: GroupId, byte: u8) {
         loop {
             let leader = self.leader(id).await;
@@ -190,7 +191,7 @@ async fn a_follower_acknowledges_no_entry_before_its_disk_has_it() {
     let proposal = Proposal::new(ClientId(2), RequestNumber(1), vec![2]);
     site.nodes.get_mut(&leader).unwrap().submit(slow, Input::Propose(vec![proposal]));
     site.until(|site| (site.nodes[&(1 - leader)].disk_wait() > Duration::from_millis(50)).then_some(())).await;
-    // The other group shares the links, and goes on.
+    // The other group shares the links and still makes progress.
     site.write(other, 9).await;
     assert!(!site.group(leader, slow).machine().0.contains(&2));
     disk.set_faults(DiskFaults::default());

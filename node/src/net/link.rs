@@ -1,6 +1,6 @@
-//! The connection to a room of the relay.
+//! The connection to a room on the relay.
 //!
-//! The link drops frames while it is disconnected. After reconnecting it notifies its owner, which sends its state.
+//! The link drops frames while disconnected. After reconnecting it notifies its owner, which then resends its state.
 
 use bytes::Bytes;
 use quorumscope_core::record::Record;
@@ -9,57 +9,57 @@ use quorumscope_core::wire::{Batch, Frame, Hello};
 
 use super::socket::Socket;
 
-/// At most this many records wait for a connection.
+/// Maximum number of records buffered while disconnected.
 const MAX_UNPUBLISHED: usize = 4_096;
 
-/// Where a relay is and how to join a room there.
+/// The address of a relay and the credentials for joining a room.
 #[derive(Clone, Debug)]
 pub struct Address {
-    /// `ws://host:port/peer`.
+    /// The relay's URL, of the form `ws://host:port/peer`.
     pub url: String,
-    /// What to say there.
+    /// The handshake message to send after connecting.
     pub hello: Hello,
 }
 
-/// What the link tells its owner.
+/// An event that the link reports to its owner.
 #[derive(Debug)]
 pub(crate) enum LinkEvent {
-    /// The relay has let us in. What was sent before may not have arrived.
+    /// The relay accepted the connection. Frames sent earlier may have been lost.
     Up,
     /// A frame arrived.
     Frame(Frame),
-    /// The connection is over; another try follows.
+    /// The connection was closed. The link will reconnect.
     Down,
 }
 
-/// A connection that is kept up until it is dropped.
+/// A relay connection that reconnects automatically until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Link {
     pub(crate) socket: Socket<LinkEvent>,
-    /// Whether the owner has heard that the relay let it in.
+    /// Whether the owner has handled `LinkEvent::Up` for the current connection.
     pub(crate) up: bool,
-    /// Whether frames were lost since the relay last knew everything.
+    /// Whether frames were lost since the relay was last in sync.
     pub(crate) lost: bool,
 }
 
 impl Link {
-    /// Connects, and keeps connecting.
+    /// Connects in the background and reconnects after failures.
     pub(crate) fn keep(address: Address, seed: u64) -> Self {
         let hello = Frame::Hello(address.hello).encode();
         Self { socket: Socket::keep(address.url, Some(hello), seed, read, || LinkEvent::Down), up: false, lost: false }
     }
 
-    /// The connection is over. The last frames may not have arrived.
+    /// Handles a disconnect. The most recent frames may have been lost.
     pub(crate) fn on_down(&mut self) {
         self.lost |= std::mem::take(&mut self.up);
     }
 
-    /// Returns `false` if the frame is lost already.
+    /// Queues a frame. Returns `false` if it was dropped.
     pub(crate) fn send(&mut self, frame: &Frame) -> bool {
         self.up && self.push(frame.encode())
     }
 
-    /// Sends the records, or leaves them while there is no connection. Returns `false` if it has dropped too many.
+    /// Sends the records, or keeps them while disconnected. Returns `false` if too many accumulated and were dropped.
     pub(crate) fn publish(&mut self, records: &mut Vec<Record>, at: Time) -> bool {
         if self.up {
             for frame in Batch::frames(records.drain(..), at) {
@@ -80,7 +80,7 @@ impl Link {
     }
 }
 
-/// A problem or an unreadable frame ends the connection: the relay has refused us, or runs another version.
+/// Decodes a frame. Returns `None`, which closes the connection, if the relay rejected us or runs another version.
 fn read(bytes: Bytes) -> Option<LinkEvent> {
     match Frame::decode(&bytes).ok()? {
         Frame::Problem(_) => None,

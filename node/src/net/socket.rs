@@ -1,7 +1,7 @@
-//! A WebSocket to a relay that is kept open.
+//! A WebSocket connection to a relay that reconnects automatically.
 //!
-//! One task passes binary messages through bounded queues, and reconnects with capped, randomized backoff. A `wss` URL
-//! is checked against the system's certificates, or those of `SSL_CERT_FILE`.
+//! One task passes binary messages through bounded queues and reconnects with capped, randomized backoff. A `wss` URL
+//! is verified against the system's root certificates, or those in `SSL_CERT_FILE`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,22 +23,21 @@ use tokio_tungstenite::tungstenite::http::Uri;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
-/// Frames that wait on either side: a second of a busy node's.
+/// Queue capacity in each direction: about one second of traffic on a busy node.
 const QUEUE_FRAMES: usize = 4_096;
 
-/// A connection is made within this time.
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 
-/// A frame is taken by the relay's machine within this time, or the connection is given up.
+/// Write timeout, after which the connection is closed.
 const WRITE_WITHIN: Duration = Duration::from_secs(10);
 
-/// A relay pings or answers pings more often than this. One that says nothing for this long is gone.
+/// Read timeout. A live relay sends pings or pongs more often than this.
 const SILENT_FOR: Duration = Duration::from_secs(30);
 
-/// Shortest and longest pause between two tries.
+/// Minimum and maximum reconnect backoff.
 const PAUSES: (Span, Span) = (Span::from_millis(20), Span::from_secs(2));
 
-/// A connection that lasted this long was not refused, so the next pause is the shortest.
+/// A connection that lasts this long counts as accepted and resets the backoff.
 const ADMITTED_AFTER: Duration = Duration::from_millis(500);
 
 trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
@@ -47,12 +46,12 @@ impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
 
 type Connection = WebSocketStream<Box<dyn Stream>>;
 
-/// A connection that is kept up until it is dropped.
+/// A connection that reconnects automatically until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Socket<E> {
-    /// What arrives.
+    /// Incoming events.
     pub(crate) events: mpsc::Receiver<E>,
-    /// Why the last try to connect failed. `None` once one has succeeded.
+    /// The error from the last connection attempt, or `None` if it succeeded.
     pub(crate) failure: watch::Receiver<Option<String>>,
     out: mpsc::Sender<Bytes>,
     task: JoinHandle<()>,
@@ -65,8 +64,8 @@ impl<E> Drop for Socket<E> {
 }
 
 impl<E: Send + 'static> Socket<E> {
-    /// Connects, and keeps connecting. Each connection begins with `greeting`, and `closed` makes the event of its end.
-    /// `read` makes the event of a message, or ends the connection.
+    /// Connects in the background and reconnects after failures. `greeting` is sent first on each connection. `read`
+    /// converts a message into an event, or returns `None` to disconnect. `closed` creates the event for a disconnect.
     pub(crate) fn keep(
         url: String,
         greeting: Option<Bytes>,
@@ -84,7 +83,7 @@ impl<E: Send + 'static> Socket<E> {
                 match connected.unwrap_or_else(|_| Err("no answer within 5 seconds".into())) {
                     Ok(mut connection) => {
                         failed.send_replace(None);
-                        // Nothing that was queued for an older connection goes out over this one.
+                        // Discard frames that were queued for a previous connection.
                         while outgoing.try_recv().is_ok() {}
                         let began = Instant::now();
                         converse(&mut connection, &mut outgoing, &incoming, read).await;
@@ -101,7 +100,7 @@ impl<E: Send + 'static> Socket<E> {
         Self { events, failure, out, task }
     }
 
-    /// Returns `false` if the queue is full: the relay does not read.
+    /// Queues a frame. Returns `false` if the queue is full because the relay is not reading.
     pub(crate) fn send(&self, frame: Bytes) -> bool {
         self.out.try_send(frame).is_ok()
     }
@@ -112,7 +111,7 @@ async fn connect(url: &str, greeting: Option<Bytes>) -> Result<Connection, Box<d
     let (host, is_encrypted) =
         (uri.host().unwrap_or_default().trim_matches(['[', ']']), uri.scheme_str() == Some("wss"));
     let plain = TcpStream::connect((host, uri.port_u16().unwrap_or(if is_encrypted { 443 } else { 80 }))).await?;
-    // Small frames that wait for each other would cost an election its time.
+    // Disable Nagle's algorithm, which would delay small frames such as votes.
     plain.set_nodelay(true)?;
     let stream: Box<dyn Stream> = if is_encrypted {
         let mut roots = RootCertStore::empty();
@@ -133,7 +132,7 @@ async fn connect(url: &str, greeting: Option<Bytes>) -> Result<Connection, Box<d
     Ok(connection)
 }
 
-/// Passes frames until the connection ends.
+/// Sends and receives frames until the connection closes.
 async fn converse<E>(
     connection: &mut Connection,
     outgoing: &mut mpsc::Receiver<Bytes>,
@@ -172,7 +171,7 @@ async fn converse<E>(
     tokio::select! { () = reading => {}, () = writing => {} }
 }
 
-/// A connection to the switch of the relay at this URL, whose path does not count. `None` is the end of a connection.
+/// Connects to the switch endpoint of the relay at this URL, ignoring its path. A `None` event signals a disconnect.
 pub(crate) fn to_switch(relay: &str, seed: u64) -> Socket<Option<Bytes>> {
     let (scheme, rest) = relay.split_once("://").unwrap_or(("ws", relay));
     let scheme = if matches!(scheme, "https" | "wss") { "wss" } else { "ws" };

@@ -1,6 +1,6 @@
-//! Backup and restore of a federation. `quorumscope_federation::backup` says why the copies fit together.
+//! Backup and restore of a federation. `quorumscope_federation::backup` explains why the copies are consistent.
 //!
-//! A voter copies its own level. A gateway also names the regions' nodes, so that its client can fetch their parts.
+//! A voter copies its own level. A gateway also lists the regions' nodes, so that the client can fetch their parts.
 
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_federation::backup::join;
@@ -23,13 +23,14 @@ pub(crate) const COPIED: [GroupId; 3] = [DATA, CLUSTER, PROGRAMS];
 pub(crate) struct Taken(Copied<Replica>);
 
 impl EventLoop {
-    /// `None` while the replica installs a snapshot.
+    /// Returns `None` while the replica is installing a snapshot.
     pub(crate) fn copy(&self, group: GroupId) -> Option<Taken> {
         self.groups.get(group)?.copy().map(Taken)
     }
 }
 
-/// Makes a backup from copies in the order of [`COPIED`]. It blocks. `None`: a machine cannot read its own snapshot.
+/// Builds a backup from copies in the order of [`COPIED`]. Blocks. Returns `None` if a state
+/// machine cannot decode its own snapshot.
 pub(crate) fn save(config: &NodeConfig, peers: &Peers, copies: Vec<Taken>) -> Option<Saved> {
     let made: Option<Vec<_>> = copies.into_iter().map(|copy| copy.0.make()).collect();
     let [data, cluster, programs] = made?.try_into().ok()?;
@@ -43,10 +44,10 @@ pub(crate) fn save(config: &NodeConfig, peers: &Peers, copies: Vec<Taken>) -> Op
     Some(Saved::Federation { parts: vec![Part { level, agents, groups: [cluster, data, programs] }], lacking })
 }
 
-/// Formats the data folder of a new federation's node. A node without a vote begins empty, as does a level without a part.
+/// Formats a node's data directory from a backup. Non-voters, and levels missing from the backup, start empty.
 pub(crate) fn restore(config: &NodeConfig, parts: &[Part]) -> Result<(), DaemonError> {
     let (own, voters) = (level(config), config.cluster.with_role(Role::Voter));
-    // A federation without regions also takes the backup of one region.
+    // A federation without regions can also restore the backup of a single region.
     let part = parts.iter().find(|part| part.level == own || own == Level::Whole);
     let firsts = match part.filter(|_| voters.contains(&config.node.id)) {
         Some(part) => first_snapshots(config, part)?.map(Some),

@@ -1,7 +1,7 @@
-//! The event loop of a federation's node.
+//! The event loop of a federation node.
 //!
-//! One turn passes packets and time to the groups and to the [`Process`], and carries out what follows. The API reaches
-//! the loop through a [`Handle`].
+//! Each iteration passes packets and the current time to the groups and the [`Process`], then executes their output.
+//! The API accesses the loop through a [`Handle`].
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -21,37 +21,37 @@ use super::{CLUSTER, DATA, Replica};
 use crate::groups::{self, GroupId, Groups};
 use crate::os::clock::Clock;
 
-/// Requests of the API that wait for the loop. Further callers wait for room.
+/// Capacity of the event loop's request queue. Callers wait while it is full.
 const CONTROL_QUEUE: usize = 4_096;
 
-/// The loop looks for abandoned requests this often.
+/// Interval between checks for abandoned requests.
 const SWEEP_EVERY: Span = Span::from_millis(200);
 
 type Control = Box<dyn FnOnce(&mut EventLoop) + Send>;
 
-/// The API's end of the loop.
+/// The API's handle to the event loop.
 #[derive(Clone)]
 pub(crate) struct Handle(mpsc::Sender<Control>);
 
-/// A node between its start and its end.
+/// The state of a running federation node.
 pub(crate) struct EventLoop {
     pub(crate) clock: Clock,
     pub(super) process: Process,
     pub(super) groups: Groups<Replica>,
     pub(super) site: Site,
-    /// The clients that wait for a host.
+    /// Client calls that are waiting for a response from an agent's host.
     pub(super) calls: BTreeMap<(ClientId, RequestNumber), oneshot::Sender<Answered>>,
-    /// The API's open commands and reads, and the number of the last.
+    /// The API's pending commands and reads, and the last request number used.
     asked: (BTreeMap<RequestNumber, oneshot::Sender<Outcome>>, u64),
-    /// It is empty between two steps, and keeps its memory.
+    /// Scratch buffer, reused across steps to avoid allocations.
     outputs: Vec<Output>,
     next_sweep: Mono,
-    /// Why the process must end.
+    /// A fatal error that ends the event loop.
     failure: Option<String>,
 }
 
 impl Handle {
-    /// Runs `work` in the loop. `None` means that the loop has ended.
+    /// Runs `work` on the event loop. Returns `None` if the loop has stopped.
     pub(crate) async fn with<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut EventLoop) -> T + Send + 'static,
@@ -63,14 +63,14 @@ impl Handle {
 }
 
 impl EventLoop {
-    /// Returns the loop, which ends with the reason why the node stopped.
+    /// Returns a handle and the event loop's future, which resolves to the reason that the node stopped.
     pub(super) fn start(
         clock: Clock,
         process: Process,
         mut groups: Groups<Replica>,
         site: Site,
     ) -> (Handle, impl Future<Output = String>) {
-        // The groups take their time from the clocks of these nodes.
+        // These nodes' clocks also determine the groups' time.
         groups.admit_only(process.voters().to_vec());
         let (control, controls) = mpsc::channel(CONTROL_QUEUE);
         let (calls, asked, outputs, next_sweep, failure) = Default::default();
@@ -78,29 +78,29 @@ impl EventLoop {
         (Handle(control), event_loop.run(controls))
     }
 
-    /// The host.
+    /// This node's agent host.
     pub(crate) fn node(&self) -> &Node {
         self.process.node()
     }
 
-    /// This node's replica of the cluster group's state. Only a voter's counts.
+    /// The local replica of the cluster group's state. `None` unless this node is a voter.
     pub(crate) fn cluster(&self) -> Option<&Cluster> {
         let Replica::Cluster(group, _) = self.groups.get(CLUSTER)?.machine() else { return None };
         self.votes().then(|| group.state())
     }
 
-    /// The latest decisions about an agent that this replica has applied itself.
+    /// The most recent decisions about an agent that this replica has applied.
     pub(crate) fn reasons(&self, agent: AgentId) -> Option<&VecDeque<(LogIndex, Decision)>> {
         let Replica::Cluster(_, reasons) = self.groups.get(CLUSTER)?.machine() else { return None };
         reasons.0.get(&agent)
     }
 
-    /// The last record of an agent that this node's replica has.
+    /// The sequence number of an agent's last record in the local replica.
     pub(crate) fn last_record(&self, agent: AgentId) -> Seq {
         self.data().map_or(Seq(0), |data| data.seq(agent))
     }
 
-    /// This node's replica of the data group's state.
+    /// The local replica of the data group's state.
     pub(crate) fn data(&self) -> Option<&DataGroup> {
         let Replica::Data(group) = self.groups.get(DATA)?.machine() else { return None };
         Some(group)
@@ -114,7 +114,7 @@ impl EventLoop {
         self.groups.iter().map(|(_, group)| group.disk().clone()).collect()
     }
 
-    /// Proposes an operator's command to a group. Without a command it makes an empty linearizable read.
+    /// Proposes an operator command to a group. If `command` is `None`, performs an empty linearizable read.
     pub(crate) fn ask(&mut self, group: GroupId, command: Option<Bytes>) -> oneshot::Receiver<Outcome> {
         self.asked.1 += 1;
         let (client, number, (answer, outcome)) = (ClientId::OPERATOR, RequestNumber(self.asked.1), oneshot::channel());
@@ -128,7 +128,8 @@ impl EventLoop {
         outcome
     }
 
-    /// Sends a request until a host answers or the receiver is dropped. It replaces an open call of the same number.
+    /// Retries a request until a host responds or the receiver is dropped. Replaces a pending call
+    /// with the same number.
     pub(crate) fn call(&mut self, request: Request, takes_stale: bool) -> oneshot::Receiver<Answered> {
         let (answer, answered) = oneshot::channel();
         self.calls.insert((request.client, request.number), answer);
@@ -140,7 +141,7 @@ impl EventLoop {
         Native(&self.groups, &self.site)
     }
 
-    /// Passes one input to the process, and carries out what follows.
+    /// Passes one input to the process and executes its output.
     pub(super) fn step(&mut self, input: Input) {
         let mut outputs = std::mem::take(&mut self.outputs);
         self.process.step(self.clock.now(), input, &Native(&self.groups, &self.site), &mut outputs);
@@ -173,7 +174,7 @@ impl EventLoop {
                 decode(&bytes).into_iter().for_each(|packet| self.step(Input::Packet(from, packet)));
             }
             groups::Event::Answer(_, ClientId::OPERATOR, number, outcome) => {
-                // The client may have gone.
+                // The client may have disconnected.
                 drop(self.asked.0.remove(&number).map(|answer| answer.send(outcome)));
             }
             groups::Event::Answer(_, client, number, outcome) => self.step(Input::Answer(client, number, outcome)),
@@ -185,7 +186,7 @@ impl EventLoop {
         }
     }
 
-    /// Forgets the requests whose clients have gone.
+    /// Cancels requests whose clients have disconnected.
     fn sweep(&mut self) {
         let now = self.clock.now().mono;
         if now >= self.next_sweep {
@@ -204,13 +205,13 @@ impl EventLoop {
         match output {
             Output::Send(to, packet) => drop(self.groups.send(to, &packet)),
             Output::Submit(group, input) => drop(self.groups.submit(id_of(group), input)),
-            // The client may have gone.
+            // The client may have disconnected.
             Output::Answered(client, number, answered) => {
                 drop(self.calls.remove(&(client, number)).map(|answer| answer.send(answered)));
             }
             Output::Install(name, program) => self.site.installed.clone().install(name, program),
             Output::Note(Event::Refused(refusal)) => self.failure = Some(refusal.to_string()),
-            // A host may start thousands of agents at once.
+            // Debug level only, because a host may start thousands of agents at once.
             Output::Note(event @ Event::Serving(..)) => tracing::debug!("{event}"),
             Output::Note(event) => tracing::info!("{event}"),
             Output::VotersChanged => {

@@ -1,4 +1,4 @@
-//! What a federation's node reports about itself, for metrics and health checks. No logic reads it.
+//! Statistics of a federation node, for metrics and health checks.
 
 use quorumscope_core::entry::EntryRef;
 use quorumscope_core::membership::Membership;
@@ -10,27 +10,27 @@ use super::{CLUSTER, EventLoop, GROUPS, Replica};
 use crate::node::observed::Reading;
 use crate::os::clock::unix_now_us;
 
-/// A node at one moment.
+/// A point-in-time view of a federation node.
 pub(crate) struct Figures {
-    /// None on a node without a vote.
+    /// One reading per group. Empty on a non-voter.
     pub(crate) readings: Vec<Reading>,
     pub(crate) voters: Membership,
-    /// The rest of its lease.
+    /// The time remaining on the node's lease.
     pub(crate) lease: Span,
-    /// The highest suspicion against a node that it watches.
+    /// The highest suspicion level among the nodes that this node monitors.
     pub(crate) phi: Phi,
-    /// The copies of agents in its memory.
+    /// The number of agent copies in memory.
     pub(crate) copies: usize,
-    /// The calls of its clients that wait for a host.
+    /// The number of client calls waiting for a host.
     pub(crate) calls: usize,
-    /// `None` on a node without a vote.
+    /// `None` on a non-voter.
     pub(crate) decided: Option<Decided>,
 }
 
-/// Counts of the cluster group's decisions since this process began.
+/// Counts of the cluster group's decisions since this process started.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Decided {
-    /// A start applies older entries again. Counting them would look like a burst of failures.
+    /// Entries before this time are replayed at startup. Counting them would look like a burst of failures.
     since: Wall,
     pub(crate) suspected: u64,
     pub(crate) refuted: u64,
@@ -70,12 +70,12 @@ impl Decided {
 }
 
 impl EventLoop {
-    /// Says whether a request that adds this many bytes to a group may begin here.
+    /// Whether there is enough disk space to accept a request that adds `bytes` to `group`.
     pub(crate) fn admits(&self, group: crate::groups::GroupId, bytes: usize) -> bool {
         self.groups.admits(group, bytes)
     }
 
-    /// Nothing deletes a program. So all programs together may take no more than the room that they leave to the agents.
+    /// Programs are never deleted, so their total size may not exceed the space that remains for agents.
     pub(crate) fn has_room_for_program(&self, name: &str, bytes: usize) -> bool {
         let Some(group) = self.groups.get(super::PROGRAMS) else { return true };
         let Replica::Programs(stored) = group.machine() else { return true };

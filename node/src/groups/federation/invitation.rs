@@ -1,7 +1,7 @@
-//! What does a node need to join?
+//! Invitations for joining a federation.
 //!
-//! An invitation is a signed token with its secret, as one line of text. The joining node turns it into an application,
-//! which proves the secret and does not hold it.
+//! An invitation is a signed token and its secret, encoded as one line of text. The joining node turns it into an
+//! application, which proves knowledge of the secret without revealing it.
 
 use std::fmt;
 use std::str::FromStr;
@@ -17,17 +17,17 @@ use crate::os::entropy::NoEntropy;
 use crate::setup::config::{Capacity, Member, NodeConfig, applicant};
 use crate::setup::keys::SecretKey;
 
-/// It admits one node. Its text is a secret.
+/// An invitation that admits one node. Treat its text form as a secret.
 #[derive(Clone)]
 pub struct Invitation(Token, [u8; 32]);
 
-/// A text that is no invitation.
+/// The text is not a valid invitation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this is not an invitation; copy the whole line that `quorumscope federation invite` prints")]
 pub struct NotAnInvitation;
 
 impl Invitation {
-    /// Signs an invitation to the federation `cluster` with this node's key. It ends at the log time `expires`.
+    /// Signs an invitation to the federation `cluster` with this node's key. It is valid until log time `expires`.
     pub(crate) fn issue(
         config: &NodeConfig,
         cluster: Hash256,
@@ -39,7 +39,7 @@ impl Invitation {
         Ok(Self(Token::issue(Grant { cluster, issuer, expires, permissions }, &signer, secret), secret))
     }
 
-    /// The application of a node, as `POST /federation/join` takes it.
+    /// Builds a node's application in the form that `POST /federation/join` accepts.
     #[must_use]
     pub fn application(&self, member: &Member, capacity: Capacity, permissions: Permissions) -> String {
         BASE64.encode(encode(&self.0.redeem(self.1, applicant(member, capacity, permissions))))

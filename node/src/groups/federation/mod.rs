@@ -1,13 +1,12 @@
-//! A node of a federation.
+//! A federation node.
 //!
-//! Every node runs the crate `federation`'s [`Process`], which makes all decisions. A voter also is a member of three
-//! Raft groups: the cluster group, the data group, and the group that stores programs. `docs/agents.md` explains it to
-//! operators.
+//! Every node runs the `federation` crate's [`Process`], which makes all decisions. A voter is also a member of three
+//! Raft groups: the cluster group, the data group and the program group. See `docs/agents.md` for the operator's guide.
 //!
-//! - `event_loop` is the event loop, and `platform` shows the machine to the process.
-//! - `replica` has the state machines, and `programs` compiles programs.
-//! - `invitation` is what a joining node needs, and `figures` what metrics and health checks read.
-//! - `regions` reads a node's region from its number, and `voters` serves the API's changes of the voters.
+//! - `event_loop` drives the process, and `platform` gives it access to the local node.
+//! - `replica` holds the state machines, and `programs` compiles programs.
+//! - `invitation` admits joining nodes, and `figures` supplies metrics and health checks.
+//! - `regions` derives a node's region from its ID, and `voters` supports membership changes through the API.
 
 pub(crate) mod backup;
 mod event_loop;
@@ -54,16 +53,16 @@ pub(crate) const CLUSTER: GroupId = GroupId(0);
 pub(crate) const DATA: GroupId = GroupId(1);
 pub(crate) const PROGRAMS: GroupId = GroupId(2);
 
-/// Each group with its name, which is also its folder.
+/// Each group with its name, which is also the name of its directory.
 pub(crate) const GROUPS: [(GroupId, &str); 3] = [(CLUSTER, "cluster"), (DATA, "data"), (PROGRAMS, "programs")];
 
-/// Formats the data folder of a node that has never run.
+/// Formats the data directory of a node that has never run.
 pub(crate) fn init(config: &NodeConfig) -> Result<(), DaemonError> {
     let (genesis, voters) = (genesis(config)?.id(), config.cluster.with_role(Role::Voter));
     Ok(format::all(GROUPS.map(|(_, name)| (disk(config, name, genesis), voters.clone(), None)))?)
 }
 
-/// Starts a node from its formatted data folder.
+/// Starts a node from its formatted data directory.
 pub(crate) async fn start(config: &NodeConfig) -> Result<Launched<Handle>, DaemonError> {
     let (id, genesis, voters) = (config.node.id, genesis(config)?, config.cluster.with_role(Role::Voter));
     let (log, mut stores) = SharedLog::open(GROUPS.map(|(_, name)| disk(config, name, genesis.id())))?;
@@ -105,7 +104,7 @@ pub(crate) fn genesis(config: &NodeConfig) -> Result<Genesis, DaemonError> {
     config.cluster.genesis().ok_or_else(missing)
 }
 
-/// The store names its genesis. With edited founders a replica would compute other placements than its peers.
+/// The store's identity includes the genesis hash. With different founders, a replica's placements would diverge.
 fn disk(config: &NodeConfig, name: &str, genesis: Hash256) -> DiskSettings {
     let mut settings = groups::disk_settings(config, name);
     settings.identity.protocol = format!("federation {genesis} {name}");

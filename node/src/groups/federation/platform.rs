@@ -1,4 +1,4 @@
-//! How does the process see this machine?
+//! Implements the `Platform` trait, through which the federation process inspects the local node.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use super::{CLUSTER, DATA, PROGRAMS, Replica, regions};
 use crate::groups::{GroupId, Groups};
 use crate::setup::config::Regions;
 
-/// The parts of a node beside its groups.
+/// The node's state outside its Raft groups.
 pub(super) struct Site {
     pub(super) id: NodeId,
     pub(super) regions: Regions,

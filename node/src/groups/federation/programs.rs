@@ -1,4 +1,4 @@
-//! Which programs can this node run? The process decides which ones it fetches, and this file compiles them.
+//! Compiles and runs agent programs. The federation process decides which ones to fetch.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -10,7 +10,7 @@ use quorumscope_federation::process::Platform as _;
 use super::event_loop::EventLoop;
 use crate::os::lock;
 
-/// The programs that this node can run. Each uploaded one has its own runtime, so compiling it stops no request.
+/// The programs that this node can run. Each uploaded one has its own runtime, so compilation blocks no requests.
 #[derive(Debug)]
 pub(super) struct Installed {
     shipped: Wasm,
@@ -50,7 +50,7 @@ impl Runtime for Installed {
 }
 
 impl EventLoop {
-    /// Whether a program is shipped, or is in this node's replica.
+    /// Whether a program is built in or stored in the local replica.
     pub(crate) fn knows_program(&self, name: &str) -> bool {
         self.site.installed.shipped.has(name) || self.platform().programs().is_some_and(|it| it.0.contains_key(name))
     }

@@ -1,4 +1,4 @@
-//! Where does a node stand among the regions? Its number says so, and its certificate proves the number.
+//! Derives a node's role among the regions from its ID, which its certificate authenticates.
 
 use quorumscope_core::types::NodeId;
 use quorumscope_federation::cluster::ClusterGroup;
@@ -8,19 +8,19 @@ use quorumscope_federation::topology::Timing;
 
 use crate::setup::config::{NodeConfig, Regions};
 
-/// The gateways' cluster group is the global one.
+/// On a gateway, configures the cluster group as the global one.
 pub(super) fn on_its_level(group: ClusterGroup, config: &NodeConfig) -> ClusterGroup {
     if config.cluster.regions.is_gateway(config.node.id) { group.of_regions() } else { group }
 }
 
-/// This node's part between the levels.
+/// This node's role in the hierarchy of regions.
 pub(super) fn level(config: &NodeConfig) -> Level {
     let regions = &config.cluster.regions;
     match regions.gateway_of(config.node.id) {
         None => Level::Alone,
         Some(gateway) if gateway == config.node.id => Level::Gateway(config.cluster.voters_behind(gateway)),
         Some(region) => {
-            // The nearest gateway gets the first question, and names the leader.
+            // Contact the region's own gateway first. It redirects to the leader.
             let mut voters: Vec<_> = regions.gateways().collect();
             voters.sort_by_key(|voter| *voter != region);
             let (cluster_voters, data_voters) = (voters.clone(), voters.clone());
@@ -29,7 +29,7 @@ pub(super) fn level(config: &NodeConfig) -> Level {
     }
 }
 
-/// The federation of `node`, as the node `own` sees it.
+/// The federation that `node` belongs to, relative to the node `own`.
 pub(super) fn origin(regions: &Regions, own: NodeId, node: NodeId) -> Origin {
     match regions.gateway_of(node).filter(|_| !regions.same_federation(own, node)) {
         None => Origin::Home,

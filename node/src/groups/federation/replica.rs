@@ -1,4 +1,4 @@
-//! The state machines of a voter, as one type.
+//! A voter's three state machines, combined into one enum.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -16,10 +16,10 @@ use quorumscope_federation::types::AgentId;
 
 use super::Decided;
 
-/// A replica remembers this many decisions about each agent.
+/// Maximum number of decisions kept per agent.
 const MAX_REASONS: usize = 12;
 
-/// An explanation keeps this many of the best nodes, and this many of the filtered ones.
+/// Maximum number of ranked nodes, and of filtered nodes, kept in a placement explanation.
 const MAX_NODES: usize = 9;
 
 #[derive(Clone, Debug)]
@@ -29,13 +29,13 @@ pub(super) enum Replica {
     Programs(Programs),
 }
 
-/// The latest decisions about each agent, each with its entry, and counts of all. They are for people, and no
-/// snapshot holds them.
+/// The most recent decisions about each agent with their log indexes, and total counts. Only used for diagnostics, and
+/// not included in snapshots.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Reasons(pub(super) BTreeMap<AgentId, VecDeque<(LogIndex, Decision)>>, pub(super) Decided);
 
 impl Reasons {
-    /// A decision about a node is the cause of what the same entry decides about agents.
+    /// Records an entry's decisions. A decision about a node is stored as the cause of the agent decisions after it.
     fn note(&mut self, index: LogIndex, decisions: &[Decision]) {
         let mut cause: Option<&Decision> = None;
         for decision in decisions {

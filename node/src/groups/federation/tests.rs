@@ -1,4 +1,4 @@
-//! Does one real node obey its process? The crate `federation` tests each kind of packet from each kind of sender.
+//! Tests that a real node enforces its process's decisions. The `federation` crate tests every packet and sender.
 
 use std::net::TcpListener;
 use std::time::Duration;
@@ -24,7 +24,7 @@ const LEFT: NodeId = NodeId(4);
 
 const PING: Packet = Packet::Node(Message::Probe(Probe::Ping { origin: None }));
 
-/// Only one node runs.
+/// A test federation in which only one node runs.
 struct Site {
     server: Launched<Handle>,
     configs: Vec<NodeConfig>,
@@ -60,7 +60,7 @@ impl Site {
         Self { server: start(&config).await.unwrap(), configs, listeners, _dir: dir }
     }
 
-    /// Sends packets over a real link from `from` to `to`, until they have arrived.
+    /// Resends packets over a real link from `from` to `to` until they have arrived.
     async fn send(&self, from: NodeId, to: NodeId, packets: &[Bytes]) {
         let place = from.0 as usize - 1;
         let listener = self.listeners[place].try_clone().unwrap();
@@ -68,7 +68,7 @@ impl Site {
         let is_ack =
             |bytes: &[u8]| matches!(decode(bytes), Some((0_u8, Packet::Node(Message::Probe(Probe::Ack { .. })))));
         let exchange = async {
-            // The answer to the last packet shows that all have arrived.
+            // The response to the final ping shows that all packets have arrived.
             while !std::iter::from_fn(|| inbox.try_recv().ok()).any(|(_, bytes)| is_ack(&bytes)) {
                 for packet in packets.iter().cloned().chain([encode(&(0_u8, PING))]) {
                     peers.send(to, packet);
@@ -108,7 +108,7 @@ async fn pause() {
     tokio::time::sleep(Duration::from_millis(10)).await;
 }
 
-/// A packet's first byte is 0 for the host and 1 for a group.
+/// A heartbeat for the data group. A packet's first byte is 0 for the host and 1 for a group.
 fn heartbeat() -> Bytes {
     let heartbeat = raft::Message::AppendEntries(AppendEntries {
         term: Term(1_000),
@@ -125,7 +125,7 @@ fn is_leased(event_loop: &EventLoop) -> bool {
     event_loop.clock.now().mono < event_loop.node().lease_end()
 }
 
-/// The member has no link, so an answer counts as a failure.
+/// The member has no link, so a response shows up as a send failure.
 fn answers_a_probe(event_loop: &mut EventLoop) -> bool {
     let failures = |it: &EventLoop| it.groups.peers().list().iter().map(|peer| peer.send_failures).sum::<u64>();
     let before = failures(event_loop);
@@ -154,7 +154,7 @@ async fn an_empty_replica_follows_no_leader_before_the_log_has_accepted_its_node
     assert_eq!(site.with(|event_loop| event_loop.groups.get(DATA).unwrap().raft().current_term()).await, Term(0));
 }
 
-/// The cluster group's own disk works, so it would go on granting leases.
+/// The cluster group's own disk still works, so the node could otherwise keep granting leases.
 #[tokio::test]
 async fn a_node_with_one_hanging_disk_answers_no_probe_and_lets_its_lease_end() {
     let site = Site::start().await;

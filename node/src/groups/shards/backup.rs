@@ -1,7 +1,8 @@
 //! Backup and restore of a sharded cluster.
 //!
-//! Any node makes the backup from its own replicas. `shard::join` decides whether the copies fit together, and joins them
-//! at the restore. Local keys belong to one node, and a new cluster has other nodes, so no backup holds them.
+//! Any node can make a backup from its local replicas. `shard::join` checks that the copies are consistent and merges
+//! them on restore. Local keys are not backed up, because they belong to one node and the restored cluster has
+//! different nodes.
 
 use futures_util::future::try_join_all;
 use quorumscope_core::snapshot::Snapshot;
@@ -18,7 +19,7 @@ use crate::setup::backup::groups::Saved;
 use crate::setup::config::NodeConfig;
 
 impl Handle {
-    /// One attempt at a backup. [`Failed::Moving`] means that a move has torn the copies, and the next attempt may do.
+    /// Attempts a backup. [`Failed::Moving`] means that a range move made the copies inconsistent; a retry may succeed.
     pub(crate) async fn back_up(&self, shards: u16, deadline: Instant) -> Result<Saved, Failed> {
         let global = self.copy(GroupId::Global, deadline).await?;
         let others = try_join_all((1..=shards).map(|number| self.copy(GroupId::Shard(number), deadline))).await?;
@@ -31,7 +32,7 @@ impl Handle {
         tokio::task::spawn_blocking(save).await.map_err(|_| Failed::Stopped)?
     }
 
-    /// This node's replica answers a read once it has applied all earlier writes. The answer itself does not matter.
+    /// Copies the local replica. The read is a barrier: it completes once all earlier writes are applied.
     async fn copy(&self, id: GroupId, deadline: Instant) -> Result<Copied<Group>, Failed> {
         self.ask(|_| id, Question::Query(Query::Map), deadline).await?;
         let (caller, answer) = oneshot::channel();
@@ -40,14 +41,14 @@ impl Handle {
     }
 }
 
-/// Formats the data folder of a new cluster's node with the snapshots of the global group and of each shard group.
+/// Formats a node's data directory from the snapshots of the global group and of each shard group.
 pub(crate) fn restore(config: &NodeConfig, saved: &[Snapshot]) -> Result<(), DaemonError> {
     let shards = config.cluster.shards.ok_or_else(backup::damaged)?;
     let mut groups = join(saved, shards)?;
     groups.push(Group::new(GroupId::Local(config.node.id), Settings::new(shards)));
     let highest = groups.iter().map(|group| group.store.revision).max().unwrap_or(0);
     groups.iter_mut().for_each(|group| group.store.restart_revisions(highest, config.cluster.revision_floor()));
-    // The local group begins empty, at the index and the time of the global one.
+    // The local group starts empty, at the global group's index and time.
     let all = groups_of(config.node.id, shards).zip(groups).zip(saved.iter().cycle());
     Ok(format::all(all.map(|((id, group), saved)| {
         (disk(config, id, shards), voters(config, id), Some(backup::first_snapshot(saved, &group, voters(config, id))))

@@ -1,7 +1,7 @@
 //! The event loop of a sharded node.
 //!
-//! It passes each command to the leader of its group, over the peer links if another node leads. This node's own
-//! replica answers reads. The loop sends a command once; `handle` decides whether to repeat it.
+//! Each command goes to the leader of its group, over the peer links if that is another node. The local replica serves
+//! reads. The loop sends each command once; `handle` decides whether to retry.
 
 use std::collections::BTreeMap;
 
@@ -24,18 +24,18 @@ use crate::groups::backup::Copied;
 use crate::groups::{self, Event, Groups};
 use crate::os::clock::Clock;
 
-/// Requests that wait for the loop. Further callers wait for room.
+/// Capacity of the event loop's request queue. Callers wait while it is full.
 const CONTROL_QUEUE: usize = 4_096;
 
-/// How often the loop looks for requests that nobody will answer.
+/// Interval between checks for requests that will never get a response.
 const SWEEP: Span = Span::from_millis(50);
 
-/// What a group does with a request.
+/// The kind of a request to a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Kind {
     Read,
     Command,
-    /// A command that adds data. A leader refuses it if its disk or too many others are nearly full.
+    /// A command that adds data. The leader rejects it if it or too many peers are low on disk space.
     Set,
 }
 
@@ -72,17 +72,17 @@ pub(super) struct EventLoop {
     shards: u16,
     groups: Groups<Group>,
     handle: Handle,
-    /// The applied index of the global group, and its map.
+    /// The global group's applied index and shard map.
     map: watch::Sender<(LogIndex, Map)>,
-    /// It begins at a random number, so that an answer to an earlier process matches no request of this one.
+    /// The last request number. Starts at a random value, so that responses to a previous process match no request.
     asked: RequestNumber,
-    /// Each entry has a caller that waits, or goes at the next sweep.
+    /// Pending requests. Those whose caller has given up are removed by the next sweep.
     waiting: BTreeMap<RequestNumber, Waiting>,
     movers: BTreeMap<MoveId, JoinHandle<()>>,
 }
 
 impl EventLoop {
-    /// The future is the loop. It returns why it ended.
+    /// Returns a handle and the event loop's future, which resolves to the reason that it stopped.
     pub(super) fn start(
         node: NodeId,
         shards: u16,
@@ -170,7 +170,7 @@ impl EventLoop {
         }
     }
 
-    /// Raft's client is the asking node, so that the answer finds its way back.
+    /// Uses the requesting node's ID as the Raft client ID, so that the response can be routed back.
     fn submit(&mut self, from: NodeId, group: groups::GroupId, number: RequestNumber, kind: Kind, bytes: Bytes) {
         let client = ClientId(from.0.into());
         let input = match kind {
@@ -192,7 +192,7 @@ impl EventLoop {
         }
     }
 
-    /// A former leader may be dead, so its requests end with an unknown outcome.
+    /// Fails requests to a former leader with an unknown outcome, since it may be dead. Also drops abandoned requests.
     fn sweep(&mut self) {
         let mut waiting = std::mem::take(&mut self.waiting);
         let is_lost = |it: &Waiting| it.caller.is_closed() || self.leader(it.group) != Some(it.leader);
@@ -221,7 +221,8 @@ impl EventLoop {
         });
     }
 
-    /// A mover goes on after this node has lost the lead. It ends with its move, or with the loop.
+    /// Starts a mover task for each pending range move, if this node leads the global group. A mover keeps running
+    /// after a loss of leadership, until its move completes or the loop ends.
     fn start_movers(&mut self) {
         self.movers.retain(|_, mover| !mover.is_finished());
         if self.leader(number(GroupId::Global)) == Some(self.node) {

@@ -1,7 +1,7 @@
-//! How does a request reach the group that serves it?
+//! Routes each request to the group that serves it.
 //!
-//! The handle repeats a request that was refused: a group had no leader, or its range was moving. After an unknown
-//! outcome it repeats only a request that is safe to repeat.
+//! The handle retries a request that was rejected because the group had no leader or the range was moving. After an
+//! unknown outcome, it retries only requests that are safe to repeat.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,22 +18,22 @@ use super::keys::Shared;
 use crate::node::observed::Reading;
 use crate::os::clock::Clock;
 
-/// The pause before a refused request goes again.
+/// Delay before retrying a rejected request.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// How long a mover waits for one answer before it asks again.
+/// Timeout for each of a mover's requests.
 const ATTEMPT: Duration = Duration::from_secs(2);
 
-/// Sends requests to the event loop. Clones share it.
+/// A handle for sending requests to the event loop. Clones refer to the same loop.
 #[derive(Clone, Debug)]
 pub(crate) struct Handle {
     pub(super) control: mpsc::Sender<Control>,
-    /// The last entry of the global group that this node has applied, and the map after it.
+    /// The global group's applied index on this node, and the shard map at that index.
     pub(crate) map: watch::Receiver<(LogIndex, Map)>,
     pub(super) shared: Arc<Shared>,
 }
 
-/// A group as this node sees it.
+/// The status of a group's local replica.
 #[derive(Debug)]
 pub(crate) struct Status {
     pub id: GroupId,
@@ -41,7 +41,7 @@ pub(crate) struct Status {
     pub reading: Reading,
 }
 
-/// Why a request has no answer. It has not happened, unless its outcome is unknown.
+/// The reason that a request failed. The request had no effect, unless the reason is `Unknown`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Failed {
     NoLeader,
@@ -54,7 +54,7 @@ pub(crate) enum Failed {
 }
 
 impl Handle {
-    /// Asks the group that `route` finds in the map, until it answers or the deadline comes.
+    /// Sends a request to the group that `route` selects from the shard map, retrying until it responds or `deadline`.
     pub(crate) async fn ask(
         &self,
         route: impl Fn(&Map) -> GroupId,
@@ -64,7 +64,7 @@ impl Handle {
         let (kind, bytes, repeats) = match question {
             Question::Query(query) => (Kind::Read, encode(&query), true),
             Question::Command(command) => {
-                // A move holds its range twice for a while.
+                // A move temporarily stores its range twice, so it counts as adding data.
                 let moves = matches!(command, Command::Move(..) | Command::Expect(..) | Command::Install(..));
                 let (is_set, repeats) = (command.adds_data() || moves, command.may_repeat());
                 (if is_set { Kind::Set } else { Kind::Command }, encode(&command), repeats)
@@ -81,7 +81,7 @@ impl Handle {
                 read(answer.await.map_err(|_| Failed::Unknown)?)
             };
             let failed = match timeout_at(deadline, attempt).await.unwrap_or(Err(Failed::Unknown)) {
-                // The forgotten session may have run the earlier attempt.
+                // An earlier attempt may have been applied before the session or its result was discarded.
                 Ok(Answer::NoSession | Answer::Outdated) if in_doubt => return Err(Failed::Unknown),
                 Ok(answer) => return Ok((group, answer)),
                 Err(Failed::Unknown) if kind == Kind::Read => Failed::NoLeader,
@@ -89,7 +89,7 @@ impl Handle {
             };
             in_doubt |= failed == Failed::Unknown;
             let may_pass = matches!(failed, Failed::NoLeader | Failed::Moving) || failed == Failed::Unknown && repeats;
-            // The last attempt needs time for its answer, or a refusal would become an unknown outcome.
+            // Leave time for the last attempt's response, or a definite rejection would become an unknown outcome.
             if !may_pass || Instant::now() + 10 * PAUSE >= deadline {
                 return Err(if in_doubt { Failed::Unknown } else { failed });
             }
@@ -97,12 +97,12 @@ impl Handle {
         }
     }
 
-    /// Afterwards [`Self::map`] has all that the global group had decided before.
+    /// Waits until [`Self::map`] reflects everything that the global group committed before the call.
     pub(crate) async fn catch_up(&self, deadline: Instant) -> Result<(), Failed> {
         self.ask(|_| GroupId::Global, Question::Query(Query::Map), deadline).await.map(drop)
     }
 
-    /// Each group of this node.
+    /// Returns the status of each group on this node.
     pub(crate) async fn status(&self) -> Result<Vec<Status>, Failed> {
         let (caller, answer) = oneshot::channel();
         self.control.send(Control::Status(caller)).await.map_err(|_| Failed::Stopped)?;
@@ -131,7 +131,7 @@ fn read(told: Told) -> Result<Answer, Failed> {
             answer => answer.ok_or(Failed::Unknown),
         },
         Outcome::NotLeader { .. } => Err(Failed::NoLeader),
-        // The API's limits keep each entry below Raft's.
+        // The API's size limits keep every entry below Raft's limit.
         Outcome::Overloaded | Outcome::TooLarge { .. } => Err(Failed::Overloaded),
         Outcome::Unknown | Outcome::Accepted { .. } | Outcome::Replied(_) => Err(Failed::Unknown),
     }

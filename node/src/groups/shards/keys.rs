@@ -1,10 +1,10 @@
-//! Revisions, conditions, lists and watches of a sharded node.
+//! Revisions, conditional updates, lists and watches on a sharded node.
 //!
-//! An update goes to the group that serves its key. Lists and watches read this node's own replicas, after a barrier in
-//! each group has made them fresh.
+//! An update goes to the group that serves its key. Lists and watches read the local replicas, after a read barrier in
+//! each group has brought them up to date.
 //!
-//! Older releases cannot apply an update. Older data folders therefore get the plain writes, until the operator raises
-//! the format. A group follows at its first request that needs that.
+//! Older releases cannot apply an `Update`, so older data directories use plain writes until the operator upgrades the
+//! format. Each group then upgrades on the first request that needs it.
 
 use core::fmt;
 use std::sync::atomic::AtomicBool;
@@ -25,7 +25,7 @@ use super::{Failed, Handle, number};
 use crate::groups::Groups;
 use crate::setup::config::NodeConfig;
 
-/// A kind of keys.
+/// A key namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scope {
     Sharded,
@@ -33,24 +33,24 @@ pub(crate) enum Scope {
     Local,
 }
 
-/// What the handles share with the event loop.
+/// State shared between the handles and the event loop.
 #[derive(Debug)]
 pub(crate) struct Shared {
     node: NodeId,
     shards: u16,
     /// Whether this node's settings allow the newer format.
     offers: bool,
-    /// Whether the logs may take entries that older releases cannot apply.
+    /// Whether the logs may contain entries that older releases cannot apply.
     is_upgraded: AtomicBool,
-    /// Whether all members offer that format.
+    /// Whether all members support the newer format.
     may_upgrade: AtomicBool,
-    /// Whether this node's stores were told to raise their format.
+    /// Whether the format upgrade has been passed on to this node's stores.
     is_raised: AtomicBool,
     /// Signals that a group has applied entries.
     pub(super) applied: watch::Sender<()>,
 }
 
-/// Reads the replicas on the event loop.
+/// A closure that reads the replicas on the event loop.
 pub(super) struct Look(pub(super) Box<Reader>);
 
 type Reader = dyn FnOnce(&Groups<Group>) + Send;
@@ -62,7 +62,7 @@ impl fmt::Debug for Look {
 }
 
 impl Handle {
-    /// Changes a key if the condition holds. The answer is `Written`, `NoSession` or `Outdated`.
+    /// Updates a key if the condition holds. The response is `Written`, `NoSession` or `Outdated`.
     pub(crate) async fn update(
         &self,
         scope: Scope,
@@ -83,7 +83,7 @@ impl Handle {
         self.ask(route, Question::Command(command), deadline).await
     }
 
-    /// Ends a session in the global group and in each shard group, and for this node's local keys.
+    /// Closes a session in the global group, in every shard group and in this node's local group.
     pub(crate) async fn close(&self, session: Session, deadline: Instant) -> Result<(), Failed> {
         if !self.is_upgraded() {
             return Err(Failed::OldFormat);
@@ -93,7 +93,7 @@ impl Handle {
         futures_util::future::join_all(groups.map(close)).await.into_iter().try_for_each(|closed| closed.map(drop))
     }
 
-    /// A linearizable read.
+    /// Reads a key linearizably.
     pub(crate) async fn get(
         &self,
         scope: Scope,
@@ -106,24 +106,24 @@ impl Handle {
         }
     }
 
-    /// One page of keys. Each key's value is as fresh as a get's.
+    /// Reads one page of keys. Each value has the same freshness guarantee as a get.
     pub(crate) async fn list(&self, scope: Scope, list: List, deadline: Instant) -> Result<Page, Failed> {
         self.settled(scope, move |across| across.list(&list), deadline).await
     }
 
-    /// The cursor after all writes that were answered before the call.
+    /// Returns a cursor positioned after all writes acknowledged before the call.
     pub(crate) async fn cursor(&self, scope: Scope, deadline: Instant) -> Result<Cursor, Failed> {
         let upgraded = self.look(scope, |across| across.0.iter().map(|store| store.is_upgraded()).collect::<Vec<_>>());
         let upgraded = upgraded.await.ok_or(Failed::Stopped)?;
         for (group, _) in self.groups(scope).into_iter().zip(upgraded).filter(|(_, done)| !done && self.is_upgraded()) {
-            // Nothing that a client asked for is in doubt.
+            // This is an internal command, so the client's own request has no unknown outcome.
             let refusal = |failed| if failed == Failed::Unknown { Failed::NoLeader } else { failed };
             self.ask(|_| group, Question::Command(Command::Upgrade), deadline).await.map_err(refusal)?;
         }
         self.settled(scope, |across| across.cursor(), deadline).await
     }
 
-    /// Waits until the cursor can move, and returns the next changes. `None`: the node has stopped.
+    /// Waits until the cursor can advance and returns the next changes. Returns `None` if the node has stopped.
     pub(crate) async fn changes(
         &self,
         scope: Scope,
@@ -139,17 +139,17 @@ impl Handle {
         }
     }
 
-    /// Whether a watch can begin at this cursor. `None`: the node has stopped.
+    /// Checks that a watch can start at `cursor`. Returns `None` if the node has stopped.
     pub(crate) async fn check_cursor(&self, scope: Scope, cursor: &Cursor) -> Option<Result<(), WatchError>> {
         Some(self.changes_now(scope, "\0", cursor).await?.map(drop))
     }
 
-    /// Whether the logs take entries that older releases cannot apply.
+    /// Whether the logs accept entries that older releases cannot apply.
     pub(crate) fn is_upgraded(&self) -> bool {
         self.shared.is_upgraded.load(Relaxed)
     }
 
-    /// Raises the format for good. Returns false unless all members offer it.
+    /// Permanently upgrades the format. Returns `false` unless all members support it.
     pub(crate) async fn upgrade(&self, deadline: Instant) -> Result<bool, Failed> {
         if !self.is_upgraded() && !self.shared.may_upgrade.load(Relaxed) {
             return Ok(false);
@@ -175,7 +175,7 @@ impl Handle {
         }
     }
 
-    /// Makes the replicas fresh, and reads them until no move is in the way.
+    /// Runs a read barrier in each group, then retries `read` until no range move interferes.
     async fn settled<T: Send + 'static>(
         &self,
         scope: Scope,
@@ -231,7 +231,7 @@ impl Shared {
         shared
     }
 
-    /// Decides which entries the logs may take. Once a group is upgraded, the older releases must refuse the folder.
+    /// Updates the format flags. Once a group is upgraded, also upgrades the stores so that older releases reject them.
     pub(super) fn review(&self, groups: &Groups<Group>) {
         let Some(global) = groups.get(number(GroupId::Global)).filter(|_| !self.is_raised.load(Relaxed)) else {
             return;

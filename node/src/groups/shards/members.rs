@@ -1,4 +1,5 @@
-//! Changes of a sharded cluster's nodes. `shard::members` decides each step, and this file passes them to the groups.
+//! Membership changes in a sharded cluster. `shard::members` decides each step, and this module
+//! submits it to the groups.
 
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{Input, Role};
@@ -13,33 +14,33 @@ use super::event_loop::Control;
 use super::{Failed, Handle, number};
 use crate::groups::{self, Groups};
 
-/// The members of the global group, as its leader of this term sends them.
+/// The target membership for all groups, sent by the global group's leader in `term`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Wanted {
     term: Term,
     nodes: Vec<NodeId>,
 }
 
-/// How far a change has come, in the replicas of the global group's leader.
+/// The progress of a membership change, as seen by the global group's leader.
 #[derive(Debug)]
 pub(crate) enum Progress {
-    /// Another node leads the global group, or none.
+    /// This node is not the global group's leader. Contains the leader, if known.
     NotLeader(Option<NodeId>),
-    /// The global group has not committed it.
+    /// The global group has not committed the change yet.
     Asked,
-    /// It goes on by itself.
+    /// The global group has committed the change. The other groups follow automatically.
     Decided {
-        /// An index of the global group at which it is committed.
+        /// A commit index of the global group that includes the change.
         index: LogIndex,
         /// The members of the global group.
         members: Membership,
-        /// The groups that have not ended it.
+        /// The groups that have not completed the change.
         pending: Vec<GroupId>,
     },
 }
 
 impl Handle {
-    /// Begins a change unless it has begun. The caller repeats it to learn the progress.
+    /// Starts a membership change unless it is already under way. Call it repeatedly to poll the progress.
     pub(crate) async fn change(&self, change: Change) -> Result<Result<Progress, Refused>, Failed> {
         let (caller, answer) = oneshot::channel();
         self.control.send(Control::Members(change, caller)).await.map_err(|_| Failed::Stopped)?;
@@ -55,7 +56,7 @@ fn replicas(groups: &Groups<Group>) -> impl Iterator<Item = (GroupId, &Raft)> {
     groups.iter().filter_map(move |(id, group)| Some((named(id)?, group.raft())))
 }
 
-/// This node, and the nodes to which it has a link.
+/// This node and all connected peers.
 fn reached(groups: &Groups<Group>) -> Vec<NodeId> {
     groups.peers().list().into_iter().filter(|peer| peer.connected).map(|peer| peer.node).chain([groups.node]).collect()
 }
@@ -81,9 +82,9 @@ pub(super) fn change(groups: &mut Groups<Group>, asked: &Change) -> Result<Progr
     Ok(Progress::Asked)
 }
 
-/// The message for all nodes, with its receivers, if this node leads the global group and a group has other members.
+/// If this node leads the global group and some group's membership differs, returns the target and its recipients.
 ///
-/// It goes to removed nodes too, because one of them may still lead a group.
+/// The recipients include removed nodes, because one of them may still lead a group.
 pub(super) fn wanted(groups: &Groups<Group>) -> Option<(Wanted, Vec<NodeId>)> {
     let (_, global) = replicas(groups).next().filter(|(_, raft)| raft.role() == Role::Leader)?;
     let nodes: Vec<_> = global.membership().members().collect();
@@ -92,7 +93,7 @@ pub(super) fn wanted(groups: &Groups<Group>) -> Option<(Wanted, Vec<NodeId>)> {
     is_due.then(|| (Wanted { term: global.current_term(), nodes }, reached(groups)))
 }
 
-/// Takes the next step in each group that this node leads. The word of a deposed leader does not count.
+/// Moves each group that this node leads one step toward `wanted`. Ignores a target from a deposed leader.
 pub(super) fn follow(groups: &mut Groups<Group>, wanted: &Wanted) {
     if replicas(groups).next().is_none_or(|(_, global)| wanted.term < global.current_term()) {
         return;

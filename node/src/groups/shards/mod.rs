@@ -1,10 +1,10 @@
 //! A node of a sharded cluster.
 //!
 //! Every node has a replica of the global group and of each shard group, and is the only voter of its local group. The
-//! state machines are those of `quorumscope_federation::shard`. `docs/shards.md` explains it to operators.
+//! state machines are in `quorumscope_federation::shard`. See `docs/shards.md` for the operator's guide.
 //!
-//! `event_loop` is the event loop, and `handle` asks it. `members` adds and removes nodes, and `backup` saves and restores
-//! the keys. Left out: changing the number of groups.
+//! `event_loop` runs the groups, and `handle` sends it requests. `members` adds and removes nodes, and `backup` saves
+//! and restores the keys. Changing the number of groups is not supported.
 
 mod backup;
 mod event_loop;
@@ -30,15 +30,15 @@ pub(crate) use handle::{Failed, Handle, Status};
 pub(crate) use keys::Scope;
 pub(crate) use members::Progress;
 
-/// Each of up to 66 stores keeps a spare segment and a reserve.
+/// Small, because each of up to 66 stores keeps a spare segment and a reserve.
 const SEGMENT_BYTES: u64 = 4 << 20;
 
-/// Formats the data folder of a node that has never run.
+/// Formats the data directory of a node that has never run.
 pub(crate) fn init(config: &NodeConfig, shards: u16) -> Result<(), DaemonError> {
     Ok(format::all(groups_of(config.node.id, shards).map(|id| (disk(config, id, shards), voters(config, id), None)))?)
 }
 
-/// Starts a node from its formatted data folder.
+/// Starts a node from its formatted data directory.
 pub(crate) async fn start(config: &NodeConfig, shards: u16) -> Result<Launched<Handle>, DaemonError> {
     let node = config.node.id;
     let (log, stores) = SharedLog::open(groups_of(node, shards).map(|id| disk(config, id, shards)))?;
@@ -64,7 +64,7 @@ fn groups_of(node: NodeId, shards: u16) -> impl Iterator<Item = GroupId> {
     [GroupId::Global].into_iter().chain((1..=shards).map(GroupId::Shard)).chain([GroupId::Local(node)])
 }
 
-/// A group's number on the links. A local group never uses them, so all local groups share one.
+/// A group's ID on the wire. Local groups never send messages, so they all share one ID.
 fn number(id: GroupId) -> groups::GroupId {
     groups::GroupId(match id {
         GroupId::Global => 0,
@@ -73,12 +73,12 @@ fn number(id: GroupId) -> groups::GroupId {
     })
 }
 
-/// The first voters of a group. Its log has the later ones.
+/// A group's initial voters. Later changes are in its log.
 fn voters(config: &NodeConfig, id: GroupId) -> Vec<NodeId> {
     if let GroupId::Local(node) = id { vec![node] } else { config.cluster.with_role(Role::Voter) }
 }
 
-/// The groups share the snapshot thresholds, so that all logs together take the memory of one.
+/// Divides the snapshot thresholds among the shards, so that all logs together use as much memory as a single log.
 fn raft(config: &NodeConfig, id: GroupId, shards: u16) -> Result<raft::Config, DaemonError> {
     let (mut raft, voters) = (settings::raft(config)?, voters(config, id));
     raft.snapshots.threshold = raft.snapshots.threshold.div_ceil(shards.into());
@@ -87,7 +87,8 @@ fn raft(config: &NodeConfig, id: GroupId, shards: u16) -> Result<raft::Config, D
     Ok(raft::Config { leader_zones: preferred_leaders(id, &voters), voters, ..raft })
 }
 
-/// The store names the number of shards. With another number a replica would begin with other slots than its peers.
+/// The store's identity includes the shard count. With another count, a replica's initial slots
+/// would not match its peers'.
 fn disk(config: &NodeConfig, id: GroupId, shards: u16) -> DiskSettings {
     let mut settings = groups::disk_settings(config, &id.to_string());
     settings.identity.protocol = format!("{id} with {shards} shards");

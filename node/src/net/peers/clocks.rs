@@ -1,9 +1,9 @@
-//! How do clock readings travel, and what does an operator hear of them?
+//! Exchanges clock readings between peers and reports clock problems to the operator.
 //!
-//! A hello carries the first reading, and each ping a new one. So payloads cost nothing more, an idle cluster stays
-//! informed, and a peer of an earlier release ignores both. Such a peer has no vote on the time.
+//! The hello carries the first reading and each ping a new one. This adds no overhead to payloads and also works on an
+//! idle cluster. Peers that run an older release ignore the readings and do not take part in agreeing on the time.
 //!
-//! The core's [`Clocks`] decides. This file feeds it, and logs each finding once.
+//! The core's [`Clocks`] computes the agreed time. This module supplies its input and logs each finding once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -20,35 +20,35 @@ use crate::os::clock::{Clock, own_now};
 use crate::os::lock;
 use crate::setup::config::ProtocolKind;
 
-/// A finding counts once it has lasted this long. One late ping lasts half as long.
+/// A finding is reported once it has persisted this long. The effect of one late ping lasts half as long.
 const LASTS: Span = Span::from_secs(2);
 
-/// What a node knows about the cluster's clocks.
+/// A node's view of the cluster's clocks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ClockReport {
-    /// The last comparison. `None` while the node hears no majority.
+    /// The latest clock comparison. `None` while the node has no readings from a majority.
     pub(crate) survey: Option<Survey>,
-    /// How often its own wall clock has jumped.
+    /// The number of times that the local wall clock has jumped.
     pub(crate) jumps: u64,
-    /// Each lasting finding as a sentence, the gravest first.
+    /// The persistent findings with their descriptions, most severe first.
     pub(crate) findings: Vec<(Finding, String)>,
 }
 
-/// Something that is wrong with the clocks, the gravest first.
+/// A clock problem. Variants are ordered from most to least severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Finding {
-    /// No quorum accepts this replica's stamps.
+    /// No quorum accepts this replica's timestamps.
     Opposed,
     /// Log time is ahead of the majority's clocks.
     Lead,
-    /// This node's clock is off.
+    /// The given node's clock is skewed.
     Skew(NodeId),
 }
 
-/// The clocks that the links and the event loop share.
+/// Clock state shared by the links and the event loop.
 pub(super) struct Time {
     watch: Mutex<Watch>,
-    /// The majority's wall clock minus this node's monotonic clock, wrapping. 0 until a majority is heard.
+    /// The majority's wall clock minus the local monotonic clock, wrapping. 0 until a majority has reported.
     majority_us: AtomicU64,
 }
 
@@ -59,15 +59,15 @@ struct Watch {
     has_resumed: bool,
     /// The peers whose last hello had no reading.
     older: BTreeSet<NodeId>,
-    /// Since when each finding has held, and whether it is logged.
+    /// When each finding began, and whether it has been logged.
     open: BTreeMap<Finding, (Mono, bool)>,
     report: ClockReport,
 }
 
 impl Peers {
-    /// Sets `clock` to the time that a majority of `voters` confirms. The owner calls it once a turn.
+    /// Sets `clock` to the time that a majority of `voters` confirms. Call it once per event loop iteration.
     ///
-    /// `log_time` gives the time of the last entry in the node's store.
+    /// `log_time` returns the time of the last entry in the node's store.
     pub fn agree_on_time(&self, clock: &mut Clock, voters: &[NodeId], log_time: impl Fn() -> Wall) {
         let mut watch = lock(&self.shared.time.watch);
         let now = own_now();
@@ -75,7 +75,7 @@ impl Peers {
             return;
         }
         let has_jumped = watch.review(now, voters, &log_time);
-        // A Paxos replica of an earlier release would give a leap another log time.
+        // A Paxos replica of an older release would compute a different log time after a jump, so advance in steps.
         let must_step = watch.protocol == ProtocolKind::Paxos && !watch.older.is_empty();
         let limit = must_step.then(log_time).filter(|last| *last > Wall(0)).map(|last| last + TICK_INTERVAL);
         clock.follow(watch.clocks.agreed(), limit);
@@ -88,7 +88,7 @@ impl Peers {
         }
     }
 
-    /// The unix time: by this node's wall clock, or by the majority's if that differs by more than the tolerance.
+    /// The Unix time from the local wall clock, or from the majority if the two differ by more than the tolerance.
     #[must_use]
     pub fn wall(&self) -> Wall {
         let (now, offset) = (own_now(), self.shared.time.majority_us.load(Relaxed));
@@ -116,7 +116,7 @@ impl Time {
         lock(&self.watch).clocks.reading(own_now())
     }
 
-    /// Takes the reading in an admitted peer's hello.
+    /// Records the clock reading from an accepted peer's hello.
     pub(super) fn on_hello(&self, from: NodeId, reading: Option<Reading>) {
         let mut watch = lock(&self.watch);
         let Some(reading) = reading else {
@@ -146,7 +146,7 @@ impl Watch {
         Self { node, protocol, clocks, has_resumed: false, older, open, report }
     }
 
-    /// Returns whether the node's own wall clock has jumped.
+    /// Compares the clocks and updates the report. Returns whether the local wall clock has jumped.
     fn review(&mut self, now: Now, voters: &[NodeId], log_time: &dyn Fn() -> Wall) -> bool {
         if !std::mem::replace(&mut self.has_resumed, true) {
             self.clocks.resume(now.mono, log_time());
@@ -168,7 +168,7 @@ impl Watch {
         has_jumped
     }
 
-    /// A finding opens above the tolerance and closes below half of it, so a clock at the edge is logged once.
+    /// A finding opens above the tolerance and closes below half of it, so a borderline clock is logged only once.
     fn track(&mut self, now: Mono, finding: Finding, size_us: u64, text: Option<String>) {
         let is_logged = self.open.get(&finding).is_some_and(|(_, is_logged)| *is_logged);
         let Some(text) = text.filter(|_| is_logged || size_us > TOLERANCE.0) else {
@@ -190,10 +190,10 @@ impl Watch {
     }
 }
 
-/// Each possible finding with its size, and with its sentence if it is above half the tolerance.
+/// Returns each possible finding with its magnitude in microseconds and, above half the tolerance, its description.
 fn measure(survey: &Survey) -> Vec<(Finding, u64, Option<String>)> {
     let opposed_us = if survey.opposed_by.is_empty() { 0 } else { u64::MAX };
-    // While no majority agrees, the survey's time lies between the clocks. The nearest of them counts as right.
+    // If no majority agrees, the survey's time lies between the clocks. Treat the nearest clock as correct.
     let right = survey.skews_us.iter().map(|(_, skew_us)| *skew_us).min_by_key(|skew_us| skew_us.unsigned_abs());
     let right = right.unwrap_or_default();
     let skews =
@@ -233,7 +233,7 @@ mod tests {
     const VOTERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
     const DAY: u64 = 86_400;
 
-    /// One second of n1, while the three clocks are ahead by so many seconds. Returns its findings.
+    /// Simulates second `at` on n1, with each clock ahead by the given number of seconds. Returns the findings.
     fn second(watch: &mut Watch, at: u64, ahead: [u64; 3]) -> Vec<String> {
         let wall = |node: usize| Wall(0) + Span::from_secs(DAY + at + ahead[node]);
         let now = Now { mono: Mono(0) + Span::from_secs(at), wall: wall(0) };
@@ -266,6 +266,7 @@ mod tests {
         assert_eq!(watch.report.jumps, 2);
     }
 
+    /// One voter is down and another is behind. Only the clock that is behind is reported.
     #[test]
     fn a_right_clock_is_not_blamed_while_a_voter_is_down_and_another_is_behind() {
         let skews_us = vec![(VOTERS[0], 2_200_000), (VOTERS[1], -3_597_800_000)];

@@ -1,4 +1,4 @@
-//! How does a connection become a link? TCP, TLS, the WebSocket upgrade, hellos, verdicts.
+//! Establishes peer links: TCP, TLS, the WebSocket upgrade, then the exchange of hellos and verdicts.
 
 use std::collections::VecDeque;
 use std::io;
@@ -21,25 +21,26 @@ use super::hello::{EXPORTER_LABEL, Hello, Refusal, Session};
 use super::link::{self, Link, Socket};
 use crate::setup::tls::{self, ServerName, TlsAcceptor, TlsConnector};
 
-/// Inbound handshakes at one time. One more ends the oldest, so silent connections cannot lock a peer out.
+/// Maximum number of concurrent inbound handshakes. A new one evicts the oldest, so idle
+/// connections cannot lock out peers.
 pub(super) const MAX_HANDSHAKES: usize = 64;
 
-/// From an open TCP connection to both verdicts.
+/// Timeout for the whole handshake, from the open TCP connection to both verdicts.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// For the name lookup and TCP. A new attempt is sooner than the kernel's later retries.
+/// Timeout for DNS resolution and TCP connect. A new attempt is faster than waiting for the kernel's later retries.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The pause between dials doubles from the first to the longest. Each is drawn from its upper half.
+/// Bounds of the exponential reconnect backoff. Jitter scales each delay to between 50 % and 100 %.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 
-/// Why a handshake ended without a link.
+/// The reason that a handshake failed.
 #[derive(Debug)]
 pub(super) enum Failure {
-    /// The connection broke. That is common, and the next dial may succeed.
+    /// The connection was lost. This is common, and the next attempt may succeed.
     Lost,
-    /// One end refused. The node is named if it proved its identity.
+    /// One side rejected the handshake. Includes the peer's ID if it was authenticated.
     Refused(Option<NodeId>, String),
 }
 
@@ -75,7 +76,7 @@ pub(super) async fn accept(shared: Arc<Shared>, listener: TcpListener) {
                 }
             }
             accepted = listener.accept() => {
-                // The process has no descriptor left, or the client has gone.
+                // The process is out of file descriptors, or the client has disconnected.
                 let Ok((stream, address)) = accepted else {
                     sleep(FIRST_PAUSE).await;
                     continue;
@@ -88,7 +89,7 @@ pub(super) async fn accept(shared: Arc<Shared>, listener: TcpListener) {
                 oldest_first.push_back(handshakes.spawn(async move {
                     handshake(&shared, answer(&shared.acceptor, stream), None, &address.to_string()).await
                 }));
-                // An aborted task closes its socket only when it runs.
+                // An aborted task closes its socket only when it is next scheduled.
                 tokio::task::yield_now().await;
             }
         }
@@ -104,7 +105,7 @@ pub(super) async fn dial(shared: Arc<Shared>, node: NodeId, address: String) {
             let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(&address)).await.ok()?.ok()?;
             handshake(&shared, call(&shared.connector, stream, &name), Some(node), &address).await
         };
-        // An attempt may wait long for a host that was down. The link that the peer dials serves meanwhile.
+        // An attempt can hang on a host that was down. Meanwhile, traffic uses the link that the peer dials.
         if let Some((socket, hello)) = attempt.await {
             let opened = Instant::now();
             serve(Arc::clone(&shared), socket, hello, true).await;
@@ -142,7 +143,7 @@ fn session<Side>(tls: &ConnectionCommon<Side>) -> Result<Session, Failure> {
     Ok(Session { nonce, certificate: certificate.clone().into_owned() })
 }
 
-/// Runs a whole handshake within its time, and records a refusal.
+/// Runs the handshake with a timeout and records any rejection.
 async fn handshake(
     shared: &Shared,
     open: impl Future<Output = Result<(Socket, Session), Failure>>,
@@ -173,7 +174,7 @@ async fn greet(
     let opened = Hello::open(&theirs, session, own.cluster);
     let node = opened.as_ref().ok().map(|(hello, _)| hello.node);
     let judged = opened.and_then(|(hello, key)| judge(shared, &hello, key, dialled).map(|()| hello));
-    // Both ends read before they close. Closing with unread bytes resets the connection, and the verdict is lost.
+    // Both sides read before closing. Closing with unread data resets the connection, which would lose the verdict.
     let verdict = serde_json::to_vec(&judged.as_ref().err()).expect("numbers and text always serialize");
     let answer = exchange(socket, verdict).await;
     let hello = judged.map_err(|refusal| {

@@ -1,10 +1,10 @@
-//! Do the two ends of a connection belong together?
+//! The peer handshake, which checks that two nodes are authentic and compatible.
 //!
-//! Each end sends a hello: a signature, then JSON, so that versions can add fields. Each then answers with a verdict:
-//! `null`, or a [`Refusal`]. The link opens when both verdicts are `null`.
+//! Each side sends a hello: a signature followed by JSON, so that later versions can add fields. Each then responds
+//! with a verdict, either `null` or a [`Refusal`]. The link opens if both verdicts are `null`.
 //!
-//! The signature covers the sender's key and a value exported from the TLS session (RFC 8446 §7.5). That value is the
-//! nonce: both ends contribute to it, so a hello holds on one connection only.
+//! The signature covers the sender's key and a nonce exported from the TLS session (RFC 8446 §7.5). Both sides
+//! contribute to the nonce, so a hello cannot be replayed on another connection.
 
 use quorumscope_core::clocks::Reading;
 use quorumscope_core::crypto::{Hash256, Hasher256, PublicKey, Signature};
@@ -18,45 +18,45 @@ use crate::setup::config::{self, NodeConfig, Role};
 use crate::setup::secret::{self, SecretKey};
 use crate::setup::tls;
 
-/// The same key signs TLS handshakes and protocol statements. Neither begins with these bytes.
+/// Domain separation prefix. The same key also signs TLS handshakes and protocol statements, which never start with it.
 const DOMAIN: &[u8] = b"quorumscope hello\0";
 
-/// The label of the exported value (RFC 5705 §4).
+/// The TLS exporter label (RFC 5705 §4).
 pub(super) const EXPORTER_LABEL: &[u8] = b"EXPERIMENTAL quorumscope hello";
 
 const MAX_HELLO_BYTES: usize = 4096;
 
-/// What a node says about itself.
+/// The handshake message in which a node describes itself.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Hello {
     pub node: NodeId,
     pub cluster: u64,
-    /// A digest of the settings that must agree.
+    /// A digest of the settings that must match on both sides.
     pub configuration: Hash256,
-    /// The oldest and the newest wire version that the node speaks.
+    /// The oldest and newest wire versions that the node supports.
     pub versions: (u8, u8),
     pub incarnation: Incarnation,
-    /// Drawn at each start. It tells two processes with one incarnation apart.
+    /// A random ID generated at startup. Distinguishes two processes that claim the same incarnation.
     pub process: u64,
     pub max_format: Option<u8>,
     pub api: Option<String>,
     pub zone: Option<String>,
     #[serde(default)]
     pub knows_operator: bool,
-    /// Its clocks when it sent the hello. Earlier releases send none.
+    /// The sender's clock reading. Absent in older releases.
     pub clock: Option<Reading>,
-    /// Whether its release sends and reads reports of progress.
+    /// Whether the sender's release supports progress reports.
     #[serde(default)]
     pub reports_progress: bool,
 }
 
-/// What TLS established.
+/// Values obtained from the TLS session.
 pub(super) struct Session {
     pub nonce: [u8; 32],
     pub certificate: CertificateDer<'static>,
 }
 
-/// Why a hello is refused. The text speaks of the refused node, and both ends show it.
+/// The reason for rejecting a hello. The message describes the rejected node, and both sides log it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Refusal {
@@ -90,7 +90,7 @@ impl Hello {
     pub(super) fn new(config: &NodeConfig, incarnation: Incarnation) -> Result<Self, NoEntropy> {
         let mut digest = Hasher256::new();
         digest.update(config.cluster.protocol.name().as_bytes()).update(&[0]);
-        // All regions and their gateways agree on one layout.
+        // All regions and their gateways must agree on the layout.
         let whole = config.cluster.whole();
         for voter in whole.with_role(Role::Voter) {
             digest.number(voter.0.into());
@@ -126,12 +126,12 @@ impl Hello {
         [key.sign(&statement(&key.public(), nonce, &body)).0.as_slice(), &body].concat()
     }
 
-    /// Returns a hello only if its sender is the node that it names, in this cluster.
+    /// Decodes a hello and verifies that its sender is the node that it claims to be, in this cluster.
     pub(super) fn open(bytes: &[u8], session: &Session, cluster: u64) -> Result<(Self, PublicKey), Refusal> {
         let parts = bytes.split_first_chunk().filter(|_| bytes.len() <= MAX_HELLO_BYTES);
         let (signature, body) = parts.ok_or(Refusal::Malformed)?;
         let hello: Self = serde_json::from_slice(body).map_err(|_| Refusal::Malformed)?;
-        // The API's address goes into redirects, and the zone into status pages.
+        // Validate both fields, because the API address is used in redirects and the zone in status pages.
         if hello.api.as_ref().is_some_and(|api| config::base_url(api).as_ref() != Ok(api))
             || hello.zone.as_ref().is_some_and(|zone| zone.len() > config::MAX_ZONE_BYTES)
         {
@@ -147,7 +147,7 @@ impl Hello {
         Ok((hello, key))
     }
 
-    /// The wire version for a link to `other`, if the two nodes can work together.
+    /// Checks that `other` is compatible and returns the negotiated wire version.
     pub(super) fn agree(&self, other: &Self) -> Result<u8, Refusal> {
         let version = self.versions.1.min(other.versions.1);
         if other.node == self.node {

@@ -1,7 +1,8 @@
-//! How do payloads cross one open connection?
+//! Transfers payloads over one open connection.
 //!
-//! One task reads, writes and watches it. The three make progress independently, so two nodes that both send much
-//! cannot block each other. An owner that stops receiving slows the sender through TCP, and the sender's queue drops.
+//! One task runs the reader, the writer and the keepalive check. They make progress independently, so two nodes that
+//! both send heavily cannot deadlock. If the owner stops receiving, TCP applies backpressure and the sender drops
+//! payloads once its queue is full.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -30,30 +31,30 @@ use tokio_tungstenite::tungstenite::{Error, Message};
 use super::clocks::Time;
 use super::{INBOX_PAYLOADS, MAX_PAYLOAD_BYTES, lock};
 
-/// What one link may hold unsent: three of the largest payloads.
+/// Capacity of a link's send queue. With the per-entry overhead, it fits three payloads of the maximum size.
 pub(super) const QUEUE_BYTES: usize = 4 * MAX_PAYLOAD_BYTES;
 
-/// Each queued payload counts this much more than its length, which bounds the number of small ones.
+/// Overhead charged per queued payload, which bounds the number of small payloads.
 const ENTRY_BYTES: usize = 64;
 
 const PING_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A link is dead after this many intervals without a byte. A paused process counts its pause as one interval.
+/// A link is dead after this many ping intervals without data. A local process pause counts as one interval.
 const SILENT_INTERVALS: u32 = 5;
 
-/// TLS asks for 4 KiB at a time. This buffer makes one system call serve many such reads.
+/// TLS reads 4 KiB at a time. This buffer lets one system call serve many such reads.
 const SOCKET_BUFFER_BYTES: usize = 64 << 10;
 
 pub(super) type Socket = WebSocketStream<TlsStream<Transport>>;
 type Transport = Join<BufReader<Listening>, OwnedWriteHalf>;
 
-/// Notes that bytes arrive. On a slow network, one large message takes longer than a link may be silent.
+/// A reader that sets `heard` whenever bytes arrive. On a slow network, one large message can outlast the idle timeout.
 pub(super) struct Listening {
     half: OwnedReadHalf,
     heard: Arc<AtomicBool>,
 }
 
-/// The sending side of a connection, and its signals.
+/// The send queue and control signals of a connection.
 #[derive(Default)]
 pub(super) struct Link {
     /// Emulated latency.
@@ -62,18 +63,18 @@ pub(super) struct Link {
     work: Notify,
     closed: Notify,
     ping_due: AtomicBool,
-    /// The owner's inbox is full. Silence is then not the peer's fault.
+    /// Set while delivering to the owner's inbox. If the inbox is full, silence is not the peer's fault.
     stalled: AtomicBool,
 }
 
 #[derive(Default)]
 struct Queue {
-    /// Each with the time before which it must not leave.
+    /// Each payload with its earliest send time, for emulated latency.
     payloads: VecDeque<(Option<Instant>, Bytes)>,
     bytes: usize,
 }
 
-/// What TLS runs over.
+/// Wraps a TCP stream as the transport for TLS.
 pub(super) fn transport(stream: TcpStream) -> io::Result<Transport> {
     stream.set_nodelay(true)?;
     let (half, writer) = stream.into_split();
@@ -100,7 +101,7 @@ pub(super) fn settings() -> WebSocketConfig {
     WebSocketConfig::default()
         // The library zeroes this buffer before every read, also before one that finds nothing.
         .read_buffer_size(8 << 10)
-        // A peer that pings and never reads must not pile up pongs.
+        // A peer that sends pings and never reads must not make pongs accumulate without bound.
         .max_write_buffer_size(MAX_PAYLOAD_BYTES + (1 << 20))
         .max_message_size(Some(MAX_PAYLOAD_BYTES))
         .max_frame_size(Some(MAX_PAYLOAD_BYTES))
@@ -173,7 +174,7 @@ impl Link {
         }
     }
 
-    /// The next payload, or else the time at which one is due.
+    /// Pops the next payload that is due. Otherwise returns when the next one will be due, if any.
     fn pop(&self) -> Result<Bytes, Option<Instant>> {
         let mut queue = lock(&self.queue);
         match queue.payloads.pop_front_if(|(due, _)| due.is_none_or(|due| due <= Instant::now())) {
@@ -220,11 +221,12 @@ impl Link {
     }
 }
 
-/// A channel counts payloads, not bytes. So a payload enters at place k only if it has at most 1/k of the largest
-/// size. The sum over 1,024 places stays below 61 MiB, and payloads up to 8 KiB wait for one free place only.
+/// Delivers a payload to the inbox. The channel bounds only the number of payloads, so to bound bytes as well, a
+/// payload may take queue position k only if it is at most 1/k of the maximum size. The total over 1,024 positions
+/// stays below 61 MiB, and payloads of up to 8 KiB need only one free slot.
 pub(super) async fn deliver(inbox: &mpsc::Sender<(NodeId, Bytes)>, from: NodeId, payload: Bytes) {
     let last_place = (MAX_PAYLOAD_BYTES / payload.len().max(1)).clamp(1, INBOX_PAYLOADS);
-    // An owner that dropped the receiver wants no payloads.
+    // Discard the payload if the owner has dropped the receiver.
     if let Some(permit) = inbox.reserve_many(INBOX_PAYLOADS + 1 - last_place).await.ok().and_then(|mut all| all.next())
     {
         permit.send((from, payload));

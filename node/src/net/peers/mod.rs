@@ -1,16 +1,16 @@
-//! How do nodes reach each other?
+//! The transport between nodes.
 //!
-//! A link is a WebSocket over mutual TLS. It carries opaque payloads, one in each binary message. A link may lose
-//! payloads, and a change of links may reorder them; the protocols tolerate both.
+//! A link is a WebSocket over mutual TLS that carries one opaque payload per binary message. A link may lose payloads,
+//! and switching links may reorder them. The protocols tolerate both.
 //!
-//! - `connect` dials every member of the configuration and accepts any node that the cluster's authority certified.
-//! - `hello` decides whether the two ends belong together.
-//! - `link` moves the bytes.
+//! - `connect` dials every configured member and accepts any node with a certificate from the cluster's CA.
+//! - `hello` checks that the two sides are authentic and compatible.
+//! - `link` transfers the payloads.
 //! - `clocks` compares the nodes' wall clocks.
-//! - `table` holds what this node knows of each peer.
+//! - `table` holds the state of each peer.
 //!
-//! Two nodes that list each other have two links. Both send over the one that the lower id dialled, so that TCP
-//! acknowledgements travel with the replies. The other link takes over when that one fails.
+//! Two nodes that list each other have two links. Both send over the one that the lower ID dialled, so that TCP
+//! acknowledgements piggyback on responses. The other link is the fallback.
 
 mod clocks;
 mod connect;
@@ -39,65 +39,65 @@ pub(crate) use clocks::{ClockReport, Finding};
 use hello::Hello;
 use table::Table;
 
-/// The largest payload.
+/// The maximum payload size in bytes.
 pub const MAX_PAYLOAD_BYTES: usize = 8 << 20;
 
-/// Received payloads that wait for the owner. `link` also bounds their bytes.
+/// Capacity of the inbox, in payloads. `link` also bounds their total size.
 const INBOX_PAYLOADS: usize = 1024;
 
-/// A predecessor releases the port a moment after it stops, so a busy port gets this many more tries.
+/// Retries if the port is in use, because the previous process releases it shortly after stopping.
 const BIND_RETRIES: u32 = 20;
 const BIND_PAUSE: Duration = Duration::from_millis(25);
 
-/// The links of one node. Dropping the last clone closes them and ends their tasks.
+/// A node's connections to its peers. Dropping the last clone closes them and ends their tasks.
 #[derive(Clone)]
 pub struct Peers {
     shared: Arc<Shared>,
     _tasks: Arc<JoinSet<()>>,
 }
 
-/// What this node knows of one peer.
+/// The status of one peer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerInfo {
-    /// The peer.
+    /// The peer's node ID.
     pub node: NodeId,
     /// Whether a link is open.
     pub connected: bool,
-    /// The base URL of its REST API: from its last hello, or else from the configuration.
+    /// The base URL of the peer's REST API, from its last hello or else from the configuration.
     pub api: Option<String>,
-    /// Its zone, from the same source.
+    /// The peer's zone, from its last hello or else from the configuration.
     pub zone: Option<String>,
-    /// The highest disk format that it offers, from its last hello.
+    /// The newest disk format that the peer supports, from its last hello.
     pub max_format: Option<u8>,
-    /// The newest wire version that both ends speak, from its last hello.
+    /// The negotiated wire version, from the peer's last hello.
     pub wire_version: Option<u8>,
-    /// Whether its release signs backups and takes the operator's changes of Byzantine voters, from its last hello.
+    /// Whether the peer supports signed backups and operator-signed membership changes, from its last hello.
     pub knows_operator: bool,
-    /// Payloads dropped for want of a link or of room in its queue. Cuts do not count.
+    /// Payloads dropped because there was no link or its queue was full. Excludes injected partitions.
     pub send_failures: u64,
-    /// The last refusal, by either end, since a link last opened.
+    /// The last handshake rejection by either side. Cleared when a link opens.
     pub refusal: Option<String>,
-    /// Whether its last hello was refused for an incarnation that is not new.
+    /// Whether the peer's last hello was rejected because its incarnation was stale or already in use.
     pub is_old_copy: bool,
-    /// Whether its release sends and reads reports of progress, from its last hello.
+    /// Whether the peer supports progress reports, from its last hello.
     pub reports_progress: bool,
 }
 
-/// Why the links cannot start.
+/// An error starting the peer transport.
 #[derive(Debug, thiserror::Error)]
 pub enum PeerError {
-    /// The address is taken or is not this machine's.
+    /// The address is in use or is not local.
     #[error("cannot listen for peers on {0}: {1}; stop the process that uses it, or change listen_peer")]
     Listen(SocketAddr, io::Error),
-    /// A certificate is wrong.
+    /// A certificate is invalid.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The operating system gives no random bytes.
+    /// The operating system's random number generator is unavailable.
     #[error(transparent)]
     Entropy(#[from] NoEntropy),
 }
 
-/// What all tasks share.
+/// State shared by all connection tasks.
 struct Shared {
     config: NodeConfig,
     hello: Hello,
@@ -111,10 +111,10 @@ struct Shared {
 impl Peers {
     /// Binds `listen_peer` and starts dialling. The receiver yields each payload with its authenticated sender.
     ///
-    /// Incarnation 0 means a store under repair: peers accept it and do not record it.
+    /// Incarnation 0 denotes a store under repair. Peers accept it without recording it.
     ///
     /// # Errors
-    /// The port is taken, or a certificate is wrong.
+    /// Fails if the port is in use or a certificate is invalid.
     pub async fn start(
         config: &NodeConfig,
         incarnation: Incarnation,
@@ -132,7 +132,7 @@ impl Peers {
         Self::start_on(listener, config, Hello::new(config, incarnation)?)
     }
 
-    /// Starts on a port that a test holds.
+    /// Starts on a listener that the test has already bound.
     #[cfg(test)]
     pub(crate) fn on(
         listener: std::net::TcpListener,
@@ -162,37 +162,37 @@ impl Peers {
         Ok((Self { shared, _tasks: Arc::new(tasks) }, receiver))
     }
 
-    /// Queues a payload and never blocks. All that is queued before the caller yields leaves in one flush.
+    /// Queues a payload without blocking. Everything queued before the caller yields is sent in one flush.
     ///
-    /// `false` means dropped: the peer is cut or has no link, its queue is full, or the payload exceeds
-    /// [`MAX_PAYLOAD_BYTES`]. `true` does not promise delivery.
+    /// Returns `false` if the payload was dropped: the peer is partitioned or disconnected, its queue is full, or the
+    /// payload exceeds [`MAX_PAYLOAD_BYTES`]. `true` does not guarantee delivery.
     pub fn send(&self, to: NodeId, payload: Bytes) -> bool {
         self.shared.table().send(to, payload)
     }
 
-    /// Whether [`Self::send`] finds a link to this peer.
+    /// Whether [`Self::send`] currently has a usable link to this peer.
     #[must_use]
     pub fn is_linked(&self, node: NodeId) -> bool {
         self.shared.table().is_linked(node)
     }
 
-    /// A fault: drops all that this node sends to these peers from now on. It replaces the previous cut.
+    /// Injects a one-way partition: drops everything sent to these peers. Replaces the previous set.
     pub fn set_cut(&self, to: &[NodeId]) {
         self.shared.table().cut = to.to_vec();
     }
 
-    /// The other members of the configuration and the certified nodes that dialled in, by rising id.
+    /// Lists the other configured members and all authenticated nodes that have connected, in ascending ID order.
     #[must_use]
     pub fn list(&self) -> Vec<PeerInfo> {
         self.shared.table().list()
     }
 
-    /// The certificates, as DER, that peers have shown since the last call.
+    /// Takes the DER certificates that peers have presented since the last call.
     pub(crate) fn certificates(&self) -> Vec<(NodeId, Bytes)> {
         std::mem::take(&mut self.shared.table().certificates).into_iter().collect()
     }
 
-    /// The base URL of a node's REST API. The node may be this one.
+    /// The base URL of the REST API of `node`, which may be this node.
     #[must_use]
     pub fn api_of(&self, node: NodeId) -> Option<String> {
         let own = &self.shared.hello;

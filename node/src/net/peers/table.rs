@@ -1,7 +1,8 @@
-//! What does this node know of each peer, and which link does it send over?
+//! The peer table: the state of each peer and the link used to reach it.
 //!
-//! Only members of the configuration and nodes that proved a certificate get an entry, so strangers cannot grow the
-//! table. Incarnations are remembered until this process ends: they catch mistakes and prove nothing.
+//! Only configured members and authenticated nodes get an entry, so unauthenticated clients cannot grow the table.
+//! Incarnations are remembered only until this process exits. They catch operator mistakes and are not a security
+//! measure.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use super::hello::{Hello, Refusal};
 use super::link::Link;
 use crate::setup::config::NodeConfig;
 
-/// Each peer gets this many log lines in a window, and so do all strangers together.
+/// Log rate limit: lines per `LOG_WINDOW` for each peer, and for all unauthenticated clients combined.
 const LOG_LINES: u32 = 12;
 const LOG_WINDOW: Duration = Duration::from_secs(60);
 
@@ -31,11 +32,11 @@ pub(super) struct Table {
 #[derive(Default)]
 struct Peer {
     info: PeerInfo,
-    /// The link that the lower id dialled, then the link that the higher id dialled.
+    /// The link dialled by the lower ID, then the link dialled by the higher ID.
     links: [Option<Arc<Link>>; 2],
     /// The highest incarnation so far, and the process that claimed it.
     highest: Option<(Incarnation, u64)>,
-    /// The process that was admitted last. Only it has links.
+    /// The most recently accepted process of this peer. Only that process has links.
     process: u64,
     redial: Arc<Notify>,
     log: LogBudget,
@@ -91,7 +92,7 @@ impl Table {
         self.peers.get(&node)?.info.api.clone()
     }
 
-    /// Signals that the peer dialled in, and so is worth dialling now.
+    /// Returns a signal that fires when the peer connects to this node, which means that it is worth redialling now.
     pub(super) fn redial(&mut self, node: NodeId) -> Arc<Notify> {
         Arc::clone(&self.peers.entry(node).or_default().redial)
     }
@@ -123,7 +124,7 @@ impl Table {
         Ok(())
     }
 
-    /// Starts to use a link, unless another process of that node was admitted since its hello.
+    /// Registers a link, unless another process of the same node has been accepted since this link's hello.
     pub(super) fn attach(&mut self, hello: &Hello, dialled: bool, link: &Arc<Link>) -> bool {
         let Some(peer) = self.peers.get_mut(&hello.node).filter(|peer| peer.process == hello.process) else {
             return false;
@@ -150,7 +151,7 @@ impl Table {
         }
     }
 
-    /// Records a refusal. `node` is `None` if the other end proved no identity.
+    /// Records a rejected handshake. `node` is `None` if the other side was not authenticated.
     pub(super) fn refused(&mut self, node: Option<NodeId>, address: &str, reason: String) {
         let Some(node) = node.filter(|node| *node != self.own) else {
             if self.strangers.spend() {

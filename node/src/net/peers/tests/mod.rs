@@ -1,4 +1,4 @@
-//! Links on real sockets. `refusals` tries to get in, and `traffic` uses links that are open.
+//! Tests of peer links on real sockets. `refusals` covers the handshake, and `traffic` covers open links.
 
 mod refusals;
 mod traffic;
@@ -17,10 +17,10 @@ use crate::setup::keys::{self, Plan};
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
 
-/// Ends a test that would otherwise hang.
+/// Timeout that keeps a failing test from hanging.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// The files and ports of a cluster. It keeps the ports, so that a node can restart on its own.
+/// The files and ports of a test cluster. The ports stay bound, so that a node can restart on the same one.
 struct Site {
     dir: tempfile::TempDir,
     listeners: Vec<std::net::TcpListener>,
@@ -75,7 +75,7 @@ impl Site {
         self.greet(config, |nonce| hello.seal(config.key(), nonce)).await.1
     }
 
-    /// A link to n1 from an n2 that does only what the test does.
+    /// Opens a raw link to n1 as n2. Nothing is sent or read except by the test.
     async fn bare_link(&self, n1: &Running) -> Socket {
         let config = self.config(N2);
         let (socket, verdict) = self.greet(&config, |nonce| hello(&config, 1).seal(config.key(), nonce)).await;
@@ -126,7 +126,7 @@ async fn until(holds: impl Fn() -> bool) {
     tokio::time::timeout(PATIENCE, wait).await.expect("the condition comes true");
 }
 
-/// Waits for both links at both ends. From then on payloads keep their order.
+/// Waits until both links are open at both ends, after which payloads stay in order.
 async fn linked(one: &Running, other: &Running) {
     let links = |from: &Running, to: &Running| from.peers.shared.table().links(to.peers.shared.hello.node);
     until(|| links(one, other) == 2 && links(other, one) == 2).await;

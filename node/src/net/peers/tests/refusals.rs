@@ -1,4 +1,4 @@
-//! Each attempt to get in, and its answer.
+//! Tests of which handshakes are accepted and rejected.
 
 use futures_util::FutureExt as _;
 use tokio::io::AsyncWriteExt as _;
@@ -7,7 +7,7 @@ use super::*;
 use crate::setup::config::{ProtocolKind, Role};
 use crate::setup::keys::{Authority, SecretKey};
 
-/// Certifies the key of `config` for another node or cluster, with the site's own authority.
+/// Issues a certificate for the key in `config` under another node or cluster ID, using the site's CA key.
 fn certify(site: &Site, config: &mut NodeConfig, node: NodeId) {
     let authority = Authority::new(config.cluster.id, &SecretKey::read(&site.path().join("ca.key")).unwrap()).unwrap();
     let (ca, certificate) = (site.path().join("both.crt"), site.path().join("other.crt"));
@@ -26,7 +26,7 @@ async fn tls_refuses_no_certificate_and_that_of_another_authority() {
     let foreign = tls::client().with_root_certificates(tls::roots(&ca).unwrap());
     let foreign = Arc::new(foreign.with_client_auth_cert(chain, stranger.key().pkcs8().into()).unwrap());
     for (connector, alert) in [(tls::connector(&ca).unwrap(), "CertificateRequired"), (foreign.into(), "UnknownCA")] {
-        // The client only reads: a write could meet a closed socket and lose the alert.
+        // The client only reads, because a write could hit a closed socket and lose the alert.
         let name = tls::node_name(N1, site.config(N1).cluster.id).try_into().unwrap();
         let mut stream = connector.connect(name, TcpStream::connect(site.address(N1)).await.unwrap()).await.unwrap();
         let error = stream.read_u8().await.unwrap_err();
@@ -42,7 +42,7 @@ async fn a_dialler_refuses_another_authority_and_another_node_at_the_address() {
     config.cluster.members[2].peer = site.address(N2).to_string();
     let _listening =
         (other.start(N2, 1), run(site.listeners[1].try_clone().unwrap(), &site.config(N2), hello(&site.config(N2), 1)));
-    // On another port, so that the real n2 does not dial in.
+    // Listen on another port, so that the real n2 does not connect to n1.
     let n1 = run(listener(), &config, hello(&config, 1));
     n1.refusal(N2, "UnknownIssuer").await;
     n1.refusal(NodeId(3), "not valid for name").await;
@@ -56,7 +56,7 @@ async fn a_certificate_holds_for_one_node_of_one_cluster() {
     let honest = hello(&config, 1);
     config.cluster.id ^= 1;
     certify(&site, &mut config, N2);
-    // n1 trusts the authorities of both clusters, so only the name can stop this certificate.
+    // n1 trusts the CAs of both clusters, so only the name check can reject this certificate.
     let mut trusting = site.config(N1);
     trusting.federation.tls.ca.clone_from(&config.federation.tls.ca);
     let n1 = site.start_with(&trusting, hello(&trusting, 1));
@@ -126,6 +126,7 @@ async fn releases_one_apart_connect_and_two_apart_do_not() {
     }
 }
 
+/// A repair, which uses incarnation 0, does not reset the highest incarnation seen.
 #[tokio::test]
 async fn an_incarnation_only_rises_and_a_repair_does_not_reset_it() {
     let site = Site::new();

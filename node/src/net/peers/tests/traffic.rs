@@ -1,4 +1,4 @@
-//! What open links carry, drop and survive.
+//! Tests of delivery, drops and failures on open links.
 
 use futures_util::{FutureExt as _, SinkExt as _, StreamExt as _};
 use tokio::io::AsyncWriteExt as _;
@@ -94,7 +94,7 @@ async fn an_oversized_frame_ends_the_link_and_is_not_delivered() {
     let mut n1 = site.start(N1, 1);
     let mut socket = site.bare_link(&n1).await;
     let _ = socket.send(Message::binary(vec![0; MAX_PAYLOAD_BYTES + 1])).await;
-    // Reading answers pings, so only the frame can end this link.
+    // Reading responds to pings, so only the oversized frame can close this link.
     let ended = async { while let Some(Ok(_)) = socket.next().await {} };
     tokio::time::timeout(PATIENCE, ended).await.unwrap();
     assert!(!n1.info(N2).connected && n1.inbox.try_recv().is_err());
@@ -125,6 +125,7 @@ async fn a_message_may_take_longer_than_a_link_may_be_silent() {
     assert_eq!(n1.next().await, (N2, "trickled".into()));
 }
 
+/// Delayed payloads stay in order.
 #[tokio::test]
 async fn emulated_latency_delays_other_zones_only_and_keeps_the_order() {
     let site = Site::new();
@@ -139,7 +140,7 @@ async fn emulated_latency_delays_other_zones_only_and_keeps_the_order() {
     let sent = std::time::Instant::now();
     assert!(n1.peers.send(N2, "first".into()) && n1.peers.send(N2, "second".into()));
     assert_eq!(far.next().await.1, "first");
-    // A lower bound holds on any machine.
+    // Check only the lower bound, which holds on any machine.
     assert!(sent.elapsed() >= latency);
     assert_eq!(far.next().await.1, "second");
 }
@@ -153,7 +154,7 @@ async fn a_busy_port_is_an_error_that_names_it() {
     assert!(error.to_string().contains(&format!("cannot listen for peers on {}", site.address(N1))), "{error}");
 }
 
-/// n2 and n3 are a majority. The time follows n2's ping only because n3's hello has brought a reading.
+/// n2 and n3 form a majority. The time follows n2's ping only because n3's hello also carried a reading.
 #[tokio::test]
 async fn hellos_and_pings_carry_the_clocks() {
     use futures_util::SinkExt as _;
@@ -170,7 +171,7 @@ async fn hellos_and_pings_carry_the_clocks() {
         sockets.push(site.greet(&config, |nonce| hello.seal(config.key(), nonce)).await.0);
     }
     sockets[1].send(Message::Ping(postcard::to_allocvec(&future).unwrap().into())).await.unwrap();
-    // The first review takes readings of any age, so it waits until both have arrived.
+    // The first review accepts readings of any age, so wait until both have arrived.
     while !matches!(futures_util::StreamExt::next(&mut sockets[1]).await.unwrap().unwrap(), Message::Pong(_)) {}
     until(|| n1.info(n3).connected).await;
     let mut clock = crate::Clock::since_epoch(0);
