@@ -1,24 +1,24 @@
-//! What does an operator do about a lost store?
+//! Recovery advice for an operator whose node has lost its store.
 //!
-//! The answer depends on the sort of cluster, so the store's errors state only the fact. `row` is the one table of
-//! remedies. The errors of `quorumscope node` and the hints of `keys add` both read it.
+//! The steps depend on the kind of cluster, so storage errors state only what happened. `row` is the single table of
+//! recovery steps, used by both the errors of `quorumscope node` and the hints of `keys add`.
 
 use quorumscope_core::types::NodeId;
 
 use crate::setup::config::{Cluster, ProtocolKind};
 use crate::setup::sort::Sort;
 
-/// The remedies of one sort. Commands follow `quorumscope`, and call the two nodes `OLD` and `NEW`.
+/// The recovery steps for one kind of cluster, as `quorumscope` subcommands. `OLD` and `NEW` stand for the node IDs.
 struct Row {
-    /// The commands before the new node exists.
+    /// The commands to run before creating the new node.
     before: &'static [&'static str],
-    /// The commands that format the new node's data folder.
+    /// The commands that format the new node's data directory.
     format: &'static [&'static str],
-    /// The commands that give the running node a vote.
+    /// The commands that make the running node a voter.
     admit: &'static [&'static str],
-    /// The commands in their place, if the node replaces another.
+    /// The commands to run instead of `admit` if the node replaces another.
     replace: &'static [&'static str],
-    /// The way out if the other nodes are no quorum.
+    /// The fallback if the remaining nodes do not form a quorum.
     last_resort: &'static str,
 }
 
@@ -53,13 +53,13 @@ fn row(sort: Sort) -> Row {
     }
 }
 
-/// The commands that give a new, running node a vote. Each follows `quorumscope`.
+/// Returns the `quorumscope` subcommands that make a new, running node a voter.
 #[must_use]
 pub fn admission(sort: Sort, new: NodeId) -> Vec<String> {
     row(sort).admit.iter().map(|command| command.replace("NEW", &new.to_string())).collect()
 }
 
-/// What to do about a node whose store is damaged or lost. The text continues an error, after a semicolon.
+/// Returns recovery advice for a node whose store is corrupt or lost, for appending to an error after a semicolon.
 #[must_use]
 pub fn remedy(cluster: &Cluster, old: NodeId) -> String {
     let Row { before, format, replace, last_resort, .. } = row(cluster.sort());

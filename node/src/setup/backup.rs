@@ -1,8 +1,8 @@
-//! The backup file.
+//! The backup file format.
 //!
-//! It holds 8 bytes of magic, one byte that names the [`Layout`], a body in postcard, and the SHA-256 of all that. Each
-//! body begins with the name of its cluster's [`Sort`]. The checksum detects damage. It does not authenticate the file,
-//! and the file is not encrypted. Read `signed` next for the backups of the Byzantine protocols.
+//! A file consists of an 8-byte magic number, one byte for the [`Layout`], a postcard-encoded body, and the SHA-256 of
+//! all of these. The body starts with the name of the cluster's [`Sort`]. The checksum detects corruption but does not
+//! authenticate the file, and the file is not encrypted. See `signed` for backups of Byzantine clusters.
 
 pub mod groups;
 mod signed;
@@ -23,10 +23,10 @@ pub use signed::{Trust, Verified};
 const MAGIC: &[u8; 8] = b"QSBACKUP";
 const CHECKSUM_BYTES: usize = 32;
 
-/// A restored cluster continues this far above its backup, so that no index that a client saw gets a second meaning.
+/// A restored cluster's log starts this far above the backup's index, so that no index that a client saw is reused.
 pub(crate) const RESTORED_ABOVE: u64 = 1 << 32;
 
-/// What follows the name of the sort. The byte is the file's version for releases that know only the first layout.
+/// The layout of the body after the cluster kind. Releases that know only the first layout read this byte as a version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layout {
     /// One snapshot.
@@ -37,54 +37,54 @@ pub enum Layout {
     Groups = 3,
 }
 
-/// Why bytes are not a usable backup.
+/// An error reading or verifying a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BackupError {
-    /// The magic is missing.
+    /// The magic number is missing.
     #[error("this is not a backup; make one with `quorumscope admin backup`")]
     NotABackup,
-    /// A newer release wrote it.
+    /// The file was written by a newer release.
     #[error("the backup has version {0}, which this release does not read; use the release that wrote it")]
     Version(u8),
-    /// The checksum or the content is wrong.
+    /// The checksum does not match or the content is malformed.
     #[error("the backup is damaged or incomplete; use another copy")]
     Damaged,
-    /// The new cluster cannot hold the backup's state.
+    /// The backup is from an incompatible kind of cluster.
     #[error("the backup comes from {backup}, and {cluster} cannot begin from it; generate one with {}", backup.option())]
     OtherSort {
-        /// The sort of cluster that made the backup.
+        /// The kind of cluster that made the backup.
         backup: Sort,
-        /// The sort of the new cluster.
+        /// The kind of the new cluster.
         cluster: Sort,
     },
-    /// The backup is signed, and the operator has named no keys.
+    /// The backup is signed, but no trusted keys were given.
     #[error("the backup is signed by a quorum; name the old cluster's cluster.toml with --trust, to verify it")]
     Unverified,
-    /// The operator has named keys, and the backup has no signatures.
+    /// Trusted keys were given, but the backup is not signed.
     #[error(
         "the backup comes from {0}, which signs no backups; check that it is the right file, and leave out --trust"
     )]
     Unsigned(Sort),
-    /// The trusted keys are those of another cluster.
+    /// The trusted keys belong to another cluster.
     #[error("the backup names the cluster {found:016x}, not the trusted {trusted:016x}; check both files")]
     Foreign {
-        /// The cluster that the backup names.
+        /// The cluster ID in the backup.
         found: u64,
-        /// The cluster of the trusted keys.
+        /// The cluster ID of the trusted keys.
         trusted: u64,
     },
     /// A signer is not among the trusted keys.
     #[error("{0} has signed the backup, and the trusted file lacks its key; use the newest cluster.toml")]
     UnknownSigner(NodeId),
-    /// Signatures are wrong or missing.
+    /// Signatures are invalid or missing.
     #[error("no quorum of the cluster has signed this content, so the backup was altered or forged; use another one")]
     Forged,
-    /// The backup's voters are not those that the operator named.
+    /// The backup's voters differ from those that the operator specified.
     #[error("the backup comes from other voters than --voters names; check the list, or use another backup")]
     OtherVoters,
 }
 
-/// Makes the bytes of a backup file. The body begins with the [name](Sort::name) of its sort.
+/// Encodes a backup file. `body` must start with the [name](Sort::name) of the cluster kind.
 #[must_use]
 pub fn seal(layout: Layout, body: &impl Serialize) -> Bytes {
     let size = postcard::experimental::serialized_size(body).unwrap_or_default();
@@ -97,10 +97,10 @@ pub fn seal(layout: Layout, body: &impl Serialize) -> Bytes {
     bytes.into()
 }
 
-/// The layout and the body of a backup file.
+/// Verifies a backup file's checksum and returns its layout and body.
 ///
 /// # Errors
-/// The bytes are not a complete backup of a known layout.
+/// Fails if the bytes are not an intact backup with a known layout.
 pub fn unseal(bytes: &[u8]) -> Result<(Layout, &[u8]), BackupError> {
     let rest = bytes.strip_prefix(MAGIC).ok_or(BackupError::NotABackup)?;
     let (&version, rest) = rest.split_first().ok_or(BackupError::Damaged)?;
@@ -113,13 +113,13 @@ pub fn unseal(bytes: &[u8]) -> Result<(Layout, &[u8]), BackupError> {
     Ok((layout, body))
 }
 
-/// Makes the backup file of a Raft or Paxos cluster.
+/// Encodes the backup file of a Raft or Paxos cluster.
 #[must_use]
 pub fn encode(protocol: ProtocolKind, snapshot: &Snapshot) -> Bytes {
     seal(Layout::Plain, &(protocol.name(), snapshot))
 }
 
-/// The sort of cluster that made a backup.
+/// Returns the kind of cluster that made a backup.
 ///
 /// # Errors
 /// As for [`unseal`].
@@ -127,7 +127,7 @@ pub fn sort(bytes: &[u8]) -> Result<Sort, BackupError> {
     open(bytes).map(|(sort, _)| sort)
 }
 
-/// The sort, and the rest of the body.
+/// Returns the cluster kind and the rest of the body.
 fn open(bytes: &[u8]) -> Result<(Sort, &[u8]), BackupError> {
     let (layout, body) = unseal(bytes)?;
     let (name, rest): (&str, _) = postcard::take_from_bytes(body).map_err(|_| BackupError::Damaged)?;
@@ -146,21 +146,22 @@ fn layout_of(sort: Sort) -> Layout {
     }
 }
 
-/// Checks that a new cluster of this sort can begin from a backup. Raft and Paxos take each other's backups, and so do
-/// the Byzantine protocols. These take no unsigned backup, or a forger would simply leave the signatures out.
+/// Checks that a backup can be restored into a cluster of this kind. Raft and Paxos backups are interchangeable, as are
+/// those of the Byzantine protocols. The latter reject unsigned backups, or a forger could simply omit the signatures.
 ///
 /// # Errors
-/// As for [`unseal`], or the sorts do not fit.
+/// As for [`unseal`], or if the cluster kinds are incompatible.
 pub fn check_sort(bytes: &[u8], cluster: Sort) -> Result<(), BackupError> {
     let backup = sort(bytes)?;
     let fits = backup == cluster || layout_of(backup) == layout_of(cluster) && layout_of(backup) != Layout::Groups;
     if fits { Ok(()) } else { Err(BackupError::OtherSort { backup, cluster }) }
 }
 
-/// Verifies a backup before a cluster is generated for it. Returns `None` for a sort that signs no backups.
+/// Verifies a backup before generating a cluster from it. Returns `None` if this kind of cluster does not sign backups.
 ///
 /// # Errors
-/// As for [`unseal`]. A signed backup needs `trust`, and a quorum's signatures under those keys. No other takes `trust`.
+/// As for [`unseal`]. Also fails if a signed backup lacks `trust` or a quorum of valid signatures, or if `trust` is
+/// given for an unsigned backup.
 pub fn verify(bytes: &[u8], trust: Option<&Trust>) -> Result<Option<Verified>, BackupError> {
     match (open(bytes)?, trust) {
         ((Sort::Keys(protocol), rest), trust) if protocol.is_byzantine() => {
@@ -173,8 +174,8 @@ pub fn verify(bytes: &[u8], trust: Option<&Trust>) -> Result<Option<Verified>, B
     }
 }
 
-/// A name for the content of a backup file. A signed backup's name is its whole checksum, so that no other file can take
-/// the place of the verified one.
+/// Returns a name derived from a backup's checksum. A signed backup uses the full checksum, so that no other file can
+/// be substituted for the verified one.
 ///
 /// # Errors
 /// As for [`unseal`].
@@ -183,10 +184,10 @@ pub fn name(bytes: &[u8]) -> Result<String, BackupError> {
     Ok(bytes.iter().rev().take(length).map(|byte| format!("{byte:02x}")).collect())
 }
 
-/// Reads the backup of a cluster with one group. It verifies no signature.
+/// Decodes the backup of a single-group cluster. Does not verify signatures.
 ///
 /// # Errors
-/// As for [`unseal`], or the backup holds several groups.
+/// As for [`unseal`], or if the backup contains several groups.
 pub fn decode(bytes: &[u8]) -> Result<(ProtocolKind, Snapshot), BackupError> {
     match open(bytes)? {
         (Sort::Keys(protocol), rest) => Ok((protocol, postcard::from_bytes(rest).map_err(|_| BackupError::Damaged)?)),

@@ -1,7 +1,7 @@
-//! What do `node.toml` and `client.toml` hold?
+//! The configuration files `node.toml` and `client.toml`.
 //!
-//! The structs mirror the files. `config/read` parses a file and applies the environment; `config/check` refuses
-//! settings that contradict each other, and `config/ignored` those without effect.
+//! The structs mirror the files. `config/read` parses a file and applies environment overrides. `config/check` rejects
+//! contradictory settings, and `config/ignored` rejects settings that would have no effect.
 //! `docs/node-configuration.md` lists every key.
 
 mod check;
@@ -32,82 +32,82 @@ pub use regions::Regions;
 pub(crate) use values::url as base_url;
 pub use values::{parse_duration, split_address};
 
-/// A configuration that cannot be used. The text names the file and line, or the variable, and the fix.
+/// An invalid configuration. The message gives the file and line, or the environment variable, and suggests a fix.
 #[derive(Debug, thiserror::Error)]
 #[error("{place}: {problem}")]
 pub struct ConfigError {
     /// `file:line`, `file`, or the name of an environment variable.
     pub place: String,
-    /// What is wrong and what to do.
+    /// A description of the problem and its fix.
     pub problem: String,
 }
 
-/// The contents of `node.toml`. All paths are resolved against the file's folder.
+/// The contents of `node.toml`. Relative paths are resolved against the file's directory.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NodeConfig {
-    /// What all nodes share.
+    /// Settings shared by all nodes.
     pub cluster: Cluster,
-    /// This node.
+    /// Settings specific to this node.
     pub node: Local,
     /// Timeouts and thresholds.
     #[serde(default)]
     pub consensus: Consensus,
     /// Certificates and keys.
     pub federation: Federation,
-    /// Where spans and metrics go.
+    /// Export of spans and metrics.
     #[serde(default)]
     pub telemetry: Telemetry,
-    /// The relay that shows this node on the page.
+    /// The relay through which the web app displays this node.
     #[serde(default)]
     pub relay: Relay,
     #[serde(skip, default = "SecretKey::unset")]
     secret: SecretKey,
 }
 
-/// `[cluster]`.
+/// The `[cluster]` section.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Cluster {
-    /// Written as 16 hexadecimal digits.
+    /// The cluster ID, written as 16 hexadecimal digits.
     #[serde(deserialize_with = "values::cluster_id")]
     pub id: u64,
-    /// A label for people.
+    /// A human-readable name.
     #[serde(default)]
     pub name: String,
     /// The consensus protocol.
     #[serde(default)]
     pub protocol: ProtocolKind,
-    /// The name of the backup from which the cluster began, if it did.
+    /// The name of the backup that the cluster was restored from, if any.
     pub backup: Option<String>,
-    /// When the cluster was generated for that backup, in microseconds of unix time.
+    /// When the cluster was generated from that backup, in microseconds since the Unix epoch.
     pub restored_us: Option<u64>,
-    /// What each founder offers to agents. With it the cluster is a federation, and stores no keys.
+    /// The resources that each founder offers to agents. If set, the cluster is a federation, not a key-value store.
     pub agents: Option<Capacity>,
     /// The number of Raft groups among which the keys are divided, if the cluster is sharded.
     pub shards: Option<u16>,
-    /// The regions of a federation that has some.
+    /// The federation's regions, if any.
     #[serde(default)]
     pub regions: Regions,
     /// The nodes that this node dials, and the node itself.
     #[serde(rename = "member")]
     pub members: Vec<Member>,
-    /// With regions, [`NodeConfig::load`] moves the members here that are not of this node's own federation.
+    /// The members outside this node's own region or level. Filled in by [`NodeConfig::load`] if there are regions.
     #[serde(skip)]
     pub others: Vec<Member>,
 }
 
-/// `[cluster.agents]`.
+/// The `[cluster.agents]` section: the resources that a node offers to agents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Capacity {
-    /// Thousandths of a core.
+    /// CPU, in thousandths of a core.
     pub cpu_milli: u32,
-    /// Mebibytes of memory.
+    /// Memory, in MiB.
     pub memory_mib: u32,
 }
 
-/// The protocols that a node runs.
+/// The consensus protocols that a node can run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ProtocolKind {
@@ -124,116 +124,116 @@ pub enum ProtocolKind {
     Hybrid,
 }
 
-/// `[[cluster.member]]`.
+/// One `[[cluster.member]]` entry.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Member {
-    /// Written `n1`, `n2`, …
+    /// The node ID, written as `n1`, `n2` and so on.
     #[serde(deserialize_with = "values::node")]
     pub id: NodeId,
-    /// Where peers dial it: `host:port`.
+    /// The `host:port` that peers connect to.
     #[serde(deserialize_with = "values::address")]
     pub peer: String,
-    /// The base URL of its REST API, without a final slash.
+    /// The base URL of the member's REST API, without a trailing slash.
     #[serde(deserialize_with = "values::base_url")]
     pub api: String,
-    /// Its Ed25519 public key.
+    /// The member's Ed25519 public key.
     pub key: PublicKey,
-    /// Its failure zone.
+    /// The member's failure zone.
     pub zone: Option<String>,
-    /// Its part in the cluster's first membership.
+    /// The member's role in the initial membership.
     #[serde(default)]
     pub role: Role,
 }
 
-/// A member's part in the first membership. Later changes are in the log, not in the file.
+/// A member's role in the initial membership. Later changes are recorded in the log, not in the file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// It votes.
+    /// A voting member.
     #[default]
     Voter,
-    /// It receives the log and never votes.
+    /// A member that receives the log but never votes.
     Observer,
-    /// It is not in the first membership, and waits until an operator adds it.
+    /// A node outside the initial membership, which waits for an operator to add it.
     Joining,
 }
 
-/// `[node]`.
+/// The `[node]` section.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Local {
-    /// One of the members.
+    /// This node's ID, which must be one of the members.
     #[serde(deserialize_with = "values::node")]
     pub id: NodeId,
-    /// The folder of the log and the snapshots.
+    /// The directory for the log and snapshots.
     pub data: PathBuf,
     /// The node's Ed25519 key, as PKCS #8 PEM.
     pub key_file: PathBuf,
-    /// Where the node accepts peers.
+    /// The address to listen on for peer connections.
     #[serde(deserialize_with = "values::listen")]
     pub listen_peer: SocketAddr,
-    /// Where the node serves REST.
+    /// The address to serve the REST API on.
     #[serde(deserialize_with = "values::listen")]
     pub listen_api: SocketAddr,
     /// Whether an administrator may inject faults.
     #[serde(default)]
     pub allow_faults: bool,
-    /// The highest disk format that the node offers to use.
+    /// The newest disk format that the node may use.
     pub max_format: Option<u8>,
-    /// The size of a log segment.
+    /// The size of a log segment in bytes.
     pub segment_bytes: Option<u64>,
-    /// The delay of each message to a member in another zone.
+    /// An artificial delay added to each message to a member in another zone.
     #[serde(default, deserialize_with = "values::duration")]
     pub emulated_latency: Option<Duration>,
 }
 
-/// `[consensus]`. An absent key takes its value from the profile.
+/// The `[consensus]` section. Missing keys take their values from the profile.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Consensus {
-    /// The kind of network.
+    /// The tuning profile: `lan`, `wan` or `throughput`.
     #[serde(deserialize_with = "values::profile")]
     pub profile: Profile,
-    /// The shortest election timeout.
+    /// The minimum election timeout.
     #[serde(deserialize_with = "values::duration")]
     pub election_timeout: Option<Duration>,
     /// The interval between a leader's heartbeats.
     #[serde(deserialize_with = "values::duration")]
     pub heartbeat: Option<Duration>,
-    /// Applied entries between two snapshots.
+    /// The number of applied entries between snapshots.
     pub snapshot_threshold: Option<u64>,
-    /// Applied bytes between two snapshots.
+    /// The number of applied bytes between snapshots.
     pub snapshot_bytes: Option<u64>,
     /// How long a request may wait for its result.
     #[serde(deserialize_with = "values::duration")]
     pub request_timeout: Option<Duration>,
 }
 
-/// `[federation]`.
+/// The `[federation]` section.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Federation {
-    /// Certificates.
+    /// TLS settings.
     pub tls: Tls,
-    /// Who may use the API.
+    /// API authentication and authorization.
     pub security: Security,
 }
 
-/// `[federation.tls]`.
+/// The `[federation.tls]` section.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Tls {
-    /// The certificates of the cluster's authority, as PEM.
+    /// The PEM file with the cluster's CA certificates.
     pub ca: PathBuf,
-    /// The node's certificate, as PEM.
+    /// The PEM file with the node's certificate.
     pub certificate: PathBuf,
-    /// Whether REST uses TLS. Peers always do.
+    /// Whether the REST API uses TLS. Peer connections always do.
     #[serde(default = "values::yes")]
     pub api: bool,
 }
 
-/// `[federation.security]`.
+/// The `[federation.security]` section.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Security {
@@ -248,27 +248,27 @@ pub struct Security {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Signer {
-    /// Its name.
+    /// The client's name.
     pub subject: String,
-    /// Its Ed25519 public key.
+    /// The client's Ed25519 public key.
     pub key: PublicKey,
-    /// What it may do.
+    /// The operations that the client may perform.
     pub allow: Vec<Operation>,
-    /// The keys that it may touch begin with one of these. `""` matches every key.
+    /// The key prefixes that the client may access. `""` matches every key.
     pub prefixes: Vec<String>,
 }
 
-/// `[telemetry]`.
+/// The `[telemetry]` section.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Telemetry {
     /// The base URL of an OTLP/HTTP collector.
     pub otlp_endpoint: Option<String>,
-    /// One request in this many gets a trace.
+    /// The sampling interval: one in this many requests is traced.
     pub sample_one_in: Option<u64>,
 }
 
-/// `[relay]`.
+/// The `[relay]` section.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Relay {
@@ -276,39 +276,39 @@ pub struct Relay {
     pub url: Option<String>,
     /// The file that holds the relay's token.
     pub token_file: Option<PathBuf>,
-    /// The public key of a host of browser tabs. Without it the node takes no tabs.
+    /// The public key of the host of a room of browser tabs. If unset, the node does not accept tabs.
     pub tabs_host: Option<PublicKey>,
-    /// The relay of those tabs, if it is not that of `url`.
+    /// The URL of the relay for browser tabs. Defaults to `url`.
     pub tabs_url: Option<String>,
 }
 
-/// The contents of `client.toml`. All paths are resolved against the file's folder.
+/// The contents of `client.toml`. Relative paths are resolved against the file's directory.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClientConfig {
-    /// Base URLs of nodes, without a final slash. A file holds at least one.
+    /// The nodes' base URLs, without a trailing slash. At least one is required.
     #[serde(deserialize_with = "values::endpoints")]
     pub endpoints: Vec<String>,
     /// The file that holds the token.
     pub token_file: Option<PathBuf>,
-    /// The cluster's authority, for `https` endpoints.
+    /// The cluster's CA certificate, for `https` endpoints.
     pub ca: Option<PathBuf>,
 }
 
 impl NodeConfig {
-    /// Reads the file and the node's key, and applies the process's `QUORUMSCOPE_<SECTION>_<KEY>` variables.
+    /// Loads the file and the node's key, applying `QUORUMSCOPE_<SECTION>_<KEY>` environment variables as overrides.
     ///
     /// # Errors
-    /// A file is unreadable, a key is unknown, or a value is wrong.
+    /// Fails if a file is unreadable, a key is unknown or a value is invalid.
     pub fn load(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
         let text = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
         Self::load_with(path, std::env::vars_os().map(|(name, value)| (text(name), text(value))))
     }
 
-    /// Like [`Self::load`], with these variables in place of the process's.
+    /// Like [`Self::load`], but uses `environment` instead of the process's environment.
     ///
     /// # Errors
-    /// A file is unreadable, a key is unknown, or a value is wrong.
+    /// Fails if a file is unreadable, a key is unknown or a value is invalid.
     pub fn load_with(
         path: impl AsRef<Path>,
         environment: impl IntoIterator<Item = (String, String)>,
@@ -325,7 +325,7 @@ impl NodeConfig {
         Ok(config)
     }
 
-    /// The node's Ed25519 secret: its identity, its TLS key and its signing key.
+    /// The node's Ed25519 secret key, used for both TLS and signing.
     #[must_use]
     pub fn secret(&self) -> [u8; 32] {
         self.secret.bytes()
@@ -342,20 +342,20 @@ impl NodeConfig {
 }
 
 impl Cluster {
-    /// The revisions of a restored cluster lie above this one, and so above those of each earlier restore.
+    /// A lower bound on a restored cluster's revisions, which keeps them above those of every earlier restore.
     #[must_use]
     pub fn revision_floor(&self) -> u64 {
-        // A clock that is far ahead must not use up the numbers that JSON can hold.
+        // Cap the value, so that a clock far in the future cannot exhaust the integers that JSON represents exactly.
         self.restored_us.unwrap_or(0).min(1 << 52)
     }
 
-    /// The member with this id.
+    /// Returns the member with this ID.
     #[must_use]
     pub fn member(&self, id: NodeId) -> Option<&Member> {
         self.members.iter().find(|member| member.id == id)
     }
 
-    /// The members with this role, in rising order.
+    /// Returns the IDs of the members with this role, in ascending order.
     #[must_use]
     pub fn with_role(&self, role: Role) -> Vec<NodeId> {
         let mut ids: Vec<_> =
@@ -374,7 +374,7 @@ impl Cluster {
         Ok(Source::read(path, [])?.parse::<File>()?.cluster)
     }
 
-    /// Reads the `[cluster]` section of a file that may hold others.
+    /// Reads the `[cluster]` section of a file, ignoring other sections.
     pub(crate) fn section_of(path: &Path) -> Result<Self, ConfigError> {
         #[derive(Deserialize)]
         struct File {
@@ -385,10 +385,10 @@ impl Cluster {
 }
 
 impl ProtocolKind {
-    /// All of them.
+    /// All protocols.
     pub const ALL: [Self; 5] = [Self::Raft, Self::Paxos, Self::Pbft, Self::HotStuff, Self::Hybrid];
 
-    /// As it is written.
+    /// The name used in configuration files.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -400,7 +400,7 @@ impl ProtocolKind {
         }
     }
 
-    /// Whether the protocol tolerates nodes that lie.
+    /// Whether the protocol tolerates Byzantine faults.
     #[must_use]
     pub fn is_byzantine(self) -> bool {
         matches!(self, Self::Pbft | Self::HotStuff | Self::Hybrid)
@@ -422,7 +422,7 @@ impl std::str::FromStr for ProtocolKind {
 }
 
 impl Role {
-    /// As it is written.
+    /// The name used in configuration files.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -434,7 +434,7 @@ impl Role {
 }
 
 impl Signer {
-    /// The same rule as [`crate::setup::token::Capability::allows`].
+    /// Whether this client may perform `operation` on `key`. Same rule as [`crate::setup::token::Capability::allows`].
     #[must_use]
     pub fn allows(&self, operation: Operation, key: &str) -> bool {
         token::allows(&self.allow, &self.prefixes, operation, key)
@@ -442,10 +442,10 @@ impl Signer {
 }
 
 impl ClientConfig {
-    /// Reads the file.
+    /// Loads a `client.toml`.
     ///
     /// # Errors
-    /// The file is unreadable, a key is unknown, or a value is wrong.
+    /// Fails if the file is unreadable, a key is unknown or a value is invalid.
     pub fn load(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
         let source = Source::read(path.as_ref(), [])?;
         let mut config: Self = source.parse()?;
@@ -453,10 +453,10 @@ impl ClientConfig {
         Ok(config)
     }
 
-    /// Reads the token, if the configuration names a file.
+    /// Reads the token from `token_file`, if that is set.
     ///
     /// # Errors
-    /// The file is unreadable.
+    /// Fails if the file is unreadable.
     pub fn token(&self) -> Result<Option<String>, ConfigError> {
         self.token_file.as_deref().map(|path| Ok(read::text(path)?.trim().to_owned())).transpose()
     }

@@ -1,8 +1,8 @@
-//! How does a cluster get its keys, certificates, tokens and configuration files?
+//! Generates a cluster's keys, certificates, tokens and configuration files.
 //!
-//! [`generate`] fills a folder. Each subfolder `nK` is all that one machine needs. The rest stays with the operator:
-//! `ca.key` admits nodes ([`add`]), `token.key` admits clients ([`token`]), and `cluster.toml` records every node id
-//! that was issued, so that none is issued twice.
+//! [`generate`] populates a directory. Each subdirectory `nK` contains everything that one machine needs. The rest
+//! stays with the operator: `ca.key` signs node certificates ([`add`]), `token.key` signs client tokens ([`token`]),
+//! and `cluster.toml` records every node ID issued so far, so that none is reused.
 
 mod authority;
 mod files;
@@ -27,20 +27,20 @@ use crate::setup::token::{Capability, MAX_TOKEN_BYTES, Operation};
 pub(crate) use authority::Authority;
 use files::Files;
 
-/// Node K serves REST on the base port + K, and peers this much higher. A new cluster has fewer nodes.
+/// Node K serves REST on the base port + K, and peers on that port plus this offset. Also limits a new cluster's size.
 const PEER_PORT_OFFSET: u16 = 100;
 
 /// How long `admin.token` is valid.
 const ADMIN_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
 
-/// The cluster that [`generate`] describes.
+/// A description of the cluster for [`generate`] to create.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// The number of voters, in each region if there are regions. They get the first ids after the gateways.
+    /// The number of voters, per region if there are regions. They get the first IDs after the gateways.
     pub nodes: u16,
     /// The number of observers, in addition to the voters.
     pub observers: u16,
-    /// The nodes take these zones in turn.
+    /// The zones, assigned to nodes round-robin.
     pub zones: Vec<String>,
     /// The consensus protocol.
     pub protocol: ProtocolKind,
@@ -50,40 +50,40 @@ pub struct Plan {
     pub hosts: Vec<String>,
     /// The emulated one-way delay between regions, or else between zones.
     pub latency: Option<Duration>,
-    /// The [name](crate::setup::backup::name) of the backup from which the cluster begins.
+    /// The [name](crate::setup::backup::name) of the backup to restore the cluster from, if any.
     pub backup: Option<String>,
-    /// What each node offers to agents, if the cluster is a federation.
+    /// The resources that each node offers to agents, if the cluster is a federation.
     pub agents: Option<Capacity>,
     /// The number of groups for sharded keys, if the cluster is sharded.
     pub shards: Option<u16>,
-    /// The regions of a federation that has some.
+    /// The federation's regions, if any.
     pub regions: Regions,
 }
 
-/// Why keys cannot be made or read.
+/// An error generating or reading a cluster's files.
 #[derive(Debug, thiserror::Error)]
 pub enum KeysError {
-    /// A wrong request. The text says what is right.
+    /// Invalid input. The message describes what is expected.
     #[error("{0}")]
     Input(String),
-    /// A file is in the way.
+    /// A file to be created already exists.
     #[error("{} exists, and keys are never overwritten; choose another folder", .0.display())]
     Exists(PathBuf),
-    /// `cluster.toml` is missing or wrong.
+    /// `cluster.toml` is missing or invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// A key file is missing or wrong.
+    /// A key file is missing or invalid.
     #[error(transparent)]
     Key(#[from] KeyFileError),
     /// A file cannot be read or written.
     #[error("{}: {error}", path.display())]
     File {
-        /// The file.
+        /// The file's path.
         path: PathBuf,
-        /// The operating system's answer.
+        /// The underlying I/O error.
         error: io::Error,
     },
-    /// The operating system gives no random bytes.
+    /// The operating system's random number generator is unavailable.
     #[error(transparent)]
     Entropy(#[from] NoEntropy),
     /// A certificate cannot be encoded.
@@ -118,7 +118,7 @@ impl Default for Plan {
 }
 
 impl Plan {
-    /// The zone and the role of each node, in the order of their ids. A gateway's zone is its region.
+    /// The zone and role of each node, in ID order. A gateway's zone is its region.
     fn places(&self) -> Vec<(Option<String>, Role)> {
         let (regions, mut zones) = (&self.regions.0, self.zones.iter().cycle());
         let roles = std::iter::repeat_n(Role::Voter, self.nodes.into());
@@ -134,7 +134,7 @@ impl Plan {
         offsets.filter_map(|offset| self.port.checked_add(offset)).collect()
     }
 
-    /// A warning if the voters cannot lose one of them. A single Raft or Paxos node needs none.
+    /// Returns a warning if the cluster tolerates no faults. A single Raft or Paxos node is assumed to be intentional.
     #[must_use]
     pub fn warning(&self) -> Option<String> {
         let (Self { nodes, protocol, .. }, least) = (self, if self.protocol.is_byzantine() { 4 } else { 3 });
@@ -173,10 +173,10 @@ impl Plan {
     }
 }
 
-/// Writes a new cluster into `dir`, and returns the path of each `node.toml`. It formats no data folder.
+/// Writes a new cluster's files into `dir` and returns the path of each `node.toml`. Does not format data directories.
 ///
 /// # Errors
-/// The plan is wrong, one of the files exists, or a file cannot be written. No file is changed then.
+/// Fails if the plan is invalid, or if a file already exists or cannot be written. No files are changed in that case.
 pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, KeysError> {
     plan.check()?;
     let id = crate::os::entropy::random_seed()?;
@@ -223,13 +223,13 @@ pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, KeysError> {
     Ok(paths)
 }
 
-/// Writes the folder of one more node, with the next id and the role `joining`, and returns its `node.toml`.
+/// Writes the directory of a new node with the next ID and the role `joining`. Returns the path of its `node.toml`.
 ///
-/// The host may be left out if all members share one. The files of other nodes stay as they are; `client.toml` gets
-/// the new endpoint. A federation with regions needs `region`, and the node gets the next id of that region.
+/// `host` may be omitted if all members share one host. Other nodes' files are unchanged, and the new endpoint is added
+/// to `client.toml`. A federation with regions requires `region`, and the node gets that region's next ID.
 ///
 /// # Errors
-/// `dir` is not from [`generate`], the host or the region is wrong, or a file cannot be written.
+/// Fails if `dir` was not created by [`generate`], the host or region is invalid, or a file cannot be written.
 pub fn add(dir: &Path, host: Option<&str>, zone: Option<&str>, region: Option<&str>) -> Result<PathBuf, KeysError> {
     let record = dir.join("cluster.toml");
     let mut cluster = Cluster::load(&record)?;
@@ -264,7 +264,7 @@ pub fn add(dir: &Path, host: Option<&str>, zone: Option<&str>, region: Option<&s
     let path = shared.folder(&member, &key, &mut files)?;
     files.create()?;
     files::replace(&record, &files::cluster(&cluster))?;
-    // The operator may have edited or removed this file, so only its list changes.
+    // The operator may have edited or removed this file, so only update its endpoint list.
     let client = client_file(dir, &cluster.regions, id);
     if let Ok(text) = std::fs::read_to_string(&client) {
         files::replace(&client, &text.replacen("\"]\n", &format!("\", \"{}\"]\n", member.api), 1))?;
@@ -272,17 +272,18 @@ pub fn add(dir: &Path, host: Option<&str>, zone: Option<&str>, region: Option<&s
     Ok(path)
 }
 
-/// The file in `dir` for clients of this node's federation: `client.toml`, or `client-REGION.toml` for a region.
+/// The client configuration in `dir` for this node's federation: `client.toml`, or `client-REGION.toml` for a region.
 #[must_use]
 pub fn client_file(dir: &Path, regions: &Regions, node: NodeId) -> PathBuf {
     let region = regions.name_of(node).filter(|_| !regions.is_gateway(node));
     dir.join(region.map_or("client.toml".into(), |region| format!("client-{region}.toml")))
 }
 
-/// Issues a token with the token key in `dir`. No prefixes means all keys.
+/// Issues a token signed with the token key in `dir`. An empty `prefixes` grants access to all keys.
 ///
 /// # Errors
-/// `dir` is not from [`generate`], or the token would be useless.
+/// Fails if `dir` was not created by [`generate`], the subject is invalid, the lifetime is under a second, or the token
+/// would be too large.
 pub fn token(
     dir: &Path,
     subject: &str,
@@ -307,16 +308,16 @@ pub fn token(
     Err(KeysError::Input(problem.into()))
 }
 
-/// The `node.toml` of each node whose folder is still in `dir`.
+/// Returns the path of `node.toml` for each node whose directory is still in `dir`.
 ///
 /// # Errors
-/// `dir` is not from [`generate`].
+/// Fails if `dir` was not created by [`generate`].
 pub fn node_files(dir: &Path) -> Result<Vec<PathBuf>, KeysError> {
     let members = Cluster::load(&dir.join("cluster.toml"))?.members;
     Ok(members.iter().map(|member| dir.join(member.id.to_string()).join("node.toml")).filter(|p| p.exists()).collect())
 }
 
-/// What the folders of all nodes have in common.
+/// Inputs common to all node directories.
 struct Shared<'a> {
     dir: &'a Path,
     cluster: &'a Cluster,

@@ -1,4 +1,4 @@
-//! An Ed25519 secret, and the PKCS #8 file that holds it (RFC 8410).
+//! Ed25519 secret keys and their PKCS #8 files (RFC 8410).
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -13,11 +13,11 @@ use crate::os::entropy::{NoEntropy, random_secret};
 /// DER has one encoding for an Ed25519 key without attributes: these bytes, then the secret. OpenSSL writes the same.
 const PKCS8_PREFIX: [u8; 16] = [0x30, 46, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 34, 4, 32];
 
-/// An Ed25519 secret. Its `Debug` output shows only the public key.
+/// An Ed25519 secret key. Its `Debug` output shows only the public key.
 #[derive(Clone)]
 pub struct SecretKey(SigningKey);
 
-/// A key file that cannot be used. The text quotes nothing from the file.
+/// An error reading a key file. The message never includes the file's contents.
 #[derive(Debug, thiserror::Error)]
 #[error("{}: {problem}", path.display())]
 pub struct KeyFileError {
@@ -26,24 +26,24 @@ pub struct KeyFileError {
 }
 
 impl SecretKey {
-    /// Draws a key.
+    /// Generates a random key.
     ///
     /// # Errors
-    /// The operating system gives no random bytes.
+    /// Fails if the operating system's random number generator is unavailable.
     pub fn generate() -> Result<Self, NoEntropy> {
         random_secret().map(Self::from_bytes)
     }
 
-    /// The key with this secret.
+    /// Creates a key from its 32 secret bytes.
     #[must_use]
     pub fn from_bytes(bytes: [u8; 32]) -> Self {
         Self(SigningKey::from_bytes(&bytes))
     }
 
-    /// Reads a PEM file.
+    /// Reads a key from a PEM file.
     ///
     /// # Errors
-    /// The file is unreadable or holds no Ed25519 key.
+    /// Fails if the file is unreadable or does not contain an Ed25519 key.
     pub fn read(path: &Path) -> Result<Self, KeyFileError> {
         let error = |problem| KeyFileError { path: path.to_owned(), problem };
         let text = std::fs::read(path).map_err(|reason| error(reason.to_string()))?;
@@ -55,19 +55,19 @@ impl SecretKey {
         })
     }
 
-    /// The public half.
+    /// Returns the public key.
     #[must_use]
     pub fn public(&self) -> PublicKey {
         PublicKey(self.0.verifying_key().to_bytes())
     }
 
-    /// Signs a message. The caller gives each kind of message its own prefix.
+    /// Signs a message. The caller must prefix each kind of message for domain separation.
     #[must_use]
     pub fn sign(&self, message: &[u8]) -> Signature {
         Signature(self.0.sign(message).to_bytes())
     }
 
-    /// Fills a field until its file is read.
+    /// A placeholder, used until the key file has been read.
     pub(crate) fn unset() -> Self {
         Self::from_bytes([0; 32])
     }
@@ -87,7 +87,7 @@ impl fmt::Debug for SecretKey {
     }
 }
 
-/// Whether the owner of the key signed the message. Keys of small order verify nothing.
+/// Whether `signature` is valid for `message` under `key`. Always `false` for keys of small order.
 #[must_use]
 pub fn verify(key: &PublicKey, message: &[u8], signature: &Signature) -> bool {
     let signature = ed25519_dalek::Signature::from_bytes(&signature.0);

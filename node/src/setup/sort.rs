@@ -1,4 +1,4 @@
-//! Which sorts of cluster are there?
+//! The kinds of cluster.
 
 use std::fmt;
 
@@ -7,19 +7,19 @@ use quorumscope_core::types::NodeId;
 use crate::setup::config::{Cluster, ProtocolKind, Role};
 use crate::setup::keys::Plan;
 
-/// What a cluster stores, and how it orders requests.
+/// The kind of a cluster: what it stores and how it orders requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sort {
-    /// Keys in one group of this protocol.
+    /// A key-value store in a single group that runs this protocol.
     Keys(ProtocolKind),
-    /// Keys that are divided among several Raft groups.
+    /// A key-value store sharded across several Raft groups.
     Shards,
-    /// Agents.
+    /// A federation that runs agents.
     Federation,
 }
 
 impl Sort {
-    /// All of them.
+    /// All kinds of cluster.
     pub const ALL: [Self; 7] = [
         Self::Keys(ProtocolKind::Raft),
         Self::Keys(ProtocolKind::Paxos),
@@ -48,7 +48,7 @@ impl Sort {
         }
     }
 
-    /// The option of `keys generate` that makes such a cluster.
+    /// The `keys generate` option that creates this kind of cluster.
     #[must_use]
     pub fn option(self) -> String {
         match self {
@@ -58,14 +58,14 @@ impl Sort {
         }
     }
 
-    /// Whether the cluster tolerates nodes that lie.
+    /// Whether the cluster tolerates Byzantine faults.
     #[must_use]
     pub fn is_byzantine(self) -> bool {
         matches!(self, Self::Keys(protocol) if protocol.is_byzantine())
     }
 }
 
-/// As in a sentence: "a pbft cluster".
+/// Formats a noun phrase such as "a pbft cluster".
 impl fmt::Display for Sort {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -77,12 +77,12 @@ impl fmt::Display for Sort {
 }
 
 impl Cluster {
-    /// Whether the cluster began with this node.
+    /// Whether `node` is in the initial membership.
     pub(crate) fn is_founder(&self, node: NodeId) -> bool {
         self.member(node).is_some_and(|member| member.role != Role::Joining)
     }
 
-    /// The sort of this cluster.
+    /// The kind of this cluster.
     #[must_use]
     pub fn sort(&self) -> Sort {
         Sort::of(self.protocol, self.shards.is_some(), self.agents.is_some())
@@ -90,7 +90,7 @@ impl Cluster {
 }
 
 impl Plan {
-    /// The sort of the planned cluster.
+    /// The kind of the planned cluster.
     #[must_use]
     pub fn sort(&self) -> Sort {
         Sort::of(self.protocol, self.shards.is_some(), self.agents.is_some())

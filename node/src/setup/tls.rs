@@ -1,8 +1,8 @@
-//! How do nodes and clients use TLS?
+//! TLS configuration for nodes and clients.
 //!
-//! All connections use TLS 1.3 and trust only the cluster's authority. Peers verify each other; REST clients verify
-//! the node and present a token. A node's certificate holds the DNS name `nK.<cluster id>.quorumscope.internal`, which
-//! is never resolved. Peers resume no session, so each connection proves possession of the key.
+//! All connections use TLS 1.3 and trust only the cluster's CA. Peers authenticate each other. REST clients verify the
+//! node and present a token. A node's certificate contains the DNS name `nK.<cluster id>.quorumscope.internal`, which
+//! is never resolved. Session resumption is disabled between peers, so each connection proves possession of the key.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -24,20 +24,20 @@ use crate::setup::config::NodeConfig;
 /// The DER of an Ed25519 `SubjectPublicKeyInfo` is these bytes, then the key (RFC 8410).
 const KEY_INFO_PREFIX: [u8; 12] = [0x30, 42, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 3, 33, 0];
 
-/// A certificate file that cannot be used.
+/// An unreadable or invalid certificate or key file.
 #[derive(Debug, thiserror::Error)]
 #[error("{}: {problem}", path.display())]
 pub struct TlsError {
-    /// The file.
+    /// The file's path.
     pub path: PathBuf,
-    /// What is wrong and what to do.
+    /// A description of the problem and its fix.
     pub problem: String,
 }
 
-/// The acceptor for REST, or `None` if the API is plain HTTP.
+/// Builds the acceptor for the REST API, or returns `None` if the API uses plain HTTP.
 ///
 /// # Errors
-/// The certificate is unreadable or is not for the node's key.
+/// Fails if the certificate is unreadable or does not match the node's key.
 pub fn api_acceptor(config: &NodeConfig) -> Result<Option<TlsAcceptor>, TlsError> {
     let tls = &config.federation.tls;
     if !tls.api {
@@ -50,14 +50,14 @@ pub fn api_acceptor(config: &NodeConfig) -> Result<Option<TlsAcceptor>, TlsError
     Ok(Some(Arc::new(server).into()))
 }
 
-/// An acceptor for any certificate chain and its key, both in PEM.
+/// Builds an acceptor from a certificate chain and its key, both PEM files.
 ///
 /// # Errors
-/// A file is unreadable, or the key is not that of the certificate.
+/// Fails if a file is unreadable or the key does not match the certificate.
 pub fn acceptor(chain: &Path, key: &Path) -> Result<TlsAcceptor, TlsError> {
     let error = |problem: String| TlsError { path: key.to_owned(), problem };
     let text = std::fs::read(key).map_err(|reason| error(reason.to_string()))?;
-    // The parser's error may quote the key.
+    // Discard the parser's error, which may quote the key.
     let key = PrivateKeyDer::from_pem_slice(&text)
         .map_err(|_| error("this file holds no PEM key; name the certificate's key".into()))?;
     let server = server().with_no_client_auth().with_single_cert(certificates(chain)?, key);
@@ -66,15 +66,15 @@ pub fn acceptor(chain: &Path, key: &Path) -> Result<TlsAcceptor, TlsError> {
     Ok(Arc::new(server).into())
 }
 
-/// The connector for REST clients. It trusts only the authority in the file `ca`.
+/// Builds a connector for REST clients that trusts only the CA in the file `ca`.
 ///
 /// # Errors
-/// The file is unreadable or holds no certificate.
+/// Fails if the file is unreadable or contains no certificate.
 pub fn connector(ca: &Path) -> Result<TlsConnector, TlsError> {
     Ok(Arc::new(client().with_root_certificates(roots(ca)?).with_no_client_auth()).into())
 }
 
-/// Both ends of mutual TLS. A node whose peers would refuse its certificate fails here, at its start.
+/// Builds the acceptor and connector for mutual TLS. Fails early if peers would reject this node's certificate.
 pub(crate) fn peer_ends(config: &NodeConfig) -> Result<(TlsAcceptor, TlsConnector), TlsError> {
     let tls = &config.federation.tls;
     let (roots, chain) = (roots(&tls.ca)?, certificates(&tls.certificate)?);
@@ -98,19 +98,19 @@ pub(crate) fn peer_ends(config: &NodeConfig) -> Result<(TlsAcceptor, TlsConnecto
     Ok((Arc::new(server).into(), Arc::new(client).into()))
 }
 
-/// The name that a certificate gives a node of a cluster.
+/// The DNS name that identifies a node in its certificate.
 pub(crate) fn node_name(node: NodeId, cluster: u64) -> String {
     format!("{node}.{cluster:016x}.quorumscope.internal")
 }
 
-/// The certificate's key, if the certificate names this node of this cluster. TLS has verified its chain.
+/// Returns the certificate's key if it names this node of this cluster. The chain must already be verified.
 pub(crate) fn certified_key(certificate: &CertificateDer<'_>, node: NodeId, cluster: u64) -> Option<PublicKey> {
     let parsed = ParsedCertificate::try_from(certificate).ok()?;
     client::verify_server_name(&parsed, &node_name(node, cluster).try_into().ok()?).ok()?;
     key_of(&parsed)
 }
 
-/// The cluster's authority, for certificates that peers pass on.
+/// Verifies forwarded certificates against the cluster's CA.
 #[derive(Debug)]
 pub(crate) struct Issuer {
     cluster: u64,
@@ -131,7 +131,7 @@ impl Issuer {
         self.key
     }
 
-    /// The key in a DER certificate, if the authority has issued it to this node.
+    /// Returns the key in a DER certificate if the CA issued it to `node`.
     pub(crate) fn certifies(&self, certificate: &[u8], node: NodeId) -> Option<PublicKey> {
         let certificate = CertificateDer::from(certificate);
         self.verifier.verify_client_cert(&certificate, &[], UnixTime::now()).ok()?;
@@ -143,7 +143,7 @@ fn key_of(certificate: &ParsedCertificate<'_>) -> Option<PublicKey> {
     certificate.subject_public_key_info().strip_prefix(&KEY_INFO_PREFIX)?.try_into().ok().map(PublicKey)
 }
 
-/// Named here, because a program that embeds the node may compile a second provider.
+/// Selects the provider explicitly, because a program that embeds the node may link a second one.
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
@@ -165,7 +165,7 @@ fn unfit(config: &NodeConfig, reason: &dyn std::fmt::Display) -> TlsError {
 pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let error = |problem| TlsError { path: path.to_owned(), problem };
     let text = std::fs::read(path).map_err(|reason| error(reason.to_string()))?;
-    // The parser's error may quote the file, and the file may be a key.
+    // Discard the parser's error: it may quote the file, which could be a key.
     let found: Vec<_> = CertificateDer::pem_slice_iter(&text).collect::<Result<_, _>>().unwrap_or_default();
     if found.is_empty() {
         return Err(error("this file holds no PEM certificate; name a .crt file from `quorumscope keys`".into()));

@@ -1,9 +1,9 @@
-//! Who may do what through the API?
+//! API tokens and their permissions.
 //!
-//! A token is a JSON Web Token (RFC 7519) that the cluster's token key signs with Ed25519 (RFC 8037). Nodes hold only
-//! the public key, so a node cannot issue tokens. The verifier knows one algorithm: the header selects nothing.
+//! A token is a JSON Web Token (RFC 7519) signed with the cluster's Ed25519 token key (RFC 8037). Nodes hold only the
+//! public key, so they cannot issue tokens. The verifier supports a single algorithm, which the header cannot override.
 //!
-//! A token cannot be revoked singly. It is valid until it expires or the token key changes.
+//! Individual tokens cannot be revoked. A token is valid until it expires or the token key changes.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
@@ -12,10 +12,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::setup::secret::{self, SecretKey};
 
-/// Longer text is refused before any decoding.
+/// The maximum token length. Longer input is rejected before decoding.
 pub const MAX_TOKEN_BYTES: usize = 4096;
 
-/// What a token may allow.
+/// An operation that a token can permit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Operation {
@@ -25,38 +25,38 @@ pub enum Operation {
     Set,
     /// Remove a key.
     Delete,
-    /// Operate the cluster. Prefixes do not limit it, and it implies none of the others.
+    /// Administer the cluster. Not limited by prefixes, and does not imply the other operations.
     Admin,
 }
 
-/// What the bearer of a token may do.
+/// The permissions that a token grants.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Capability {
     /// The bearer's name, for logs.
     pub subject: String,
     /// The allowed operations.
     pub operations: Vec<Operation>,
-    /// The allowed keys begin with one of these. `""` matches every key; an empty list matches none.
+    /// The allowed key prefixes. `""` matches every key; an empty list matches none.
     pub prefixes: Vec<String>,
-    /// The first second, since the Unix epoch, in which the token is invalid.
+    /// The expiry time in seconds since the Unix epoch. The token is invalid from this second on.
     pub expires_s: u64,
     /// The only cluster that accepts the token.
     pub cluster: u64,
 }
 
-/// Why a token is refused. No variant holds any part of the token.
+/// The reason that a token was rejected. Never contains any part of the token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
-    /// The text is not a token.
+    /// The text is not a well-formed token.
     #[error("the token is malformed; send the whole line that `quorumscope keys token` prints")]
     Malformed,
-    /// The signature does not hold.
+    /// The signature is invalid.
     #[error("the token's signature is wrong; issue a token with this cluster's token key")]
     Forged,
-    /// Its time has passed.
+    /// The token has expired.
     #[error("the token has expired; issue another with `quorumscope keys token`")]
     Expired,
-    /// It names another cluster.
+    /// The token was issued for another cluster.
     #[error("the token is for another cluster; use a token of this cluster")]
     OtherCluster,
 }
@@ -69,7 +69,7 @@ struct Header {
     _kind: Option<String>,
 }
 
-/// An unknown claim may be a restriction, such as `nbf`, so it makes the token malformed.
+/// The JWT claims. Unknown claims are rejected, because they may be restrictions such as `nbf`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Claims {
@@ -81,7 +81,7 @@ struct Claims {
 }
 
 impl Capability {
-    /// The token for this capability.
+    /// Encodes and signs this capability as a token.
     #[must_use]
     pub fn sign(&self, key: &SecretKey) -> String {
         let claims = serde_json::json!({
@@ -94,13 +94,14 @@ impl Capability {
         seal(r#"{"alg":"EdDSA","typ":"JWT"}"#, &claims.to_string(), key)
     }
 
-    /// Checks a token at `now_s`, in seconds since the Unix epoch. This costs one signature verification.
+    /// Verifies a token at time `now_s`, in seconds since the Unix epoch. Costs one signature verification.
     ///
     /// # Errors
-    /// The token is malformed, for another cluster, forged or expired, tested in this order.
+    /// Fails if the token is malformed, for another cluster, forged or expired, checked in that order.
     pub fn verify(token: &str, key: &PublicKey, cluster: u64, now_s: u64) -> Result<Self, TokenError> {
         let (signed, claims, signature) = split(token).ok_or(TokenError::Malformed)?;
-        // Another cluster has another key. Testing the signature first would call its tokens forged.
+        // Check the cluster first. Another cluster has another key, so its tokens would otherwise
+        // be reported as forged.
         if claims.aud != format!("{cluster:016x}") {
             return Err(TokenError::OtherCluster);
         }
@@ -122,10 +123,10 @@ impl Capability {
 }
 
 impl Operation {
-    /// All of them.
+    /// All operations.
     pub const ALL: [Self; 4] = [Self::Get, Self::Set, Self::Delete, Self::Admin];
 
-    /// As it is written.
+    /// The name used in tokens and configuration files.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -198,6 +199,7 @@ mod tests {
         assert_eq!(verify(&spliced), Err(TokenError::Forged));
     }
 
+    /// Other algorithms, unknown claims, and oversized or truncated tokens are all reported as malformed.
     #[test]
     fn other_algorithms_unknown_claims_and_cut_tokens_are_malformed() {
         let claims = r#"{"sub":"a","aud":"0000000000000009","exp":100,"allow":[],"prefixes":[]}"#;

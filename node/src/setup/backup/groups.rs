@@ -1,7 +1,7 @@
-//! The backup of a cluster with several groups: one snapshot for each group.
+//! The backup of a multi-group cluster, with one snapshot per group.
 //!
-//! The crate `federation` joins the snapshots when a node restores them. Each region and the global level have groups of
-//! their own. No effect passes between them, so their parts need not be of one moment.
+//! The `federation` crate reconciles the snapshots on restore. Each region and the global level have their own groups.
+//! No effects cross between levels, so their parts need not be from the same point in time.
 
 use bytes::Bytes;
 use quorumscope_core::snapshot::Snapshot;
@@ -11,33 +11,33 @@ use super::{BackupError, Layout};
 use crate::setup::config::Regions;
 use crate::setup::sort::Sort;
 
-/// The content of the file.
+/// The contents of a multi-group backup file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Saved {
     /// A sharded cluster, without its local keys.
     Shards {
         /// The number of global and sharded keys.
         keys: u64,
-        /// The global group, then g1, g2, ….
+        /// The snapshot of the global group, then those of the shard groups in order.
         groups: Vec<Snapshot>,
     },
     /// A federation.
     Federation {
-        /// Each level once.
+        /// At most one part per level.
         parts: Vec<Part>,
-        /// The regions that a gateway knows and the file lacks, each with the base URLs of its nodes.
+        /// Regions known to the gateway but missing from the file, each with the base URLs of its nodes.
         lacking: Vec<(String, Vec<String>)>,
     },
 }
 
-/// The agents of one level.
+/// The backup of one level of a federation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Part {
-    /// The level.
+    /// The level that this part belongs to.
     pub level: Level,
-    /// The number of its agents.
+    /// The number of agents on this level.
     pub agents: u64,
-    /// Its cluster group, its data group and its programs.
+    /// The snapshots of the cluster group, the data group and the program group.
     pub groups: [Snapshot; 3],
 }
 
@@ -46,24 +46,24 @@ pub struct Part {
 pub enum Level {
     /// A federation without regions.
     Whole,
-    /// The gateways.
+    /// The global level, formed by the gateways.
     Global,
-    /// The region of this name.
+    /// The region with this name.
     Region(String),
 }
 
 impl Saved {
-    /// Makes the bytes of a backup file.
+    /// Encodes the backup file.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let sort = if matches!(self, Self::Shards { .. }) { Sort::Shards } else { Sort::Federation };
         super::seal(Layout::Groups, &(sort.name(), self))
     }
 
-    /// Reads a backup file. Returns `None` for the backup of a cluster with one group.
+    /// Decodes a backup file. Returns `None` for the backup of a single-group cluster.
     ///
     /// # Errors
-    /// The bytes are not a complete backup.
+    /// Fails if the bytes are not an intact backup.
     pub fn decode(bytes: &[u8]) -> Result<Option<Self>, BackupError> {
         match super::open(bytes)? {
             (Sort::Keys(_), _) => Ok(None),
@@ -75,10 +75,10 @@ impl Saved {
         }
     }
 
-    /// Checks that a new cluster of the same sort has a place for all that the backup holds.
+    /// Checks that the shards or regions of a new cluster of the same kind match the backup.
     ///
     /// # Errors
-    /// The text names the option to change.
+    /// On a mismatch, the message names the option to change.
     pub fn check_shape(&self, shards: Option<u16>, regions: &Regions) -> Result<(), String> {
         let parts = match self {
             Self::Shards { groups, .. } if shards.map(|shards| usize::from(shards) + 1) == Some(groups.len()) => {
@@ -112,7 +112,7 @@ impl Saved {
     }
 }
 
-/// As in a sentence: "12 keys in 4 shards, without local keys".
+/// Formats a summary such as "12 keys of 4 shards, without local keys".
 impl std::fmt::Display for Saved {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let counted = |count: u64, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });

@@ -1,11 +1,11 @@
-//! Why can an operator believe the backup of a Byzantine cluster?
+//! Signed backups of Byzantine clusters.
 //!
-//! The replica that made the file may lie, and so may the file's storage. So a quorum of voters signs the state, each
-//! from its own log. The file also holds the proofs of all epochs, which lead from the first voters to those signers.
-//! The file holds no key: the first voters and all keys come from a [`Trust`].
+//! Neither the replica that made the file nor the file's storage is trusted, so a quorum of voters signs the state,
+//! each computing it from its own log. The file also contains the proofs of all epochs, which form a chain from the
+//! initial voters to the signers. It contains no keys: the initial voters and all keys come from a [`Trust`].
 //!
-//! Caveats: the signatures do not show that a backup is the newest. The keys of a whole quorum of *former* voters can
-//! forge a backup, which is a long-range attack. [`Trust::voters`] defeats it.
+//! Caveats: the signatures do not prove that a backup is the latest. The keys of a quorum of *former* voters can forge
+//! a backup (a long-range attack). Setting [`Trust::voters`] prevents this.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -23,28 +23,28 @@ use serde::{Deserialize, Serialize};
 use super::{BackupError, Layout, seal};
 use crate::setup::config::{Cluster, ConfigError, ProtocolKind, Role};
 
-/// The statement kind of a backup within a protocol's domain. No protocol uses it.
+/// The statement kind for backups within a protocol's signature domain. Not used by any protocol.
 const BACKUP: u8 = 64;
 
-/// What an operator knows about the cluster that made a backup.
+/// The trust anchor for verifying a backup, supplied by the operator.
 #[derive(Clone, Debug)]
 pub struct Trust {
-    /// Its id, its first voters, and the keys of all its nodes.
+    /// The cluster's ID, initial voters and node keys.
     pub cluster: Cluster,
-    /// Its voters at the time of the backup. With `None`, the backup's epoch proofs name them.
+    /// The expected voters at the time of the backup. If `None`, they are taken from the backup's epoch proofs.
     pub voters: Option<Vec<NodeId>>,
 }
 
-/// A backup whose signatures hold.
+/// The result of verifying a backup's signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verified {
     /// The voters at the time of the backup.
     pub voters: Vec<NodeId>,
-    /// The quorum of them that signed.
+    /// The quorum of voters that signed.
     pub signers: Vec<NodeId>,
 }
 
-/// What follows the snapshot in a signed backup.
+/// The data after the snapshot in a signed backup.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Signatures {
     pub(crate) cluster: u64,
@@ -54,10 +54,10 @@ pub(crate) struct Signatures {
 }
 
 impl Trust {
-    /// Reads the `[cluster]` section of a `cluster.toml` or a `node.toml`.
+    /// Reads the `[cluster]` section of a `cluster.toml` or `node.toml`.
     ///
     /// # Errors
-    /// The file is unreadable, or the section is wrong.
+    /// Fails if the file is unreadable or the section is invalid.
     pub fn load(path: &Path) -> Result<Self, ConfigError> {
         Ok(Self { cluster: Cluster::section_of(path)?, voters: None })
     }
@@ -68,19 +68,19 @@ fn domain(protocol: ProtocolKind, cluster: u64, epoch: u64) -> Domain {
         ProtocolKind::Pbft => Family::Pbft,
         ProtocolKind::HotStuff => Family::HotStuff,
         ProtocolKind::Hybrid => Family::Hybrid,
-        // They sign nothing.
+        // Raft and Paxos do not sign backups.
         ProtocolKind::Raft | ProtocolKind::Paxos => Family::Session,
     };
     Domain { cluster, configuration: epoch, instance: epoch, family }
 }
 
-/// What a voter of `epoch` signs: the snapshot's description and the hash of its bytes.
+/// The statement that a voter of `epoch` signs: the snapshot's metadata and the hash of its data.
 pub(crate) fn statement(protocol: ProtocolKind, cluster: u64, epoch: u64, snapshot: &Snapshot) -> Statement {
     Checkpoint::of(Sequence(0), snapshot).statement_of(BACKUP, &domain(protocol, cluster, epoch))
 }
 
 impl Signatures {
-    /// Makes the backup file.
+    /// Encodes the signed backup file.
     pub(crate) fn seal(&self, protocol: ProtocolKind, snapshot: &Snapshot) -> Bytes {
         seal(Layout::Signed, &(protocol.name(), snapshot, self))
     }
@@ -95,7 +95,7 @@ impl Signatures {
             return Err(BackupError::Foreign { found: self.cluster, trusted: cluster.id });
         }
         let (mut voters, mut claims) = (cluster.with_role(Role::Voter), Vec::new());
-        // A restored cluster begins in epoch 1 with its first voters. That epoch has no signed proof.
+        // A restored cluster starts in epoch 1 with its initial voters. That epoch has no signed proof.
         let unsigned = usize::from(cluster.backup.is_some());
         for (epoch, proof) in (0..).zip(&self.proofs).skip(unsigned) {
             if !proof.follows(epoch, &Byzantine::of(&voters, false), true) {
@@ -122,7 +122,7 @@ impl Signatures {
     }
 }
 
-/// The ring refuses a key that two members share, so no signature counts twice.
+/// Verifies the signatures. The key ring rejects a key shared by two members, so no signature counts twice.
 fn check(cluster: &Cluster, claims: &[Claim]) -> Result<(), BackupError> {
     let mut ring = Ed25519Ring::default();
     for claim in claims {

@@ -1,4 +1,4 @@
-//! Damaged, foreign and forged backups.
+//! Tests of corrupt, foreign and forged backups.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ fn snapshot(voters: &[u32]) -> Snapshot {
     Snapshot { meta, data: b"state".to_vec().into() }
 }
 
-/// The keys of a PBFT cluster with the first voters n1 to n4, and with n5 and n6.
+/// The keys of a PBFT cluster with initial voters n1 to n4 and joining nodes n5 and n6.
 struct Keys {
     dir: tempfile::TempDir,
     trust: Trust,

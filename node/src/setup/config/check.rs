@@ -1,4 +1,4 @@
-//! Which settings contradict each other?
+//! Validates that the settings are consistent with each other.
 
 use std::time::Duration;
 
@@ -6,13 +6,13 @@ use quorumscope_federation::shard::MAX_SHARDS;
 
 use super::{NodeConfig, ProtocolKind, Role};
 
-/// A key such as `cluster.member.2.id`, and what is wrong with its value.
+/// A key such as `cluster.member.2.id`, and the problem with its value.
 type Mistake = (String, String);
 
 /// A longer delay would keep more messages in flight than a peer's queue holds.
 pub(crate) const MAX_LATENCY: Duration = Duration::from_secs(1);
 
-/// The hello carries the zone, and has a bounded size.
+/// The zone is sent in the hello, whose size is limited.
 pub(crate) const MAX_ZONE_BYTES: usize = 64;
 
 pub(super) fn all(config: &NodeConfig) -> Result<(), Mistake> {
@@ -39,7 +39,7 @@ pub(super) fn all(config: &NodeConfig) -> Result<(), Mistake> {
     require(paired, "relay", "[relay] needs both url and token_file; set both or neither")
 }
 
-/// `is_plain` says that the cluster has no observers and no agents.
+/// Validates the shard count. `is_plain` means that the cluster has no observers and no agents.
 pub(crate) fn shards_fit(shards: Option<u16>, protocol: ProtocolKind, is_plain: bool) -> Result<(), String> {
     match shards {
         Some(shards) if !(1..=MAX_SHARDS).contains(&shards) => Err(format!("choose 1 to {MAX_SHARDS} shards")),

@@ -1,4 +1,4 @@
-//! How does a `[cluster]` section describe a federation?
+//! Derives a federation's genesis from the `[cluster]` section.
 
 use quorumscope_federation::join::{Applicant, Genesis, Permissions};
 use quorumscope_federation::types::{Kind, Profile, Resources, Zone};
@@ -6,7 +6,7 @@ use quorumscope_federation::types::{Kind, Profile, Resources, Zone};
 use super::{Capacity, Cluster, Member, Role};
 
 impl Cluster {
-    /// `None` if the cluster runs no agents. All members but the joining ones are its founders.
+    /// Returns `None` unless the cluster is a federation. All members except joining ones are founders.
     pub(crate) fn genesis(&self) -> Option<Genesis> {
         let (capacity, founders) = (self.agents?, self.members.iter().filter(|member| member.role != Role::Joining));
         let mut founders: Vec<_> = founders.map(|member| applicant(member, capacity, Permissions::ALL)).collect();
@@ -15,7 +15,7 @@ impl Cluster {
     }
 }
 
-/// A zone's number comes from its name, so nodes agree on it without a list of all zones.
+/// Derives a zone's ID by hashing its name, so that nodes agree without a list of all zones.
 pub(crate) fn zone(name: &str) -> Zone {
     Zone(crc32c::crc32c(name.as_bytes()))
 }

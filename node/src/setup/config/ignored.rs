@@ -1,18 +1,18 @@
-//! Which settings would have no effect on this node?
+//! Rejects settings that would have no effect on this node.
 //!
-//! An operator who sets a key expects its effect, so such a key is an error.
+//! An operator who sets a key expects it to take effect, so it is an error instead of being silently ignored.
 
 use super::{NodeConfig, ProtocolKind, Role};
 
 impl NodeConfig {
-    /// Whether the node runs one Raft group. Only such a node takes browser tabs.
+    /// Whether the node runs a single Raft group. Only such nodes accept browser tabs.
     #[must_use]
     pub fn is_plain_raft(&self) -> bool {
         self.cluster.protocol == ProtocolKind::Raft && self.cluster.shards.is_none() && self.cluster.agents.is_none()
     }
 }
 
-/// The first such key, and the text of its error.
+/// Returns the first key that would have no effect, with its error message.
 pub(super) fn first(config: &NodeConfig) -> Option<(String, String)> {
     let NodeConfig { cluster, node, consensus, telemetry, relay, .. } = config;
     let (protocol, has_groups) = (cluster.protocol, cluster.shards.is_some() || cluster.agents.is_some());

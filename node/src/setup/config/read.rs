@@ -1,7 +1,7 @@
-//! How do a file and the environment become a struct, and where is a mistake?
+//! Parses a configuration file with environment overrides, and locates errors.
 //!
 //! An override replaces a value in the parsed table before serde sees it, so both sources pass the same checks. Its
-//! span lies beyond the end of the text, which tells an error to name the variable and not a line.
+//! span lies beyond the end of the text, which makes errors report the variable instead of a line.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use toml::de::{DeTable, DeValue, Deserializer};
 
 use super::ConfigError;
 
-/// The sections that take overrides.
+/// The sections that support environment overrides.
 const SECTIONS: [&str; 7] =
     ["cluster", "node", "consensus", "federation.tls", "federation.security", "telemetry", "relay"];
 
@@ -73,13 +73,13 @@ impl<'a> Source<'a> {
         T::deserialize(Deserializer::from(self.table()?)).map_err(|error| self.explain(&error))
     }
 
-    /// Makes relative paths relative to the file's folder.
+    /// Resolves relative paths against the file's directory.
     pub(super) fn resolve<'p>(&self, paths: impl Iterator<Item = &'p mut PathBuf>) {
         let folder = self.path.parent().unwrap_or(Path::new(""));
         paths.for_each(|path| *path = folder.join(&path));
     }
 
-    /// An error at a key such as `cluster.member.2.id`, or at the nearest table that the file has.
+    /// Builds an error located at a key such as `cluster.member.2.id` or, if the key is absent, at its nearest parent.
     pub(super) fn at(&self, key: &str, problem: String) -> ConfigError {
         let Ok(table) = self.table() else { return self.error(None, problem) };
         let mut parts = key.split('.');

@@ -1,18 +1,19 @@
-//! Which region does a node belong to?
+//! Maps nodes to regions.
 //!
-//! Its number says so: the nodes take the regions in turn, and the first node of each region is its gateway. With three
-//! regions, n1 is the gateway of the first, and n4, n7, n10, … are its nodes. A certificate names the number, so it
-//! also proves the region.
+//! Node IDs are assigned to regions round-robin, and the first node of each region is its gateway. With three regions,
+//! n1 is the gateway of the first region, whose other nodes are n4, n7, n10 and so on. A certificate contains the node
+//! ID, so it also authenticates the region.
 
 use quorumscope_core::types::NodeId;
 use serde::Deserialize;
 
 use super::{Cluster, MAX_ZONE_BYTES, Member, Role};
 
-/// The global groups survive a region from three on. Each write of a global agent goes to all regions.
+/// The allowed number of regions. The global groups need three to survive the loss of one, and each write of a global
+/// agent goes to all of them.
 const COUNTS: std::ops::RangeInclusive<usize> = 3..=9;
 
-/// The names of the regions, in the order of their gateways. It is empty in a cluster without regions.
+/// The region names, in the order of their gateways. Empty for a cluster without regions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(transparent)]
 pub struct Regions(pub Vec<String>);
@@ -23,7 +24,7 @@ impl Regions {
         (1..=self.0.len() as u32).map(NodeId)
     }
 
-    /// The gateway of a node's region. A gateway is its own.
+    /// The gateway of a node's region. For a gateway, this is the node itself.
     #[must_use]
     pub fn gateway_of(&self, node: NodeId) -> Option<NodeId> {
         Some(NodeId(node.0.checked_sub(1)?.checked_rem(self.0.len() as u32)? + 1))
@@ -47,7 +48,7 @@ impl Regions {
         self.gateways().find(|gateway| self.name_of(*gateway) == Some(name))
     }
 
-    /// Whether two nodes belong to one federation: to the same region's, or to the global one.
+    /// Whether two nodes belong to the same federation: either one region's or the global one.
     #[must_use]
     pub fn same_federation(&self, one: NodeId, other: NodeId) -> bool {
         match (self.is_gateway(one), self.is_gateway(other)) {
@@ -56,7 +57,7 @@ impl Regions {
         }
     }
 
-    /// The names become parts of file names, and stand where nodes do.
+    /// Validates the region names. They are used in file names and must not be confusable with node IDs.
     pub(crate) fn check(&self, is_federation: bool) -> Result<(), String> {
         let plain = |name: &String| {
             let letters = name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-');
@@ -73,13 +74,13 @@ impl Regions {
 }
 
 impl Cluster {
-    /// The same cluster, with the members of this node's federation in `members` and all others in `others`.
+    /// Returns a copy with the members of `node`'s federation in `members` and the rest in `others`.
     pub(crate) fn seen_by(&self, node: NodeId) -> Self {
         let (members, others) = self.everyone().cloned().partition(|it| self.regions.same_federation(node, it.id));
         Self { members, others, ..self.clone() }
     }
 
-    /// The same cluster, with the nodes of all federations in `members`.
+    /// Returns a copy with the nodes of all federations in `members`.
     pub(crate) fn whole(&self) -> Self {
         Self { members: self.everyone().cloned().collect(), others: Vec::new(), ..self.clone() }
     }
@@ -93,7 +94,7 @@ impl Cluster {
         self.members.iter().chain(self.others.iter().filter(|other| self.regions.is_gateway(other.id)))
     }
 
-    /// The first voters of the region of this gateway.
+    /// The initial voters of this gateway's region.
     pub(crate) fn voters_behind(&self, gateway: NodeId) -> Vec<NodeId> {
         self.seen_by(NodeId(gateway.0 + self.regions.0.len() as u32)).with_role(Role::Voter)
     }

@@ -1,4 +1,4 @@
-//! What a generated file gives, and what each mistake in it says.
+//! Tests of loading generated configuration files and of the error messages for invalid ones.
 
 use super::*;
 use crate::setup::keys::{self, Plan};
@@ -24,6 +24,7 @@ fn paths_are_relative_to_the_file_and_debug_shows_no_secret() {
     assert!(!shown.contains(&hex) && !shown.contains(&format!("{:?}", config.secret())), "{shown}");
 }
 
+/// Unrelated environment variables are ignored.
 #[test]
 fn the_environment_overrides_the_file_and_other_variables_are_ignored() {
     let (_dir, path) = generated();

@@ -1,4 +1,4 @@
-//! How are ids, addresses and durations written? Each error says what is right.
+//! Parsers for IDs, addresses and durations. Each error message describes the expected format.
 
 use std::fmt::Display;
 use std::net::{Ipv6Addr, SocketAddr};
@@ -8,13 +8,13 @@ use quorumscope_core::protocols::raft::Profile;
 use quorumscope_core::types::{NodeId, Span};
 use serde::de::{Deserialize, Deserializer, Error};
 
-/// Ten years: sums of times cannot overflow below this.
+/// The maximum duration, ten years, chosen so that time arithmetic cannot overflow.
 const LONGEST: Duration = Duration::from_secs(3_650 * 86_400);
 
-/// Reads a duration as [`Span`] does.
+/// Parses a duration in the same syntax as [`Span`].
 ///
 /// # Errors
-/// The text has another form, or means more than ten years.
+/// Fails if the text is malformed or the duration exceeds ten years.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let duration = Duration::from_micros(text.parse::<Span>().map_err(|error| error.to_string())?.0);
     if duration > LONGEST {
@@ -23,7 +23,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
     Ok(duration)
 }
 
-/// Splits `host:port` or `[IPv6]:port`. The host comes without brackets.
+/// Splits `host:port` or `[IPv6]:port`. The host is returned without brackets.
 #[must_use]
 pub fn split_address(address: &str) -> Option<(&str, u16)> {
     let (host, port) = address.rsplit_once(':')?;
@@ -96,7 +96,7 @@ pub(super) fn endpoints<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String
     texts.iter().map(|text| url(text).map_err(Error::custom)).collect()
 }
 
-/// Checks a base URL and removes its final slash.
+/// Validates a base URL and strips trailing slashes.
 pub(crate) fn url(text: &str) -> Result<String, String> {
     let base = text.trim_end_matches('/');
     match base.strip_prefix("http://").or_else(|| base.strip_prefix("https://")).and_then(split_address) {

@@ -18,7 +18,7 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// How long a certificate is valid.
 const VALID_DAYS: u32 = 3_650;
 
-/// Issues certificates. Its name derives from the cluster id, so the key and the id are all its state.
+/// Issues certificates. The CA's name is derived from the cluster ID, so the key and the ID are its only state.
 pub(crate) struct Authority {
     cluster: u64,
     parameters: CertificateParams,
@@ -33,12 +33,12 @@ impl Authority {
         Ok(Self { cluster, parameters, key: pair(key)? })
     }
 
-    /// Its own certificate, as PEM.
+    /// Returns the self-signed CA certificate, as PEM.
     pub(crate) fn certificate(&self) -> Result<String, KeysError> {
         Ok(pem("CERTIFICATE", self.parameters.self_signed(&self.key)?.der()))
     }
 
-    /// A certificate, as PEM, that names the node and the cluster for peers, and the host for REST clients.
+    /// Issues a PEM certificate that names the node and cluster (for peers) and the host (for REST clients).
     pub(crate) fn issue(&self, node: NodeId, host: &str, key: &SecretKey) -> Result<String, KeysError> {
         let name = tls::node_name(node, self.cluster);
         let mut parameters = parameters(&name, vec![name.clone(), host.to_owned()])?;
@@ -70,7 +70,7 @@ fn parameters(common_name: &str, names: Vec<String>) -> Result<CertificateParams
     parameters.distinguished_name = DistinguishedName::new();
     parameters.distinguished_name.push(DnType::CommonName, common_name);
     let now = rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(super::now_s());
-    // A machine whose clock was reset must accept the certificate too.
+    // Valid since 1970, so that a machine whose clock was reset still accepts the certificate.
     parameters.not_before = rcgen::date_time_ymd(1970, 1, 1);
     parameters.not_after = now + DAY * VALID_DAYS;
     Ok(parameters)

@@ -1,4 +1,4 @@
-//! The text of the files that `keys` writes, and how it writes them.
+//! Renders and writes the files that `keys` generates.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;
@@ -32,7 +32,7 @@ impl Files {
         self.secret(path, pem("PRIVATE KEY", key.pkcs8().secret_pkcs8_der()));
     }
 
-    /// Writes all files, or none if one exists. A failure removes what this call wrote.
+    /// Writes all files, or none if any already exists. On failure, removes the files that it created.
     pub(super) fn create(&self) -> Result<(), KeysError> {
         if let Some((path, ..)) = self.0.iter().find(|(path, ..)| path.symlink_metadata().is_ok()) {
             return Err(KeysError::Exists(path.clone()));
@@ -53,11 +53,11 @@ fn create(path: &Path, text: &str, mode: u32) -> std::io::Result<()> {
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, mode);
     let mut file = options.write(true).create_new(true).open(path)?;
-    // A node that loses its key in a power cut cannot open its own store.
+    // Sync the file: a node that loses its key in a power loss cannot open its own store.
     file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).inspect_err(|_| drop(fs::remove_file(path)))
 }
 
-/// Replaces a file in one step.
+/// Replaces a file atomically.
 pub(super) fn replace(path: &Path, text: &str) -> Result<(), KeysError> {
     let new = path.with_extension("tmp");
     fs::write(&new, text).and_then(|()| fs::rename(&new, path)).map_err(KeysError::at(path))
@@ -67,7 +67,7 @@ pub(super) fn is_loopback(host: &str) -> bool {
     host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
-/// A JSON string is also a TOML string.
+/// Quotes a string for TOML, using the fact that a JSON string is also a TOML string.
 fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
@@ -95,7 +95,7 @@ pub(super) fn cluster(cluster: &Cluster) -> String {
 }
 
 pub(super) fn node(all: &Cluster, member: &Member, token_key: &PublicKey, latency: Option<Duration>) -> String {
-    // The groups of a region do not cross the delayed links.
+    // A region's own groups do not use the delayed links.
     let crosses = all.regions.gateway_of(member.id).is_none_or(|gateway| gateway == member.id);
     let profile = if crosses && latency.is_some_and(|latency| latency > LAN_LATENCY) { "wan" } else { "lan" };
     let latency = latency.map(|latency| match latency.subsec_micros() % 1_000 {
@@ -139,7 +139,7 @@ pub(super) fn client(cluster: &Cluster) -> String {
     format!("endpoints = [{}]\ntoken_file = \"admin.token\"\nca = \"ca.crt\"\n", endpoints.join(", "))
 }
 
-/// A loopback host listens on its own address, and any other host on all addresses.
+/// The bind address: the host's own for a loopback host, otherwise all interfaces.
 fn listen(address: &str) -> SocketAddr {
     let (host, port) = split_address(address).unwrap_or_default();
     let ip = match host.parse::<IpAddr>() {

@@ -1,4 +1,4 @@
-//! What `generate`, `add` and `token` write, and what TLS makes of it.
+//! Tests of the files that `generate`, `add` and `token` produce, including their use with TLS.
 
 use tokio::net::{TcpListener, TcpStream};
 
