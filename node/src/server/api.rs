@@ -1,8 +1,9 @@
-//! The REST interface of a node.
+//! A node's REST API.
 //!
-//! `openapi.json` describes it, and docs/rest.md explains it. Read `shell` first: every sort of node shares it. `route`
-//! has the operations of a key-value node, `federation` and `shards` those of the other sorts. `keys` serves the
-//! keys of ordinary and sharded nodes. `connections`, `body` and `streams` bound what clients can make the node hold.
+//! `openapi.json` specifies the API and docs/rest.md explains it. Start with `shell`, the request pipeline shared by
+//! all kinds of node. `route` lists the operations of a key-value node; `federation` and `shards` list those of
+//! federated and sharded nodes. `keys` implements the key operations of both unsharded and sharded nodes.
+//! `connections`, `body` and `streams` limit the resources that clients can consume.
 
 mod admin;
 mod auth;
@@ -52,13 +53,13 @@ pub use keys::{MAX_KEY_BYTES, MAX_PAGE_KEYS, MAX_VALUE_BYTES};
 /// The parts of a running node that the API uses.
 #[derive(Clone, Debug)]
 pub struct Context {
-    /// Its configuration.
+    /// The node's configuration.
     pub config: Arc<NodeConfig>,
-    /// Its event loop.
+    /// Handle to the node's event loop.
     pub node: Handle,
-    /// Its connections to other nodes.
+    /// Connections to the other nodes.
     pub peers: Peers,
-    /// Its data folder.
+    /// The node's data directory.
     pub disk: Disk,
 }
 
@@ -72,22 +73,23 @@ impl Context {
     }
 }
 
-/// Bounds on what clients can hold. Tests lower them.
+/// Limits on the resources that clients can consume. Tests use lower values.
 #[derive(Clone, Copy, Debug)]
 struct Limits {
-    /// Open connections. Each holds up to 40 KiB of buffers, and TLS adds its own.
+    /// Maximum number of open connections. Each uses up to 40 KiB of buffers, plus TLS buffers.
     connections: usize,
-    /// Time for a TLS handshake with the first head, for a later head, for a body, and for a blocked write.
+    /// Timeout for each of: the TLS handshake plus the first request head, a later request head, a request body, and a
+    /// blocked write.
     stall: Duration,
-    /// Time between two requests on one connection.
+    /// Maximum idle time between two requests on a connection.
     idle: Duration,
-    /// Bytes of large request and response bodies, over all clients with a token.
+    /// Memory budget for large request and response bodies, shared by all clients that have a token.
     body_bytes: usize,
-    /// Bytes of large bodies whose signature is not checked yet.
+    /// Memory budget for large request bodies whose signature has not been verified yet.
     unverified_bytes: usize,
-    /// Open event streams. Each holds one batch of about 1 MiB of changes, and one event as text.
+    /// Maximum number of open event streams. Each buffers a batch of about 1 MiB of changes and one serialized event.
     streams: usize,
-    /// Open event streams of one subject.
+    /// Maximum number of open event streams per token subject.
     subject_streams: usize,
 }
 
@@ -105,15 +107,15 @@ impl Default for Limits {
     }
 }
 
-/// The service of a key-value node.
+/// Service state of a key-value node.
 struct Store {
     context: Context,
 }
 
 type Api = shell::Api<Store>;
 
-/// Serves the API and exports `spans` and metrics until the future is dropped, which closes all its connections. It
-/// ends only if the certificate for TLS cannot be used.
+/// Serves the API and exports `spans` and metrics. Dropping the future closes all connections. The future completes
+/// only if the TLS certificate is unusable.
 pub async fn serve(listener: TcpListener, context: Context, spans: Option<mpsc::Receiver<Span>>) -> io::Error {
     context.api(Limits::default()).serve(listener, connections::Service::Store, spans).await
 }

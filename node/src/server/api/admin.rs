@@ -1,7 +1,8 @@
-//! An operator's requests: members, leadership, snapshots, backups, the disk format and faults.
+//! Admin endpoints: membership changes, leadership transfer, snapshots, backups, disk format upgrades and fault
+//! injection.
 //!
-//! The event loop answers when it starts a change. These handlers then watch the node's status until the change is
-//! complete, so that a script can run the next step at once.
+//! The event loop responds as soon as it starts an operation. These handlers then poll the node's status until the
+//! operation completes, so a script can safely run its next step once the request returns.
 
 use std::time::Duration;
 
@@ -23,19 +24,19 @@ use crate::setup::config::NodeConfig;
 use crate::setup::token::{Capability, Operation};
 use crate::storage::disk::{Disk, DiskFaults};
 
-/// How often a handler looks whether its change is complete.
+/// Interval at which a handler polls for the completion of its operation.
 const POLL: Duration = Duration::from_millis(10);
 
-/// Copying a large state takes longer than a request may.
+/// Backups have their own timeout, because copying a large state can exceed the request timeout.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// The longest delay that a fault may add to a sync.
+/// Maximum delay that fault injection may add to a disk sync.
 const MAX_DISK_DELAY_MS: u64 = 60_000;
 
-/// A valid body of `PUT /faults`.
+/// Example body for `PUT /faults`, shown in error messages.
 pub(super) const FAULTS: &str = r#"{"cut":["n2"],"disk_delay_ms":0}"#;
 
-/// A node, written `n1`.
+/// A node ID that deserializes from a string such as `n1`.
 pub(super) struct Named(pub(super) NodeId);
 
 #[derive(Default, Deserialize)]
@@ -115,7 +116,7 @@ impl Api {
         };
         let now = self.until(|now| now.status.applied >= index && !now.members.is_joint()).await?;
         if !holds(&now.members, &change) {
-            // Another leader overwrote the entry here, or a later change undid it.
+            // Either another leader overwrote the entry, or a later membership change reverted it.
             return Err(ProposeError::LeadershipLost.into());
         }
         let mut answer = status::members(&now.members);
@@ -151,7 +152,7 @@ impl Api {
         self.require_crash_tolerant("snapshots on request; it takes them at its checkpoints")?;
         let mut now = self.observe().await?;
         let applied = now.status.applied;
-        // Raft ignores the request while it makes an older snapshot. Ask again when that one is done.
+        // Raft ignores the request while an older snapshot is in progress, so retry when that one completes.
         while now.snapshot_index < applied {
             if !self.in_time(self.context.node.take_snapshot()).await? {
                 return Err(Problem::stopped());
@@ -162,7 +163,7 @@ impl Api {
         Ok(body::json(&json!({ "index": now.snapshot_index, "bytes": now.snapshot_bytes })))
     }
 
-    /// One backup at a time, because each holds a copy of the state until its client has read it.
+    /// Only one backup runs at a time, because each keeps a copy of the state in memory until it is downloaded.
     async fn backup(&self) -> Result<Response, Problem> {
         let busy = |_| Problem::busy("another backup is under way; try again later");
         let permit = self.backups.clone().try_acquire_owned().map_err(busy)?;
@@ -221,7 +222,8 @@ impl Api {
         if self.context.config.cluster.protocol.is_byzantine() { Err(self.unsupported(feature)) } else { Ok(()) }
     }
 
-    /// The event loop gave no answer: it has stopped, or the protocol lacks the feature.
+    /// Builds the error for a request that got no response from the event loop: either the node has stopped, or the
+    /// protocol does not support `feature`.
     async fn not_taken(&self, feature: &str) -> Problem {
         match self.observe().await {
             Ok(now) if now.broken.is_none() => self.unsupported(feature),

@@ -1,7 +1,7 @@
-//! Finds out what a client may do, from its token or its signature.
+//! Client authentication and authorization, by bearer token or by request signature.
 //!
-//! A token costs one signature check on first use and a hash lookup afterwards. A signature covers the cluster, the
-//! session, the request number and the body, so the cluster applies a replayed proposal once.
+//! A token's signature is verified on first use; later requests hit a cache. A request signature covers the cluster ID,
+//! session, request number and body, so a replayed proposal is applied only once.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -22,17 +22,18 @@ use crate::setup::config::{NodeConfig, Signer};
 use crate::setup::keys;
 use crate::setup::token::{Capability, Operation, TokenError};
 
-/// Verified tokens that a node remembers. A full cache starts again.
+/// Capacity of the cache of verified tokens. The cache is cleared when it is full.
 const CACHED_TOKENS: usize = 1_024;
 
-/// A signed request for a session holds this long, in either direction. A replay only opens another empty session.
+/// Maximum difference between `Signed-At` and the current time, in either direction. A replay within this window only
+/// opens another empty session.
 const SIGNED_AT_TOLERANCE_S: u64 = 60;
 
-/// Verified tokens. The map's hash is keyed, so the time of a lookup tells nothing about other tokens.
+/// Cache of verified tokens. The map uses a keyed hash, so lookup timing reveals nothing about other tokens.
 #[derive(Default)]
 pub(super) struct Tokens(Mutex<HashMap<Box<[u8]>, Arc<Capability>>>);
 
-/// A signature that is not checked yet.
+/// A request signature that has not been verified yet.
 pub(super) struct Signed<'a> {
     cluster: u64,
     signer: &'a Signer,
@@ -89,7 +90,7 @@ pub(super) fn permit(capability: &Capability, operation: Operation, key: &str) -
     Err(Problem::forbidden(format!("this client may not use {}{scope}", operation.name())))
 }
 
-/// The bytes that a signer signs for `POST /raft/propose`.
+/// Returns the message that a client must sign for `POST /raft/propose`.
 #[must_use]
 pub fn proposal_message(cluster: u64, place: InSession, body: &[u8]) -> Vec<u8> {
     let (session, number, acknowledged) = (kv::session_name(place.session), place.number.0, place.acknowledged.0);
@@ -97,14 +98,15 @@ pub fn proposal_message(cluster: u64, place: InSession, body: &[u8]) -> Vec<u8> 
     [head.as_bytes(), body].concat()
 }
 
-/// The bytes that a signer signs for `POST /sessions`, at this second of unix time.
+/// Returns the message that a client must sign for `POST /sessions`. `unix_s` is the Unix time in seconds, as sent in
+/// the `Signed-At` header.
 #[must_use]
 pub fn session_message(cluster: u64, unix_s: u64) -> Vec<u8> {
     format!("quorumscope session 1\n{cluster:016x}\n{unix_s}\n").into_bytes()
 }
 
 impl<'a> Signed<'a> {
-    /// Reads the header `Signed-By: SUBJECT:SIGNATURE`, if the request has it.
+    /// Parses the `Signed-By: SUBJECT:SIGNATURE` header, if present.
     pub(super) fn of(head: &Parts, config: &'a NodeConfig) -> Result<Option<Self>, Problem> {
         let Some(value) = head.headers.get("signed-by") else {
             let alone = || Problem::malformed("Signed-At needs Signed-By; send both, or a token alone");
@@ -119,7 +121,7 @@ impl<'a> Signed<'a> {
         read().map(Some).ok_or_else(refusal)
     }
 
-    /// Returns what the signer may do.
+    /// Verifies the signature of a proposal and returns the signer's permissions.
     pub(super) fn verify_proposal(&self, place: Option<InSession>, body: &[u8]) -> Result<Capability, Problem> {
         let place = place.ok_or_else(|| Problem::malformed("a signed proposal needs Session and Request-Number"))?;
         self.verify(&proposal_message(self.cluster, place, body))?;
@@ -127,7 +129,7 @@ impl<'a> Signed<'a> {
         Ok(Capability { subject, operations, prefixes, expires_s: u64::MAX, cluster: self.cluster })
     }
 
-    /// Returns the signer's subject.
+    /// Verifies the signature of a request to open a session and returns the signer's subject.
     pub(super) fn verify_opening(&self, signed_at: Option<u64>, peers: &Peers) -> Result<&'a str, Problem> {
         let recent = signed_at.filter(|at| at.abs_diff(now_s(peers)) <= SIGNED_AT_TOLERANCE_S);
         let stale = || Problem::unauthorized("Signed-At must be the current unix time in seconds; check the clock");
@@ -144,7 +146,8 @@ fn refusal() -> Problem {
     Problem::unauthorized("Signed-By must hold a signer of this cluster, a colon, and its signature of this request")
 }
 
-/// One wrong clock neither ends a token nor revives it.
+/// Unix time in seconds, cross-checked with the peers' clocks so that one wrong clock cannot expire a valid token or
+/// revive an expired one.
 fn now_s(peers: &Peers) -> u64 {
     peers.wall().0 / 1_000_000
 }

@@ -1,7 +1,7 @@
-//! Request and response bodies, and the bound on their memory.
+//! Request and response bodies, and the limit on their memory use.
 //!
-//! A small body counts as part of its connection. Larger ones share a budget, so large uploads cannot delay small
-//! requests. A request is charged for the bytes that have arrived, not for the length that it claims.
+//! Small bodies count as per-connection overhead. Only large bodies are charged to a shared budget, so large uploads
+//! cannot delay small requests. A request is charged for the bytes received so far, not for its declared length.
 
 use std::borrow::BorrowMut;
 use std::convert::Infallible;
@@ -21,7 +21,7 @@ use super::endpoint::quotable;
 use super::problem::Problem;
 use super::shell::Api;
 
-/// A complete answer, or an event stream.
+/// An HTTP response whose body is either fully buffered or an event stream.
 pub(super) type Response = hyper::Response<Either<Full<Bytes>, UnsyncBoxBody<Bytes, Infallible>>>;
 
 /// Bodies up to this size bypass the budget.
@@ -29,13 +29,13 @@ pub(super) const SMALL_BYTES: usize = 8 << 10;
 
 pub(super) const JSON: &str = "application/json";
 
-/// Memory that large bodies share.
+/// Memory budget shared by large bodies.
 pub(super) struct Budget {
     used: Arc<AtomicUsize>,
     limit: usize,
 }
 
-/// A part of a budget. Dropping it returns the bytes.
+/// Bytes reserved from a `Budget`. They are released on drop.
 #[derive(Default)]
 pub(super) struct Charge(Option<(Arc<AtomicUsize>, usize)>);
 
@@ -50,7 +50,7 @@ impl Budget {
         Self { used: Arc::default(), limit }
     }
 
-    /// Charges `bytes`, or refuses if they do not fit.
+    /// Reserves `bytes`, or fails if that would exceed the limit.
     pub(super) fn take(&self, bytes: usize) -> Result<Charge, Problem> {
         if bytes > SMALL_BYTES && self.used.load(Relaxed) + bytes > self.limit {
             return Err(Problem::busy("too many large bodies are in transit; try again later"));
@@ -58,7 +58,7 @@ impl Budget {
         Ok(self.overdraw(bytes))
     }
 
-    /// Charges `bytes` even beyond the limit: the answer to a write that has happened cannot be refused.
+    /// Reserves `bytes` even if that exceeds the limit, because the response to a committed write must be sent.
     pub(super) fn overdraw(&self, bytes: usize) -> Charge {
         Charge((bytes > SMALL_BYTES).then(|| {
             self.used.fetch_add(bytes, Relaxed);
@@ -81,13 +81,13 @@ impl<B: AsRef<[u8]>, T> AsRef<[u8]> for Guarded<B, T> {
     }
 }
 
-/// Drops `guard` when the last copy of the bytes is gone.
+/// Wraps `bytes` so that `guard` is dropped with the last clone of the returned buffer.
 pub(super) fn guarded(bytes: impl AsRef<[u8]> + Send + 'static, guard: impl Send + 'static) -> Bytes {
     Bytes::from_owner(Guarded { bytes, _guard: guard })
 }
 
 impl Budget {
-    /// Reads a body of at most `limit` bytes within `time`. Keep the charge as long as the bytes.
+    /// Reads a body of at most `limit` bytes within `time`. The caller must hold the `Charge` while it holds the bytes.
     pub(super) async fn read(
         &self,
         mut body: impl BorrowMut<Incoming>,
@@ -121,7 +121,7 @@ impl Budget {
 }
 
 impl<S> Api<S> {
-    /// Reads a body of at most `limit` bytes. Keep the charge as long as the bytes.
+    /// Reads a body of at most `limit` bytes. The caller must hold the `Charge` while it holds the bytes.
     pub(super) async fn read(
         &self,
         body: Incoming,
@@ -131,16 +131,16 @@ impl<S> Api<S> {
         budget.read(body, limit, self.limits.stall).await
     }
 
-    /// Reads a small JSON body. `shape` shows the client a valid one.
+    /// Reads a small JSON body. `shape` is an example of a valid body, for error messages.
     pub(super) async fn read_json<T: DeserializeOwned>(&self, body: Incoming, shape: &str) -> Result<T, Problem> {
         parse(&self.read(body, SMALL_BYTES, &self.bodies).await?.0, shape)
     }
 }
 
-/// Parses a JSON object. Serde's own message could repeat a value, so the error gives only the position, or the
-/// name of an unknown field.
+/// Parses a JSON object. Serde's error message could echo a sensitive value, so the returned error contains only the
+/// position or the name of an unknown field.
 pub(super) fn parse<T: DeserializeOwned>(bytes: &[u8], shape: &str) -> Result<T, Problem> {
-    // Serde would also fill a struct from an array.
+    // Serde would also deserialize a struct from a JSON array.
     if !bytes.trim_ascii_start().starts_with(b"{") {
         return Err(Problem::malformed(format!("the body is not a JSON object; send {shape}")));
     }

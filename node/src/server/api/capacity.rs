@@ -1,13 +1,14 @@
-//! The health check of a disk's room.
+//! Health check for free disk space.
 
 use super::health::{Check, Health};
 use super::status;
 use crate::node::observed::Reading;
 
-/// The check warns if less room than this is left before the first refusal.
+/// The check warns if fewer than this many bytes can be written before the node starts rejecting writes.
 const LOW_ROOM_BYTES: u64 = 1 << 30;
 
-/// A node without room is still ready, because it serves reads and deletes. One whose write waits is not.
+/// A node that is low on disk space stays ready, because it still serves reads and deletes. A node with a write blocked
+/// on a full disk is not ready.
 pub(super) fn check(Reading { now, disk, .. }: &Reading) -> Check {
     let usage = disk.usage();
     if disk.is_stalled() {

@@ -1,7 +1,8 @@
-//! A client of the REST interface.
+//! Client for the REST API.
 //!
-//! It follows redirects, and tries the next endpoint when a node fails. It sends each write in a session and repeats it
-//! under the same number, so the write happens once. It has one request under way at a time.
+//! The client follows leader redirects and fails over to the next endpoint if a node fails. Writes are sent in a
+//! session and retried with the same request number, so they are applied at most once. At most one request is in flight
+//! at a time.
 
 mod connection;
 mod keys;
@@ -23,67 +24,70 @@ pub use connection::Connection;
 pub use keys::{Condition, Entry, Page, Written};
 pub use watch::{Change, Effect, Watch};
 
-/// How long a node may take to accept a connection.
+/// Timeout for establishing a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long one attempt may take. A node answers 504 after 5 s by default.
+/// Timeout for a single attempt. It exceeds the node's default request timeout of 5 s, after which the node returns
+/// 504.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// How long the download of a backup may take.
+/// Timeout for downloading a backup.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// The pause after a failed attempt.
+/// Delay before retrying a failed attempt.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// The longest answer: the list of all agents of a federation. A value whose every byte needs a JSON escape is shorter.
+/// Maximum response size. The largest response is a federation's agent list, which exceeds even a maximum-size value
+/// with every byte JSON-escaped.
 const MAX_ANSWER_BYTES: usize = 32 << 20;
 
 /// A snapshot's length fits into 32 bits.
 const MAX_BACKUP_BYTES: usize = u32::MAX as usize;
 
-/// Why a request failed.
+/// Error returned by a client request.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    /// The configuration cannot be used.
+    /// The client configuration is invalid.
     #[error("{0}")]
     Config(String),
-    /// The cluster refused the request, and would refuse it again.
+    /// The cluster rejected the request. Retrying will not help.
     #[error("{detail}")]
     Refused {
         /// The HTTP status.
         status: u16,
-        /// The problem's stable name, such as `forbidden`.
+        /// Stable error code, such as `forbidden`.
         code: String,
-        /// What is wrong.
+        /// Human-readable description of the error.
         detail: String,
     },
     /// The write's condition was false, so the key is unchanged.
     #[error("{0}")]
     ConditionFailed(String),
-    /// No node keeps the changes after a watch's cursor. List the keys, and watch from the list's cursor.
+    /// The changes after the watch's cursor have been compacted on all nodes. To recover, list the keys and watch from
+    /// the list's cursor.
     #[error("{0}")]
     Compacted(String),
-    /// No node took the request in time. It has not happened.
+    /// No node accepted the request before the timeout. The request had no effect.
     #[error("the cluster did not take the request: {0}")]
     Unavailable(String),
-    /// The request may have happened, or may still happen.
+    /// The outcome is unknown: the request may have been applied, or may be applied later.
     #[error("the outcome is unknown: {0}")]
     Unknown(String),
 }
 
-/// A client of one cluster.
+/// REST client for a cluster.
 pub struct Client {
     endpoints: Vec<String>,
     authorization: Option<HeaderValue>,
     tls: Option<TlsConnector>,
     ca: Option<std::path::PathBuf>,
     patience: Duration,
-    /// The endpoint or leader to ask next.
+    /// Base URL for the next attempt: a configured endpoint, or the leader named in a redirect.
     target: String,
-    /// How many endpoints have failed.
+    /// Number of failovers so far. Selects the next endpoint in round-robin order.
     turns: usize,
     connection: Option<Connection>,
-    /// The session and its last request number.
+    /// The session ID and the last request number used in it.
     session: Option<(String, u64)>,
 }
 
@@ -106,26 +110,26 @@ struct Call<'a> {
 
 #[derive(Clone, Copy, PartialEq)]
 enum Kind {
-    /// It changes no key and no member.
+    /// Changes neither keys nor membership.
     Read,
     Backup,
-    /// A session makes it safe to repeat.
+    /// Safe to retry, because the session deduplicates it.
     Write,
-    /// It is not repeated after an unknown outcome.
+    /// Not retried after an attempt with an unknown outcome.
     Admin,
 }
 
-/// An attempt without an answer.
+/// An attempt that failed without a response.
 struct Broken {
     was_sent: bool,
     reason: String,
 }
 
 impl Client {
-    /// A client that gives each request up to `patience` for its attempts. It connects at the first request.
+    /// Creates a client that retries each request for up to `patience`. The connection is opened on the first request.
     ///
     /// # Errors
-    /// There is no endpoint, or the token or the CA's certificate is unreadable.
+    /// Fails if no endpoint is configured, an endpoint is invalid, or the token or CA certificate cannot be read.
     pub fn new(config: &ClientConfig, patience: Duration) -> Result<Self, ClientError> {
         let bad = |problem: &dyn ToString| ClientError::Config(problem.to_string());
         let endpoints =
@@ -142,14 +146,14 @@ impl Client {
         Ok(Self { endpoints, authorization, tls, ca, patience, target, turns: 0, connection: None, session: None })
     }
 
-    /// The configured `ca.crt`. `keys generate` puts the operator's other files beside it.
+    /// Path of the configured `ca.crt`. `keys generate` writes the operator's other files to the same directory.
     #[must_use]
     pub fn ca(&self) -> Option<&std::path::Path> {
         self.ca.as_deref()
     }
 
-    /// A client with the same token and authority, for other nodes of the cluster. `None` if no endpoint is left: the
-    /// token never goes from TLS to plain HTTP.
+    /// Returns a client with the same token and CA for other nodes of the cluster. If this client uses TLS, plain HTTP
+    /// endpoints are dropped so that the token is not exposed. Returns `None` if no endpoint remains.
     #[must_use]
     pub fn with_endpoints(&self, mut endpoints: Vec<String>) -> Option<Self> {
         endpoints.retain(|url| url.starts_with("https:") || !self.target.starts_with("https:"));
@@ -158,7 +162,7 @@ impl Client {
         Some(Self { endpoints, authorization, tls, ca, patience, target, turns: 0, connection: None, session: None })
     }
 
-    /// How long it tries each request.
+    /// Total time for which the client retries a request.
     #[must_use]
     pub fn patience(&self) -> Duration {
         self.patience
@@ -170,35 +174,35 @@ impl Client {
         &self.endpoints
     }
 
-    /// Posts an operator's request, such as `/raft/members`, and returns the answer.
+    /// Sends an admin request with `POST` to `path`, such as `/raft/members`, and returns the JSON response.
     ///
     /// # Errors
-    /// As for [`Self::set`]. The client does not repeat a request whose outcome is unknown.
+    /// Same as [`Self::set`]. A request with an unknown outcome is not retried.
     pub async fn post(&mut self, path: &str, body: &Value) -> Result<Value, ClientError> {
         parse(&self.call(&Call { body: body.to_string().into(), ..Call::new(Kind::Admin, Method::POST, path) }).await?)
     }
 
-    /// Sends a request that is safe to repeat, and returns its JSON answer.
+    /// Sends a request that is safe to retry and returns the JSON response.
     ///
     /// # Errors
-    /// As for [`Self::set`].
+    /// Same as [`Self::set`].
     pub async fn request(&mut self, method: Method, path: &str, body: impl Into<Bytes>) -> Result<Value, ClientError> {
         let kind = if method == Method::GET { Kind::Read } else { Kind::Write };
         parse(&self.call(&Call { body: body.into(), ..Call::new(kind, method, path) }).await?)
     }
 
-    /// Downloads a backup. [`crate::setup::backup::decode`] checks and reads it.
+    /// Downloads a backup. Use [`crate::setup::backup::decode`] to verify and decode it.
     ///
     /// # Errors
-    /// As for [`Self::get`].
+    /// Same as [`Self::get`].
     pub async fn backup(&mut self) -> Result<Bytes, ClientError> {
         self.call(&Call::new(Kind::Backup, Method::GET, "/raft/backup")).await
     }
 
-    /// Asks the node at one base URL for `/raft/status`, once.
+    /// Fetches `/raft/status` from the node at the base URL `endpoint`, without retrying.
     ///
     /// # Errors
-    /// That node does not answer. The text says why.
+    /// Returns a description of the failure if the node does not respond with its status.
     pub async fn status_of(&self, endpoint: &str) -> Result<Value, String> {
         let ask = async {
             let mut connection = Connection::open(endpoint, self.tls.as_ref()).await?;
@@ -215,8 +219,9 @@ impl Client {
         status.ok_or_else(|| format!("it answered {}", answer.status()))
     }
 
-    /// Closes the client's session, so that the cluster frees the value that the last write replaced. It tries once. A
-    /// session that stays open ends after ten minutes. The next write opens another.
+    /// Closes the client's session, which lets the cluster free the cached response to the last write (including the
+    /// previous value). This is not retried; a session left open expires after ten minutes. The next write opens a new
+    /// session.
     pub async fn close(&mut self) {
         if let Some((session, _)) = self.session.take() {
             let target = format!("/sessions/{session}");
@@ -240,7 +245,7 @@ impl Client {
             self.session = Some((session, last + 1));
             call.session = self.session.clone();
             match self.exchange(&call).await {
-                // The session has expired, and no attempt has happened.
+                // The session has expired and no attempt was applied, so retry in a new session.
                 Err(ClientError::Refused { code, .. }) if code == "no-session" && !is_new => self.session = None,
                 answer => return answer,
             }
@@ -264,7 +269,7 @@ impl Client {
                     }
                     let Problem { code, detail, leader_api } = problem;
                     match status.as_u16() {
-                        // The node's text speaks of a command, and this request changes nothing.
+                        // The server's error message refers to a command, which would be misleading for a read.
                         504 if matches!(call.kind, Kind::Read | Kind::Backup) => {
                             let detail = format!("{} got no answer from a quorum in time", self.target);
                             told = Some(detail.clone());
@@ -274,7 +279,7 @@ impl Client {
                             told = leader_api.is_none().then(|| detail.clone());
                             (status.is_server_error() && status != StatusCode::SERVICE_UNAVAILABLE, detail, leader_api)
                         }
-                        // The session stores these two results, so they also hold for the earlier attempts.
+                        // The session caches these two results, so they are also the outcome of any earlier attempt.
                         412 => return Err(ClientError::ConditionFailed(detail)),
                         status if code == "no-key" => return Err(ClientError::Refused { status, code, detail }),
                         _ if in_doubt => return Err(ClientError::Unknown(detail)),
@@ -284,10 +289,10 @@ impl Client {
                 Err(Broken { was_sent, reason }) => (was_sent, format!("{}: {reason}", self.target), None),
             };
             in_doubt |= unknown && matches!(call.kind, Kind::Write | Kind::Admin);
-            // Two nodes may name each other for a moment, so only the first redirect in a row skips the pause.
+            // Two nodes may briefly redirect to each other, so consecutive redirects do not all skip the retry delay.
             redirected = self.move_on(leader) && !redirected;
             if Instant::now() >= deadline && !redirected || in_doubt && call.kind == Kind::Admin {
-                // A living node's refusal says more than the silence of a dead one.
+                // Prefer an error response from a live node to a connection error from a dead one.
                 return Err(match in_doubt {
                     true => ClientError::Unknown(reason),
                     false => ClientError::Unavailable(told.unwrap_or(reason)),
@@ -299,8 +304,8 @@ impl Client {
         }
     }
 
-    /// Turns to the leader, or else to the next endpoint. Returns whether it is the leader. The token never follows a
-    /// redirect from TLS to plain HTTP.
+    /// Switches to `leader` if given, otherwise to the next endpoint. Returns whether it switched to the leader.
+    /// Redirects from TLS to plain HTTP are ignored, because they would expose the token.
     fn move_on(&mut self, leader: Option<String>) -> bool {
         let leader = leader.filter(|leader| leader.starts_with("https:") || !self.target.starts_with("https:"));
         let follows = leader.is_some();

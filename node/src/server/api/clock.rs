@@ -1,11 +1,12 @@
-//! The health check `clock`.
+//! The `clock` health check.
 //!
-//! A wrong clock is outvoted, so it is a warning. The check is critical only if the clocks keep the node from a quorum.
+//! A single wrong clock is outvoted by the others, so it only causes a warning. The check is critical only if clock
+//! disagreement prevents the node from reaching a quorum.
 
 use super::health::{Check, Health};
 use crate::net::peers::{ClockReport, Finding};
 
-/// One detail names at most this many findings.
+/// Maximum number of findings listed in the check's detail message.
 const NAMED: usize = 4;
 
 pub(super) fn check(report: &ClockReport) -> Check {
@@ -13,7 +14,7 @@ pub(super) fn check(report: &ClockReport) -> Check {
     match report.findings.first() {
         Some((Finding::Opposed, _)) => Health::Critical.because(texts.join(". ")),
         Some((Finding::Lead | Finding::Skew(_), _)) => Health::Warning.because(texts.join(". ")),
-        // The check `connectivity` reports that.
+        // The `connectivity` check reports this condition.
         None if report.survey.is_none() => Health::Healthy.because("the node hears no majority's clocks"),
         None => Health::Healthy.because("the clocks agree"),
     }

@@ -1,6 +1,6 @@
-//! `GET /raft/commits`: the effects of the applied log as server-sent events, by log index.
+//! `GET /raft/commits`: streams the key changes of applied log entries as server-sent events, in log order.
 //!
-//! If a reader falls behind the log's start, its stream ends and its next request gets 410.
+//! If a client falls behind the first retained log entry, its stream ends and its next request gets 410.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,7 +39,7 @@ impl Api {
         let asked = parameter(head, "after")?.map(|text| text.parse().map_err(invalid)).transpose()?;
         let asked = header(head, "last-event-id")?.or(asked).map(LogIndex);
         let (seat, node) = (self.streams.seat(&by)?, self.context.node.clone());
-        // It refuses a cluster whose format keeps no history.
+        // Fails if the cluster's disk format keeps no change history.
         Store::begin(self, (), None).await?;
         let applied = self.observe().await?.status.applied;
         let after = asked.unwrap_or(applied);
@@ -59,7 +59,8 @@ impl Api {
     }
 }
 
-/// Only the last event of an entry has the entry's index as its id. So a reader that resumes misses none of the others.
+/// Converts commits to events. Only the last event of a log entry carries that entry's index as its ID, so a client
+/// that resumes in the middle of an entry misses none of its events.
 fn events(Commits { mut effects, through }: Commits, by: &Capability) -> impl Iterator<Item = Bytes> + use<> {
     let is_visible = |key: &str| !is_reserved(key) && by.prefixes.iter().any(|prefix| key.starts_with(prefix));
     effects.retain(|effect| is_visible(&effect.change.key));

@@ -1,8 +1,8 @@
-//! Accepts connections and closes those that stall.
+//! Accepts API connections and closes stalled ones.
 //!
-//! A connection has no timer of its own, because that would cost each request. It notes its phase, and one sweep ages
-//! all connections. When the table is full, connections that never showed a credential go first, oldest first. Idle
-//! connections therefore cannot lock out a client.
+//! Per-connection timers would add overhead to every request. Instead, each connection records its current phase, and a
+//! periodic sweep checks all connections for timeouts. When the table is full, unauthenticated connections are evicted
+//! first, oldest first, so idle connections cannot lock out legitimate clients.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -25,26 +25,27 @@ use tokio_rustls::TlsAcceptor;
 
 use super::{Api, Limits};
 
-/// The largest request head, and the largest single read.
+/// Maximum size of a request head, and of a single read.
 const BUFFER_BYTES: usize = 32 << 10;
 
-/// The stall timeout is this many sweeps.
+/// Number of sweeps per stall timeout.
 const STALL_SWEEPS: u32 = 10;
 
-/// Closing a socket with unread input resets it, and the client loses the answer. So the node reads on this long.
+/// How long to drain input before closing. Closing a socket with unread input sends a TCP reset, which can make the
+/// client lose the response.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// The pause after a failed `accept`, in which closed connections return their descriptors.
+/// Delay after a failed `accept`, which gives closed connections time to release their file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
 
-/// The connection is new, or a part of a request head has arrived.
+/// Phase: the connection is new, or part of a request head has arrived.
 const HEAD: u8 = 0;
-/// A handler runs, under its own timeouts.
+/// Phase: a handler is running and enforces its own timeouts.
 const WORKING: u8 = 1;
-/// The last request is answered.
+/// Phase: the last request has been handled.
 const IDLE: u8 = 2;
 
-/// What answers the requests.
+/// The service that handles requests, by kind of node.
 #[derive(Clone)]
 pub(super) enum Service {
     Store(Arc<Api>),
@@ -52,19 +53,19 @@ pub(super) enum Service {
     Shards(Arc<super::shards::Api>),
 }
 
-/// What the sweep knows of one connection.
+/// Per-connection state shared with the timeout sweep.
 #[derive(Debug, Default)]
 pub(super) struct Activity {
     phase: AtomicU8,
     /// Sweeps since the phase began.
     age: AtomicU32,
-    /// One more than the sweeps since a write blocked, or 0.
+    /// 0 if no write is blocked; otherwise 1 plus the number of sweeps since the write blocked.
     blocked: AtomicU32,
     trusted: AtomicBool,
 }
 
 impl Activity {
-    /// Notes that the client has shown a valid token or signature.
+    /// Marks the connection as authenticated by a valid token or signature.
     pub(super) fn trust(&self) {
         self.trusted.store(true, Relaxed);
     }
@@ -74,7 +75,7 @@ impl Activity {
         self.age.store(0, Relaxed);
     }
 
-    /// Counts one sweep. Returns whether the connection has run out of time.
+    /// Ages the connection by one sweep. Returns whether it has timed out.
     fn grow_older(&self, idle_sweeps: u32) -> bool {
         let age = self.age.fetch_add(1, Relaxed);
         let stalled = self.blocked.load(Relaxed) > 0 && self.blocked.fetch_add(1, Relaxed) > STALL_SWEEPS;
@@ -83,7 +84,7 @@ impl Activity {
     }
 }
 
-/// How many of the `wanted` connections leave enough descriptors for the log and the peers.
+/// Caps the connection limit `wanted` so that enough file descriptors remain for the log and for peer connections.
 pub(super) fn allowed(wanted: usize) -> usize {
     #[cfg(unix)]
     if let Some(files) = rustix::process::getrlimit(rustix::process::Resource::Nofile).current {
@@ -109,8 +110,8 @@ impl Table {
         }
     }
 
-    /// Closes up to a sixteenth of the connections, so that a flood pays for one scan with many accepts. It closes a
-    /// client with a credential only if that one is idle and no other connection is left to close.
+    /// Evicts up to 1/16 of the connections, which amortizes the scan over many accepts during a flood. Authenticated
+    /// connections are evicted only if no others remain, and never while a handler is running.
     fn make_room(&mut self) {
         let choose = |trusted: bool| -> Vec<_> {
             let may_go = |activity: &Activity| {
@@ -121,7 +122,7 @@ impl Table {
         };
         let mut chosen = Some(choose(false)).filter(|chosen| !chosen.is_empty()).unwrap_or_else(|| choose(true));
         chosen.sort_unstable_by_key(|&(age, serial, _)| (age, serial));
-        // The younger half stays: those may be clients whose first request is on its way.
+        // Keep the newer half: their first request may still be in flight.
         chosen.truncate(self.0.len().div_ceil(16).min(chosen.len().div_ceil(2)));
         for open in chosen.iter().filter_map(|(_, _, id)| self.0.remove(id)) {
             open.task.abort();
@@ -155,7 +156,7 @@ pub(super) async fn accept(
                 Ok((stream, _)) => {
                     if table.0.len() >= limits.connections {
                         table.make_room();
-                        // Lets the closed connections return their descriptors.
+                        // Yield so that the aborted tasks release their file descriptors.
                         task::yield_now().await;
                     }
                     if table.0.len() < limits.connections {
@@ -177,7 +178,7 @@ pub(super) async fn accept(
 }
 
 async fn connect(stream: TcpStream, tls: Option<TlsAcceptor>, api: Service, activity: Arc<Activity>) {
-    // A silent connection gets no buffers: they are allocated behind the boxes.
+    // Wait for the first byte before allocating the boxed futures below, so silent connections use no buffers.
     if stream.set_nodelay(true).is_err() || !matches!(stream.peek(&mut [0]).await, Ok(1)) {
         return;
     }
@@ -202,14 +203,14 @@ async fn converse(mut stream: impl AsyncRead + AsyncWrite + Unpin, api: &Service
     let mut http = http1::Builder::new();
     // One `writev` sends head and body, and hyper keeps no copy of a large body.
     http.writev(true).max_buf_size(BUFFER_BYTES).header_read_timeout(None);
-    // An error here is the client's: a reset, or a head that hyper has already refused.
+    // Errors here are caused by the client: a connection reset, or a request head that hyper has already rejected.
     drop(http.serve_connection(watched, service).await);
     let mut unread = vec![0; 4 << 10];
     let drain = async { while matches!(stream.read(&mut unread).await, Ok(1..)) {} };
     drop(tokio::time::timeout(LINGER, drain).await);
 }
 
-/// A stream that reports its progress to the sweep.
+/// Stream wrapper that records read and write progress for the timeout sweep.
 struct Watched<'a, S> {
     stream: &'a mut S,
     activity: &'a Activity,

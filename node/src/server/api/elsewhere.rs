@@ -1,6 +1,7 @@
-//! The answer to a request that matches no operation of this node.
+//! Error responses for requests that match none of this node's operations.
 //!
-//! A path of another sort of cluster says so. The advice comes from this node's own table, so it names only what exists.
+//! If the path belongs to another kind of cluster, the error says so and suggests an equivalent. Suggestions are taken
+//! from this node's route table, so they always exist.
 
 use hyper::StatusCode;
 
@@ -9,7 +10,7 @@ use super::problem::Problem;
 use super::shell::{COMMON, Routes};
 use super::{Store, federation, shards};
 
-/// Paths that serve one purpose on different sorts of cluster, each with its command if it has one.
+/// Groups of equivalent paths across the kinds of cluster. Each path is paired with its CLI command, or `""`.
 const ALIKE: [&[(&str, &str)]; 5] = [
     &[
         ("/shards", "shards show"),
@@ -46,7 +47,7 @@ const ALIKE: [&[(&str, &str)]; 5] = [
     ],
 ];
 
-/// All operations of a service, with those of the shell.
+/// Returns all operations of the service `S`, including the common ones from `shell`.
 pub(super) fn operations<S: Routes>() -> Vec<Endpoint<()>> {
     S::OPERATIONS.iter().map(Endpoint::declared).chain(COMMON.iter().map(Endpoint::declared)).collect()
 }

@@ -1,7 +1,8 @@
-//! Which operation does a request name, and does that operation obey all that the request asks?
+//! Matches requests to operations and rejects parameters and headers that an operation does not support.
 //!
-//! An [`Endpoint`] declares its query parameters, its headers and whether it reads a body. The shell refuses the rest
-//! before a handler runs. A misspelt `ttl_ms` must not store a key for ever, and an ignored `If-Match` breaks a lock.
+//! An [`Endpoint`] declares its query parameters, its headers and whether it takes a body. `shell` rejects anything
+//! undeclared before the handler runs. Ignoring it would be unsafe: a misspelt `ttl_ms` would store a key forever, and
+//! an ignored `If-Match` would break a lock.
 
 use std::str::FromStr;
 
@@ -11,8 +12,8 @@ use hyper::http::request::Parts;
 
 use super::problem::Problem;
 
-/// Headers that change the meaning of a request, beside those that begin with `if-`. A test checks that the list has
-/// each header of each table.
+/// Headers that change the meaning of a request, in addition to those starting with `if-`. A test checks that this list
+/// covers every header declared in a route table.
 const BINDING: [&str; 13] = [
     "session",
     "request-number",
@@ -29,23 +30,23 @@ const BINDING: [&str; 13] = [
     "x-http-method-override",
 ];
 
-/// A longer name may be a misplaced token or value, which no error repeats.
+/// Maximum length of a name echoed in an error message. A longer name could be a misplaced token or value.
 const MAX_NAME_BYTES: usize = 32;
 
 /// One operation of a service.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Endpoint<R> {
     pub(super) method: &'static str,
-    /// With at most one parameter in braces.
+    /// Path template with at most one `{parameter}`.
     pub(super) path: &'static str,
     pub(super) route: R,
     pub(super) query: &'static [&'static str],
-    /// In lower case.
+    /// Accepted header names, in lower case.
     pub(super) headers: &'static [&'static str],
     pub(super) has_body: bool,
 }
 
-/// An operation without query parameters, headers and body.
+/// Declares an operation that takes no query parameters, headers or body.
 pub(super) const fn op<R: Copy>(method: &'static str, path: &'static str, route: R) -> Endpoint<R> {
     Endpoint { method, path, route, query: &[], headers: &[], has_body: false }
 }
@@ -63,20 +64,21 @@ impl<R: Copy> Endpoint<R> {
         Self { has_body: true, ..self }
     }
 
-    /// The operation without its route, to compare it with those of other services.
+    /// Returns the declaration without its route, so that operations of different services can be compared.
     pub(super) fn declared(&self) -> Endpoint<()> {
         let Self { method, path, query, headers, has_body, .. } = *self;
         Endpoint { method, path, route: (), query, headers, has_body }
     }
 
-    /// The part of `path` that stands for the parameter, or `""` without one. Only `{key}` may hold `/`.
+    /// Matches `path` against the template and returns the path parameter, or `""` if the template has none. Only
+    /// `{key}` may contain `/`.
     pub(super) fn fill<'a>(&self, path: &'a str) -> Option<&'a str> {
         let Some((before, rest)) = self.path.split_once('{') else { return (self.path == path).then_some("") };
         let (name, after) = rest.split_once('}')?;
         path.strip_prefix(before)?.strip_suffix(after).filter(|value| name == "key" || !value.contains('/'))
     }
 
-    /// Refuses a query parameter or a binding header that the operation does not take, or that comes twice.
+    /// Rejects undeclared or duplicate query parameters, and likewise headers for which `is_binding` holds.
     pub(super) fn admit(&self, head: &Parts) -> Result<(), Problem> {
         for (at, (name, _)) in pairs(head).enumerate() {
             if !self.query.contains(&name) {
@@ -93,7 +95,7 @@ impl<R: Copy> Endpoint<R> {
             if is_binding && !self.headers.contains(&text) {
                 return Err(self.refuses("header", text, self.headers));
             }
-            // The lines of a list header form one list (RFC 9110 §5.3).
+            // Repeated lines of a list-valued header form a single list (RFC 9110 §5.3).
             let is_single = is_binding && !matches!(text, "if-match" | "if-none-match");
             if has_repeats && (is_single || name == AUTHORIZATION) && head.headers.get_all(name).iter().count() > 1 {
                 return Err(Problem::malformed(format!("the header {text} comes twice; send it once")));
@@ -113,13 +115,13 @@ pub(super) fn is_binding(header: &str) -> bool {
     header.starts_with("if-") || BINDING.contains(&header)
 }
 
-/// A client's name for a parameter or a field, if an error may repeat it.
+/// Returns a client-supplied parameter or field name if it is safe to echo in an error message.
 pub(super) fn quotable(name: &str) -> Option<&str> {
     let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
     Some(name).filter(|name| is_plain && (1..=MAX_NAME_BYTES).contains(&name.len()))
 }
 
-/// Finds a request in a table. Returns the operation and the path's parameter.
+/// Looks up a request in a route table. Returns the operation and the path parameter.
 pub(super) fn find<'a, R: Copy>(
     table: &'static [Endpoint<R>],
     method: &Method,

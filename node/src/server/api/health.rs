@@ -1,8 +1,8 @@
-//! `/health` and `/ready`.
+//! The `/health` and `/ready` endpoints.
 //!
-//! Each check is a function of one reading, and the worst of them is the node's health. No check sends a message or
-//! writes to the disk. On a node with several groups each check reports its worst group. docs/monitoring.md lists the
-//! thresholds.
+//! Each check is a function of one `Reading`, and the worst result determines the node's health. Checks never send
+//! messages or write to disk. On a node with several groups, each check reports the worst group. docs/monitoring.md
+//! lists the thresholds.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,10 +23,10 @@ use crate::node::observed::{Observed, Reading};
 use crate::setup::config::NodeConfig;
 use crate::storage::writer::SLOW_DISK;
 
-/// A node that lags by more entries is behind. A healthy one lags by a few batches at most.
+/// Lag in log entries above which a node is reported as behind. A healthy node lags by a few batches at most.
 const MAX_LAG: u64 = 10_000;
 
-/// A write that waits this long marks a hanging disk.
+/// The disk is considered hung if a write has been pending for this long.
 const HANGING_DISK: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -46,13 +46,13 @@ pub(super) struct Check {
     blocks: bool,
 }
 
-/// The inputs of a check beside its reading.
+/// Node-wide inputs to a check, in addition to the replica's `Reading`.
 pub(super) struct Node<'a> {
     pub(super) config: &'a NodeConfig,
     pub(super) peers: &'a Peers,
 }
 
-/// One check. Rows may share a name, which then shows the worst of them.
+/// A health check definition. If several rows share a name, the worst result is reported.
 struct Row {
     name: &'static str,
     check: fn(&Node<'_>, &Reading) -> Check,
@@ -60,7 +60,7 @@ struct Row {
     gates_ready: bool,
 }
 
-/// A full disk leaves a node ready: it still serves reads and deletes.
+/// Low disk space does not fail `/ready`, because the node still serves reads and deletes.
 #[rustfmt::skip]
 const CHECKS: &[Row] = &[
     Row { name: "consensus", check: |node, reading| consensus(node.config.node.id, &reading.now), gates_ready: true },
@@ -86,7 +86,7 @@ impl Health {
 }
 
 impl Check {
-    /// The node is not ready while this finding holds.
+    /// Makes this result fail `/ready`.
     pub(super) fn blocking(self) -> Self {
         Self { blocks: true, ..self }
     }
@@ -97,7 +97,7 @@ impl Check {
 }
 
 impl Checks {
-    /// The checks of a node with these replicas.
+    /// Runs all checks on each replica's reading.
     pub(super) fn of(config: &NodeConfig, peers: &Peers, readings: &[Reading]) -> Self {
         let (mut checks, node) = (Self::default(), Node { config, peers });
         for (row, reading) in CHECKS.iter().flat_map(|row| readings.iter().map(move |reading| (row, reading))) {
@@ -110,7 +110,7 @@ impl Checks {
         checks
     }
 
-    /// Takes a result if it is the first under its name, or worse than the others.
+    /// Records a result, keeping only the worst one for each name.
     pub(super) fn add(&mut self, name: &'static str, check: Check) {
         if check.blocks {
             self.not_ready.get_or_insert_with(|| check.detail.clone());
@@ -120,7 +120,7 @@ impl Checks {
         }
     }
 
-    /// The answer to `GET /ready`.
+    /// Builds the response to `GET /ready`.
     pub(super) fn ready(self) -> Result<Response, Problem> {
         match self.not_ready {
             Some(reason) => Err(Problem::unavailable("not-ready", reason)),
@@ -129,7 +129,7 @@ impl Checks {
     }
 }
 
-/// The answer to `GET /health`. `None` stands for a node that does not answer.
+/// Builds the response to `GET /health`. `checks` is `None` if the node's event loop is unresponsive.
 pub(super) fn page(checks: Option<Checks>) -> Response {
     let (health, detail) = match checks {
         Some(_) => (Health::Healthy, "the node has no replica"),
@@ -157,7 +157,7 @@ fn consensus(own: NodeId, now: &Observed) -> Check {
     }
 }
 
-/// A follower that refuses all entries is connected, and still cannot help to commit.
+/// Checks for a quorum of usable voters. A connected follower that rejects all entries does not count.
 fn reaches_quorum(node: &Node<'_>, reading: &Reading) -> Check {
     let (members, findings) = (&reading.now.members, losses::findings(node, reading));
     let check = connectivity(node.config, node.peers, members);
@@ -203,7 +203,8 @@ fn disk_wait(wait: Duration) -> Check {
     health.because(format!("a write has waited {} ms", wait.as_millis()))
 }
 
-/// Only a leader knows its followers. It is critical if its own log runs far ahead of the commit index.
+/// Checks replication lag. Only a leader can report follower lag. The result is critical if the local log is far ahead
+/// of the commit index.
 fn replication(now: &Observed) -> Check {
     let status = &now.status;
     let uncommitted = now.last_index.0.saturating_sub(status.commit.0);

@@ -1,6 +1,6 @@
-//! The keys of an ordinary node, its sessions, and `/raft/propose`.
+//! Key-value backend of an unsharded node, plus the session endpoints and `/raft/propose`.
 //!
-//! `keys` has the handlers that it shares with a sharded node.
+//! The handlers shared with sharded nodes are in `keys`.
 
 use std::str::FromStr;
 
@@ -24,10 +24,10 @@ use crate::node::observed::Observed;
 use crate::node::propose::ProposeError;
 use crate::setup::token::{Capability, Operation};
 
-/// The longest body of `/raft/propose`. JSON escapes make it longer than its value.
+/// Maximum body size for `/raft/propose`. It exceeds the value limit to allow for JSON escapes.
 const MAX_PROPOSAL_BYTES: usize = 2 * MAX_VALUE_BYTES;
 
-/// JSON numbers above this lose precision in JavaScript.
+/// Largest integer that JavaScript can represent safely (`Number.MAX_SAFE_INTEGER`).
 pub(super) const MAX_NUMBER: u64 = (1 << 53) - 1;
 
 #[derive(Deserialize)]
@@ -78,7 +78,7 @@ impl Backend for Store {
 }
 
 impl Api {
-    /// A Byzantine replica without a vote hears of no change.
+    /// Returns whether this node is a non-voter under a Byzantine protocol. Such a node receives no changes.
     fn is_outsider(&self, now: &Observed) -> bool {
         self.config.cluster.protocol.is_byzantine() && !now.members.is_voter(self.config.node.id)
     }
@@ -121,7 +121,7 @@ impl Api {
             }
             Command::Delete { key } => (Operation::Delete, key, Action::Delete),
             Command::Get { key } => {
-                // A session would store the value in every node's state. Only a signed get needs that, against a replay.
+                // A session would cache the value on every node. Only signed gets need that, as replay protection.
                 let session =
                     session.filter(|_| head.headers.contains_key("signed-by")).map(|place| of(&capability, place));
                 return self.order_get(permitted(&capability, Operation::Get, key)?, session).await;
@@ -144,7 +144,7 @@ impl Api {
     }
 }
 
-/// A session as clients see it: 32 hex digits.
+/// Formats a session ID for clients, as 32 hex digits.
 pub(super) fn session_name(session: Session) -> String {
     format!("{:016x}{:016x}", session.client.0, session.opened.0)
 }
@@ -161,12 +161,12 @@ impl FromStr for Named {
     }
 }
 
-/// The session in a path.
+/// Parses a session ID from a path parameter.
 pub(super) fn named(name: &str) -> Result<Named, Problem> {
     name.parse().map_err(|()| Problem::malformed("a session's name has 32 hex digits, as `POST /sessions` gives it"))
 }
 
-/// The place that a session's name stands for if this subject presents it.
+/// Scopes the session to the token's subject, so that one subject cannot use another's session.
 fn of(by: &Capability, place: InSession) -> InSession {
     InSession { session: place.session.of(Owner::named(&by.subject)), ..place }
 }
@@ -178,7 +178,7 @@ fn session_of(head: &Parts) -> Result<Option<InSession>, Problem> {
     }
 }
 
-/// Reads the three headers of a request in a session.
+/// Parses the `Session`, `Request-Number` and `Acknowledged` headers.
 pub(super) fn request_of(head: &Parts) -> Result<Option<InSession>, Problem> {
     match (header(head, "session")?, header(head, "request-number")?, header::<u64>(head, "acknowledged")?) {
         (None, None, None) => Ok(None),

@@ -1,7 +1,8 @@
-//! Which members have lost entries that they acknowledged?
+//! Detects members that have lost log entries they had acknowledged.
 //!
-//! An old copy of a data folder shows in one of two ways. Its link is refused for its incarnation, or it holds less
-//! than it acknowledged. Such a node has also forgotten its votes, so the finding stays until it leaves the cluster.
+//! A node started from an old copy of its data directory is detected in one of two ways: its connection is rejected
+//! because of a stale incarnation, or its log is shorter than what it acknowledged. Such a node has also forgotten its
+//! votes, so it is reported until it is removed from the cluster.
 
 use quorumscope_core::protocol::Role;
 use quorumscope_core::types::NodeId;
@@ -14,8 +15,9 @@ use crate::setup::advice;
 pub(super) struct Finding {
     pub(super) node: NodeId,
     pub(super) detail: String,
-    /// Whether this node leads, and cannot count on the member. A Byzantine replica fetches what it lacks, and a liar
-    /// must not make others critical.
+    /// True if this node is the leader and cannot count the member toward a quorum. Always false under Byzantine
+    /// protocols: a replica fetches missing entries itself, and a Byzantine node must not be able to make other nodes
+    /// report critical health.
     pub(super) stalls: bool,
 }
 

@@ -1,4 +1,4 @@
-//! `/metrics`, and the count of error answers.
+//! The `/metrics` endpoint and the counters of error responses.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -10,7 +10,7 @@ use crate::net::peers::Peers;
 use crate::server::telemetry::Meter;
 use crate::server::telemetry::metrics::{self, Metric, Value};
 
-/// The statuses of errors. Each has its series from the start, so that Prometheus sees its first increase.
+/// HTTP error statuses that are counted. Each series exists from startup, so that Prometheus sees its first increment.
 const STATUSES: [u16; 13] = [400, 401, 403, 404, 405, 408, 409, 410, 413, 422, 429, 503, 504];
 
 pub(super) struct Metrics {
@@ -23,7 +23,7 @@ impl Metrics {
         Self { meter: Meter::new(), errors: Default::default() }
     }
 
-    /// Counts a problem and makes its answer. A redirect is no error, and neither is a load balancer's probe.
+    /// Converts a `Problem` to a response and counts the error. Redirects and failed `/ready` probes are not counted.
     pub(super) fn refuse(&self, problem: Problem, peers: &Peers, target: &Uri) -> Response {
         let response = problem.into_response(peers, target);
         let count = STATUSES.iter().zip(&self.errors).find(|(status, _)| response.status() == **status);
@@ -33,7 +33,7 @@ impl Metrics {
         response
     }
 
-    /// The answer to `GET /metrics`: these metrics and the errors.
+    /// Builds the response to `GET /metrics` from `all` plus the error counters.
     pub(super) fn page(&self, mut all: Vec<Metric>) -> Response {
         let counts =
             STATUSES.iter().zip(&self.errors).map(|(status, it)| (status.to_string(), it.load(Relaxed) as f64));

@@ -1,7 +1,8 @@
-//! Sends spans and metrics to a collector, as OTLP/HTTP with JSON.
+//! Exports spans and metrics to an OpenTelemetry collector over OTLP/HTTP with JSON encoding.
 //!
-//! Telemetry is best effort. The exporter never retries a batch. After a failure it pauses and drops spans without
-//! encoding them, so a dead collector costs one connection attempt a pause. TLS to the collector is left out.
+//! Export is best effort, and batches are never retried. After a failure the exporter backs off and drops the spans
+//! that exceed one batch, so a dead collector costs one connection attempt per backoff period. TLS to the collector is
+//! not supported.
 
 use std::convert::Infallible;
 use std::hash::{BuildHasher as _, RandomState};
@@ -19,19 +20,19 @@ use crate::os::clock::unix_now_us;
 use crate::server::telemetry::metrics::{Metric, Value, seconds};
 use crate::setup::config::NodeConfig;
 
-/// Spans wait this long for their batch.
+/// Interval between span batches.
 const SPAN_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Metrics go out with every so many batches.
+/// Metrics are exported once per this many span batches.
 const BATCHES_PER_METRICS: u64 = 20;
 
-/// Spans in one batch. Encoding them shares the event loop's thread, so the rest is dropped.
+/// Maximum number of spans per batch. Excess spans are dropped, because encoding runs on the event loop's thread.
 const MAX_BATCH: usize = 512;
 
-/// How long the collector may take, and how long the exporter pauses after a failure.
+/// Timeout for an export, and also the backoff after a failed one.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// OTLP's numbers for a cumulative sum, an internal span, and its two outcomes.
+/// OTLP enum values: cumulative temporality, the internal span kind, and the two span status codes.
 const CUMULATIVE: u8 = 2;
 const INTERNAL: u8 = 1;
 const OK: u8 = 1;
@@ -41,12 +42,13 @@ struct Exporter<'a> {
     config: &'a NodeConfig,
     endpoint: &'a str,
     started_us: u64,
-    /// Makes this process's ids differ from those of other nodes and earlier runs.
+    /// Random hash key that makes trace and span IDs differ across nodes and restarts.
     ids: RandomState,
     spans_sent: u64,
 }
 
-/// Exports until the future is dropped, if the configuration names a collector. A node of many groups has no spans.
+/// Exports telemetry until the future is dropped; does nothing if no collector is configured. `spans` is `None` on
+/// multi-group nodes.
 pub(super) async fn export<S: Routes>(api: &Api<S>, mut spans: Option<mpsc::Receiver<Span>>) -> Infallible {
     let Some(endpoint) = &api.config.telemetry.otlp_endpoint else { return std::future::pending().await };
     let (started_us, ids) = (unix_now_us(), RandomState::new());
@@ -91,7 +93,7 @@ impl Exporter<'_> {
         Ok(())
     }
 
-    /// A collector may close its connection after each answer, so every request gets a new one.
+    /// Opens a new connection for each request, because some collectors close it after every response.
     async fn post(&self, path: &str, body: &Json) -> Result<(), String> {
         let mut connection = Connection::open(self.endpoint, None).await.map_err(|error| error.to_string())?;
         post(&mut connection, path, body).await
@@ -109,7 +111,7 @@ impl Exporter<'_> {
 
     fn span(&mut self, span: &Span) -> Json {
         self.spans_sent += 1;
-        // An id must not be zero.
+        // OTLP forbids all-zero IDs.
         let id = |kind: u8, number: u64| format!("{:016x}", self.ids.hash_one((kind, number)).max(1));
         let root = id(0, span.trace);
         let (own, parent) = if span.is_root { (root, String::new()) } else { (id(1, self.spans_sent), root) };
@@ -135,7 +137,7 @@ async fn post(connection: &mut Connection, path: &str, body: &Json) -> Result<()
     if answer.status().is_success() { Ok(()) } else { Err(format!("{path} answered {}", answer.status())) }
 }
 
-/// One metric, with the points of all groups that report it.
+/// Encodes one metric with the data points of all groups that report it.
 fn metric(groups: &[Metric], times: (u64, u64)) -> Option<Json> {
     let (first, points) = (groups.first()?, Vec::from_iter(groups.iter().flat_map(|group| points(group, times))));
     let (kind, data) = match first.value {
@@ -176,7 +178,7 @@ fn text(key: &str, value: &str) -> Json {
     json!({ "key": key, "value": { "stringValue": value } })
 }
 
-/// OTLP's JSON writes 64-bit numbers as strings.
+/// Converts microseconds to nanoseconds, as a string because OTLP/JSON encodes 64-bit integers that way.
 fn nanos(micros: u64) -> String {
     micros.saturating_mul(1_000).to_string()
 }

@@ -1,7 +1,7 @@
-//! Error answers, as `application/problem+json` (RFC 9457).
+//! Error responses in `application/problem+json` format (RFC 9457).
 //!
-//! The status tells a client whether its request may have happened: 504 means maybe, and every other status means no.
-//! A problem never repeats a token, a key or a value.
+//! The status tells the client whether its request may have taken effect: 504 means the outcome is unknown, and any
+//! other status means it did not. Error responses never echo a token, key or value.
 
 use std::borrow::Cow;
 
@@ -14,20 +14,20 @@ use super::body::{self, Response};
 use crate::net::peers::Peers;
 use crate::node::propose::ProposeError;
 
-/// Why a request failed.
+/// An API error, convertible to an HTTP response.
 #[derive(Debug)]
 pub(super) struct Problem {
     status: StatusCode,
     code: &'static str,
     detail: Cow<'static, str>,
-    /// The node to ask instead.
+    /// The node to redirect the client to.
     leader: Option<NodeId>,
-    /// The methods to use instead (405), or the entity tag of the key whose condition is false (412).
+    /// Value of the `Allow` header for a 405, or of the `ETag` header for a 412.
     hint: Option<HeaderValue>,
 }
 
 impl Problem {
-    /// `code` is for programs and stays stable. `detail` tells a person what to do.
+    /// `code` is a stable, machine-readable identifier. `detail` is a human-readable message that suggests a fix.
     pub(super) fn new(status: StatusCode, code: &'static str, detail: impl Into<Cow<'static, str>>) -> Self {
         Self { status, code, detail: detail.into(), leader: None, hint: None }
     }
@@ -40,7 +40,7 @@ impl Problem {
         self.code
     }
 
-    /// No operation matches the request. `methods` are those of its path.
+    /// Error for a request that matches no operation: 405 if the path supports other `methods`, otherwise 404.
     pub(super) fn no_route(methods: &[&str]) -> Self {
         if methods.is_empty() {
             return Self::new(StatusCode::NOT_FOUND, "no-path", "this path does not exist; see /openapi.json");
@@ -86,7 +86,7 @@ impl Problem {
         Self { leader, ..Self::unavailable("no-leader", "this node knows no leader's address; try again") }
     }
 
-    /// The answer. It is a redirect to `target` at the leader if this node knows the leader's address.
+    /// Builds the HTTP response. If the leader's address is known, the response redirects to `target` on the leader.
     pub(super) fn into_response(mut self, peers: &Peers, target: &hyper::Uri) -> Response {
         let api = self.leader.and_then(|leader| peers.api_of(leader));
         let path = target.path_and_query().map_or("/", |path| path.as_str());
@@ -135,7 +135,7 @@ impl From<ProposeError> for Problem {
                 let detail = "an earlier attempt of this request still waits and may happen; repeat it later";
                 return Self::new(StatusCode::GATEWAY_TIMEOUT, "unknown-outcome", detail);
             }
-            // The error names paths of this machine. The log has it.
+            // The storage error contains local file paths, so it is only logged.
             ProposeError::Storage(_) => return ProposeError::Stopped.into(),
             ProposeError::LeadershipLost | ProposeError::TimedOut | ProposeError::Stopped => {
                 (StatusCode::GATEWAY_TIMEOUT, "unknown-outcome")

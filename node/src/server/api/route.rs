@@ -1,4 +1,4 @@
-//! The operations of a key-value node, and their handlers.
+//! Route table and request dispatch for a key-value node.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ pub(super) enum Route {
     Admin(Admin),
 }
 
-/// Routes for a token that allows `admin`.
+/// Routes that require the `admin` permission.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Admin {
     Members,
@@ -76,7 +76,7 @@ impl Routes for Store {
         DOCUMENT
     }
 
-    /// The rare handlers are boxed, which keeps the future of a put or a get small.
+    /// Rarely used handlers are boxed to keep the future small for puts and gets.
     async fn dispatch(
         api: &Arc<Api>,
         activity: &Activity,

@@ -1,7 +1,8 @@
-//! The one server behind every sort of node.
+//! HTTP request pipeline shared by all kinds of node.
 //!
-//! [`Api`] has the tokens, the limits, health, metrics, faults and the OTLP exporter. A service adds its table of
-//! operations through [`Routes`]. A request reaches a handler only if its operation obeys all of it; see `endpoint`.
+//! [`Api`] provides authentication, limits, health checks, metrics, fault injection and the OTLP exporter. Each service
+//! adds its own operations by implementing [`Routes`]. A request reaches a handler only if the operation supports all
+//! of its parameters and headers; see `endpoint`.
 
 use std::fmt::Debug;
 use std::io;
@@ -31,10 +32,10 @@ use crate::setup::config::NodeConfig;
 use crate::setup::token::{Capability, Operation};
 use crate::storage::disk::Disk;
 
-/// How long a request waits for its result, unless the configuration says otherwise.
+/// Default request timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The routes of every node.
+/// Routes served by every kind of node.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Common {
     Status,
@@ -54,20 +55,20 @@ pub(super) const COMMON: &[Endpoint<Common>] = &[
     op("PUT", "/faults", Common::Faults).body(),
 ];
 
-/// The part of the API that depends on the sort of cluster.
+/// The part of the API that is specific to one kind of cluster.
 pub(super) trait Routes: Sized + Send + Sync + 'static {
     type Route: Copy + Send + Sync + 'static;
 
-    /// The sort of cluster, as an error names it.
+    /// Name of this kind of cluster, for error messages.
     const SORT: &str;
 
-    /// Its operations, the frequent ones first. A test compares them with [`Self::document`].
+    /// The route table, most frequent operations first. A test checks it against [`Self::document`].
     const OPERATIONS: &[Endpoint<Self::Route>];
 
-    /// Its OpenAPI document.
+    /// Returns the service's OpenAPI specification.
     fn document() -> &'static str;
 
-    /// Runs a handler. `id` is the path's parameter.
+    /// Runs the handler for a matched route. `found` holds the route and the path parameter.
     async fn dispatch(
         api: &Arc<Api<Self>>,
         activity: &Activity,
@@ -76,10 +77,10 @@ pub(super) trait Routes: Sized + Send + Sync + 'static {
         body: Incoming,
     ) -> Result<Response, Problem>;
 
-    /// The node's replicas.
+    /// Returns the current state of each of the node's replicas.
     async fn readings(api: &Api<Self>) -> Result<Vec<Reading>, Problem>;
 
-    /// The replicas as the status shows them. The first one stands for the node.
+    /// Returns the readings for `/raft/status`. The first one represents the node.
     async fn shown(api: &Api<Self>) -> Result<Vec<Reading>, Problem> {
         Self::readings(api).await
     }
@@ -90,13 +91,13 @@ pub(super) trait Routes: Sized + Send + Sync + 'static {
 
     async fn measure(api: &Api<Self>) -> Result<Vec<Metric>, Problem>;
 
-    /// The disks that an injected fault hits.
+    /// Returns the disks that injected faults apply to.
     async fn disks(api: &Api<Self>) -> Result<Vec<Disk>, Problem> {
         Ok(Self::readings(api).await?.into_iter().map(|reading| reading.disk).collect())
     }
 }
 
-/// The state that all requests share. It dereferences to its service.
+/// State shared by all requests. Dereferences to the service `S`.
 pub(super) struct Api<S> {
     pub(super) config: Arc<NodeConfig>,
     pub(super) peers: Peers,
@@ -134,8 +135,8 @@ impl<S: Routes> Api<S> {
         }
     }
 
-    /// Serves requests and exports telemetry until the future is dropped, which closes all connections. It ends only if
-    /// the certificate for TLS cannot be used.
+    /// Serves requests and exports telemetry. Dropping the future closes all connections. The future completes only if
+    /// the TLS certificate is unusable.
     pub(super) async fn serve(
         self,
         listener: TcpListener,
@@ -155,7 +156,7 @@ impl<S: Routes> Api<S> {
 
     pub(super) async fn answer(self: &Arc<Self>, activity: &Activity, request: Request<Incoming>) -> Response {
         let (mut head, body) = request.into_parts();
-        // The connection leaves out the answer's body.
+        // Handle HEAD as GET; hyper omits the response body.
         if head.method == Method::HEAD {
             head.method = Method::GET;
         }
@@ -163,7 +164,7 @@ impl<S: Routes> Api<S> {
         answer.unwrap_or_else(|problem| self.metrics.refuse(problem, &self.peers, &head.uri))
     }
 
-    /// The rare paths are boxed, which keeps the future of a put or a get small.
+    /// Rarely used paths are boxed to keep the future small for puts and gets.
     async fn route(
         self: &Arc<Self>,
         activity: &Activity,
@@ -180,7 +181,7 @@ impl<S: Routes> Api<S> {
         Box::pin(self.common(activity, found.route, head, body)).await
     }
 
-    /// An operation without a body takes an empty object, which asks for nothing.
+    /// Validates the request against the operation's declaration. An operation that takes no body also accepts `{}`.
     async fn admit(&self, found: Endpoint<()>, head: &Parts, body: &mut Incoming) -> Result<(), Problem> {
         found.admit(head)?;
         if found.has_body || body.is_end_stream() {
@@ -214,13 +215,13 @@ impl<S: Routes> Api<S> {
         }
     }
 
-    /// How long a request may wait for its result.
+    /// Returns the configured request timeout, or the default.
     pub(super) fn timeout(&self) -> Duration {
         self.config.consensus.request_timeout.unwrap_or(REQUEST_TIMEOUT)
     }
 }
 
-/// Logs an operator's request with its outcome.
+/// Writes an admin request and its outcome to the log, for auditing.
 pub(super) fn audit<T>(by: &Capability, route: impl Debug, answer: Result<T, Problem>) -> Result<T, Problem> {
     let outcome = answer.as_ref().map_or_else(Problem::code, |_| "done");
     tracing::info!(subject = by.subject, request = ?route, outcome, "answered an admin request");

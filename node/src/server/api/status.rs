@@ -1,6 +1,6 @@
-//! `/raft/status` and `/bft/status`: this node's own view, without a round to the others.
+//! `/raft/status` and `/bft/status`. Both report local state without contacting other nodes.
 //!
-//! A node of many groups shows its first group, and the losses in all of them.
+//! A multi-group node reports the status of its first group, and lost entries for all groups.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ use crate::net::peers::Peers;
 use crate::node::observed::Reading;
 use crate::setup::config::NodeConfig;
 
-/// The answer to `GET /raft/status`. A federation's node without a vote has no replica.
+/// Builds the response to `GET /raft/status`. `readings` is empty on a non-voting federation node.
 pub(super) fn page(config: &NodeConfig, links: &Peers, readings: &[Reading]) -> Response {
     let mut page = match readings.first() {
         Some(reading) => replica(links, reading),

@@ -1,7 +1,8 @@
-//! Server-sent events, and the bounds on them.
+//! Server-sent event streams and their limits.
 //!
-//! A stream asks for its next event only when its connection can take more. A slow reader therefore holds one batch of
-//! changes and no queue, and `connections` closes a reader that stalls. Each subject has a share of the streams.
+//! A stream produces its next event only when the connection is writable. A slow client therefore holds one batch of
+//! changes rather than a growing queue, and `connections` disconnects it if it stalls. The number of streams is limited
+//! both per token subject and in total.
 
 use std::collections::HashMap;
 use std::fmt::Display;
@@ -22,19 +23,20 @@ use crate::net::peers::Peers;
 use crate::os::lock;
 use crate::setup::token::Capability;
 
-/// A quiet stream sends a comment this often. Proxies then leave it open, and a reader notices a dead node.
+/// Interval between keep-alive comments on an idle stream. They stop proxies from closing the stream and let clients
+/// detect a dead node.
 pub(super) const KEEP_ALIVE: Duration = Duration::from_secs(5);
 
 type Counts = Arc<Mutex<HashMap<String, usize>>>;
 
-/// The open streams of each subject.
+/// Counts open streams per token subject and enforces the limits.
 pub(super) struct Streams {
     open: Counts,
     in_all: usize,
     of_subject: usize,
 }
 
-/// The right to one stream. Dropping it frees the place.
+/// Permit for one open stream. It is released on drop.
 pub(super) struct Seat {
     open: Counts,
     holder: Arc<Capability>,
@@ -59,7 +61,7 @@ impl Streams {
 }
 
 impl Seat {
-    /// Sends the position `start`, and then `events` until they end or the token expires.
+    /// Builds a streaming response that sends the position `start`, then `events` until they end or the token expires.
     pub(super) fn respond(
         self,
         peers: Peers,
@@ -88,7 +90,7 @@ impl Drop for Seat {
     }
 }
 
-/// An event. JSON escapes each line break, so the data takes one line.
+/// Encodes a server-sent event. JSON escapes newlines, so the data fits on a single `data:` line.
 pub(super) fn event(id: impl Display, data: &impl Serialize) -> Bytes {
     let mut bytes = format!("id: {id}\ndata: ").into_bytes();
     serde_json::to_writer(&mut bytes, data).expect("numbers and strings serialize, and a vector takes all bytes");
@@ -96,7 +98,7 @@ pub(super) fn event(id: impl Display, data: &impl Serialize) -> Bytes {
     bytes.into()
 }
 
-/// An id without data moves the reader's position and fires no event.
+/// Encodes an ID without data. This advances the client's last event ID without dispatching an event.
 pub(super) fn position(id: impl Display) -> Bytes {
     format!("id: {id}\n\n").into()
 }

@@ -1,7 +1,7 @@
-//! `POST /raft/members` and `GET /raft/backup` under a Byzantine protocol.
+//! `POST /raft/members` and `GET /raft/backup` for Byzantine protocols.
 //!
-//! The replicas accept every valid change that the operator has signed. This node first refuses those that would stop
-//! the cluster, as etcd's strict reconfiguration check does.
+//! Replicas accept any valid membership change signed by the operator. Before submitting one, this node rejects changes
+//! that would make the cluster unavailable, like etcd's strict reconfiguration check.
 
 use std::time::Duration;
 
@@ -22,10 +22,10 @@ use crate::node::replica::Epoch;
 use crate::node::replica::change::VoterChange;
 use crate::setup::config::Role;
 
-/// How often a handler looks whether its change is complete. It submits the change again at each 50th look.
+/// Polling interval while waiting for a membership change, and the number of polls between resubmissions.
 const POLL: (Duration, u32) = (Duration::from_millis(10), 50);
 
-/// The operator's signature over a change.
+/// The operator's signature on a membership change.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Operator {
@@ -56,7 +56,7 @@ impl Api {
             return Err(Problem::unavailable("not-yet", "this replica has not reached that epoch; try again"));
         }
         let first = Membership::of(config.cluster.with_role(Role::Voter));
-        // The members of each epoch, in order.
+        // The membership of each epoch, oldest first.
         let history = |now: &Epoch| -> Vec<Membership> {
             [&first].into_iter().chain(now.proofs.iter().map(|proof| &proof.members)).cloned().collect()
         };
@@ -85,7 +85,7 @@ impl Api {
             Ok(now)
         };
         let now = self.in_time(done).await??;
-        // A repeated request finds its own change here.
+        // This check also passes for a retry of a change that has already completed.
         if history(&now).get(epoch as usize + 1) != Some(&next) {
             return Err(refused(format!("another change has ended epoch {epoch}; look at the voters, and ask again")));
         }
@@ -110,13 +110,15 @@ fn refused(detail: String) -> Problem {
     Problem::conflict("refused", detail)
 }
 
-/// An older release signs no backup, and would take the operator's request for a forgery.
+/// Fails if a connected voter runs an older release, which cannot sign backups and would treat the operator's request
+/// as forged.
 fn upgraded(members: &Membership, peers: &[PeerInfo]) -> Result<(), Problem> {
     let older = peers.iter().find(|peer| members.is_voter(peer.node) && peer.connected && !peer.knows_operator);
     older.map_or(Ok(()), |peer| Err(refused(format!("{} runs an older release; upgrade it first", peer.node))))
 }
 
-/// `earlier` holds the members of each epoch so far.
+/// Rejects a membership change that reuses a removed ID or would leave the cluster unavailable. `earlier` holds the
+/// membership of each epoch so far.
 fn check(
     change: &VoterChange,
     earlier: &[Membership],
@@ -133,7 +135,7 @@ fn check(
     if let Some(node) = change.add.iter().find(|node| !runs(node)) {
         return wait(format!("{node} is not connected; make it with `keys add`, start it, and try again"));
     }
-    // A quorum is not enough: HotStuff never commits if one of three leaders is dead.
+    // A live quorum is not enough: HotStuff never commits if one in every three leaders is dead.
     let mut absent = next.voters.iter().filter(|voter| !runs(voter));
     if let Some(node) = absent.nth(quorum::faulty(next.voters.len() as u32) as usize) {
         return wait(format!("the new voters would not tolerate that {node} is down; start or replace it first"));
@@ -149,7 +151,8 @@ mod tests {
         nodes.iter().copied().map(NodeId).collect()
     }
 
-    /// n1 judges a change of the voters n1 to n4. n2 and n3 run, and so does the new n5. n4 is dead.
+    /// Runs `check` on n1 with voters n1 to n4. n2, n3 and the new node n5 are up; n4 is down. Node `older` runs an
+    /// older release.
     fn judged(add: &[u32], remove: &[u32], older: u32) -> Result<(), &'static str> {
         let peer = |node: u32| PeerInfo {
             node: NodeId(node),
@@ -163,6 +166,7 @@ mod tests {
         check(&change, &[first], &next, NodeId(1), &[2, 3, 4, 5].map(peer)).map_err(|problem| problem.code())
     }
 
+    /// A membership change must not leave more dead voters than the new membership tolerates.
     #[test]
     fn a_change_leaves_no_more_dead_voters_than_the_cluster_tolerates() {
         assert_eq!([judged(&[5], &[4], 0), judged(&[5], &[], 0), judged(&[], &[4], 0)], [Ok(()); 3]);

@@ -1,4 +1,4 @@
-//! One HTTP/1.1 connection, for the client, the OTLP exporter and `quorumscope watch`.
+//! A single HTTP/1.1 client connection, used by the REST client, the OTLP exporter and `quorumscope watch`.
 
 use std::io;
 
@@ -15,17 +15,17 @@ use tokio::net::TcpStream;
 
 use crate::setup::tls::{ServerName, TlsConnector};
 
-/// A connection to one base URL. Dropping it closes it.
+/// An HTTP connection to a base URL. It is closed on drop.
 #[derive(Debug)]
 pub struct Connection {
     sender: SendRequest<Full<Bytes>>,
     host: String,
-    /// The base URL's own path, without a final slash.
+    /// Path component of the base URL, without a trailing slash.
     prefix: String,
 }
 
 impl Connection {
-    /// An `https` URL needs `tls`. An error means that no request was sent.
+    /// Connects to the base URL `base`. An `https` URL requires `tls`. On error, no request has been sent.
     pub async fn open(base: &str, tls: Option<&TlsConnector>) -> io::Result<Self> {
         let invalid = |problem: &str| io::Error::new(io::ErrorKind::InvalidInput, problem);
         let url: Uri = base.parse().map_err(|_| invalid("this is not a URL"))?;
@@ -50,19 +50,20 @@ impl Connection {
         Ok(Self { sender, host: authority.to_string(), prefix: url.path().trim_end_matches('/').to_owned() })
     }
 
-    /// Whether the server has not closed it.
+    /// Returns whether the connection is still open.
     pub fn is_open(&self) -> bool {
         !self.sender.is_closed()
     }
 
-    /// Sends a request and reads an answer of at most `limit` bytes. After an error the request may have happened.
+    /// Sends a request and reads a response body of at most `limit` bytes. On error, the server may still have
+    /// processed the request.
     pub async fn send(&mut self, request: Builder, body: Bytes, limit: usize) -> io::Result<Response<Bytes>> {
         let (head, body) = self.begin(request, body).await?.into_parts();
         let body = Limited::new(body, limit).collect().await.map_err(io::Error::other)?;
         Ok(Response::from_parts(head, body.to_bytes()))
     }
 
-    /// Sends a request and reads the head of its answer.
+    /// Sends a request and returns once the response headers have arrived.
     pub(super) async fn begin(&mut self, request: Builder, body: Bytes) -> io::Result<Response<Incoming>> {
         let target = format!("{}{}", self.prefix, request.uri_ref().map(Uri::to_string).unwrap_or_default());
         let request = request.uri(target).header(HOST, &self.host).body(Full::new(body)).map_err(io::Error::other)?;
@@ -76,7 +77,7 @@ where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let (sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-    // The task ends when the sender is dropped. Its error also reaches the sender.
+    // The task ends when the sender is dropped. Connection errors are also reported through the sender.
     tokio::spawn(connection);
     Ok(sender)
 }

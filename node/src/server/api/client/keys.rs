@@ -1,6 +1,6 @@
-//! The client's requests about keys: set, get, delete, renew and list.
+//! Key operations of the client: set, get, delete, renew and list.
 //!
-//! They are the same for an ordinary and a sharded cluster. Read `watch` next.
+//! They work on both unsharded and sharded clusters. See `watch` for change notifications.
 
 use std::time::Duration;
 
@@ -16,58 +16,58 @@ use serde::Deserialize;
 use super::{Call, Client, ClientError, Kind, parse};
 use crate::server::api::MAX_KEY_BYTES;
 
-/// The state that a key must have for a write to happen.
+/// Precondition on a key's current state for a conditional write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// Any state.
+    /// No precondition.
     Always,
-    /// The key has no value.
+    /// The key must not exist.
     Absent,
-    /// The key has a value.
+    /// The key must exist.
     Present,
-    /// The key has a value with this revision.
+    /// The key must exist and have this revision.
     Revision(u64),
 }
 
-/// A committed set, delete or renewal.
+/// Result of a committed set, delete or TTL renewal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Written {
-    /// Its log index. In a sharded cluster: its revision.
+    /// Log index of the write. In a sharded cluster, this is the revision.
     pub index: u64,
-    /// Its term or view. In a sharded cluster: 0.
+    /// Term or view of the write. Always 0 in a sharded cluster.
     pub term: u64,
     /// The key's revision after a set or a renewal.
     pub revision: Option<u64>,
-    /// The value that a set or a delete replaced. It is empty if the token may not get the key, and in a sharded
-    /// cluster.
+    /// The value that a set or delete replaced, if any. The bytes are empty if the token lacks `get` permission on the
+    /// key, or if the cluster is sharded.
     pub previous: Option<Bytes>,
 }
 
-/// A key with its value.
+/// A key-value pair with its metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     /// The key.
     pub key: String,
-    /// Its value.
+    /// The value.
     pub value: Bytes,
-    /// The revision of the set that stored the value.
+    /// Revision of the write that stored the value.
     pub revision: u64,
-    /// The time that it has left, if it expires.
+    /// Remaining time to live, or `None` if the key does not expire.
     pub ttl: Option<Duration>,
 }
 
-/// A part of a list.
+/// One page of a key listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page {
-    /// The entries, in the order of their keys' bytes.
+    /// The entries, sorted bytewise by key.
     pub entries: Vec<Entry>,
     /// Whether more keys may follow the last entry.
     pub more: bool,
-    /// A watch from the first page's cursor misses no change that the list lacks.
+    /// Watch cursor. A watch started from the first page's cursor sees every change that the listing does not reflect.
     pub cursor: String,
 }
 
-/// The fields that an answer or an event has about a key.
+/// The per-key fields of a response or watch event.
 #[derive(Deserialize)]
 pub(super) struct Item {
     #[serde(default)]
@@ -80,18 +80,18 @@ pub(super) struct Item {
 }
 
 impl Client {
-    /// Stores a text, for `ttl` if given.
+    /// Sets `key` to a string value. If `ttl` is given, the key expires after that time.
     ///
     /// # Errors
-    /// Only [`ClientError::Unknown`] leaves open whether it happened.
+    /// After [`ClientError::Unknown`], the write may or may not have been applied. After any other error, it was not.
     pub async fn set(&mut self, key: &str, value: &str, ttl: Option<Duration>) -> Result<Written, ClientError> {
         self.set_if(key, value.to_owned(), ttl, Condition::Always).await
     }
 
-    /// Stores any bytes if the condition holds, for `ttl` if given.
+    /// Sets `key` to arbitrary bytes if `condition` holds. If `ttl` is given, the key expires after that time.
     ///
     /// # Errors
-    /// [`ClientError::ConditionFailed`], or as for [`Self::set`].
+    /// [`ClientError::ConditionFailed`] if the condition is false; otherwise the same as [`Self::set`].
     pub async fn set_if(
         &mut self,
         key: &str,
@@ -105,7 +105,7 @@ impl Client {
     /// Removes a key.
     ///
     /// # Errors
-    /// As for [`Self::set`].
+    /// Same as [`Self::set`].
     pub async fn delete(&mut self, key: &str) -> Result<Written, ClientError> {
         self.delete_if(key, Condition::Always).await
     }
@@ -113,15 +113,16 @@ impl Client {
     /// Removes a key if the condition holds.
     ///
     /// # Errors
-    /// As for [`Self::set_if`].
+    /// Same as [`Self::set_if`].
     pub async fn delete_if(&mut self, key: &str, condition: Condition) -> Result<Written, ClientError> {
         self.change(Method::DELETE, key, Bytes::new(), None, condition).await
     }
 
-    /// Lets a key live for `ttl` from now. Its value and its revision stay. `None`: the key has no value.
+    /// Resets the key's time to live to `ttl` without changing its value or revision. Returns `None` if the key does
+    /// not exist.
     ///
     /// # Errors
-    /// As for [`Self::set_if`].
+    /// Same as [`Self::set_if`].
     pub async fn renew(
         &mut self,
         key: &str,
@@ -131,29 +132,30 @@ impl Client {
         unless_absent(self.change(Method::PATCH, key, Bytes::new(), Some(ttl), condition).await)
     }
 
-    /// Reads a key that holds text.
+    /// Returns the key's value as a string, or `None` if the key does not exist.
     ///
     /// # Errors
-    /// The value is not UTF-8, or as for [`Self::entry`].
+    /// Fails if the value is not UTF-8; otherwise the same as [`Self::entry`].
     pub async fn get(&mut self, key: &str, how: ReadHow) -> Result<Option<String>, ClientError> {
         let binary = |_| ClientError::Config("the value is not UTF-8 text; read it with `Client::entry`".into());
         self.entry(key, how).await?.map(|entry| String::from_utf8(entry.value.into()).map_err(binary)).transpose()
     }
 
-    /// Reads a key with its revision.
+    /// Returns the key's value, revision and TTL, or `None` if the key does not exist.
     ///
     /// # Errors
-    /// The cluster refuses the read or does not answer in time.
+    /// Fails if the cluster rejects the read or the request times out.
     pub async fn entry(&mut self, key: &str, how: ReadHow) -> Result<Option<Entry>, ClientError> {
         let target = format!("/kv/{}?consistency={}", encode(key)?, name_of(how));
         let answer = unless_absent(self.call(&Call::new(Kind::Read, Method::GET, &target)).await)?;
         answer.map(|answer| Item { key: key.into(), ..parse(&answer)? }.into_entry()).transpose()
     }
 
-    /// Reads up to `limit` keys that start with `prefix` and follow the key `after`. The token's prefixes filter them.
+    /// Lists up to `limit` keys that start with `prefix` and sort after `after`. Keys outside the token's prefixes are
+    /// omitted.
     ///
     /// # Errors
-    /// As for [`Self::entry`].
+    /// Same as [`Self::entry`].
     pub async fn list(
         &mut self,
         prefix: &str,
@@ -240,7 +242,7 @@ fn name_of(how: ReadHow) -> &'static str {
     }
 }
 
-/// Refuses a long key here, because its URL might be too long to send.
+/// Percent-encodes a key. Oversized keys are rejected on the client, because the URL might be too long to send.
 pub(super) fn encode(key: &str) -> Result<String, ClientError> {
     if key.len() > MAX_KEY_BYTES {
         let detail = format!("a key may have at most {MAX_KEY_BYTES} bytes");

@@ -1,7 +1,8 @@
-//! A watch that outlives its connections.
+//! Client-side watch that reconnects automatically.
 //!
-//! The watch keeps the id of the last whole event, and resumes from it at the next endpoint. So it returns each change
-//! once and in order. It reads from its connection only when its caller asks, and so holds no queue.
+//! The watch tracks the ID of the last complete event and resumes from it on the next endpoint, so each change is
+//! delivered exactly once and in order. The connection is read only when the caller requests a change, so no queue is
+//! needed.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,37 +22,37 @@ use super::{
 use crate::server::api::MAX_VALUE_BYTES;
 use crate::server::api::streams::KEEP_ALIVE;
 
-/// A stream that is silent for this long has lost its node.
+/// The node is considered dead if the stream is silent for this long.
 const SILENCE: Duration = KEEP_ALIVE.saturating_mul(3);
 
-/// The longest event: a value whose every byte needs a JSON escape, with its key and its id.
+/// Maximum event size: enough for a value with every byte JSON-escaped, plus the key and event ID.
 const MAX_EVENT_BYTES: usize = 8 * MAX_VALUE_BYTES;
 
-/// A change of one key.
+/// A change to a key, as reported by a watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
     /// The key.
     pub key: String,
     /// The revision of the change.
     pub revision: u64,
-    /// What happened to the key.
+    /// The kind of change.
     pub effect: Effect,
 }
 
-/// What happened to a key.
+/// The kind of change made to a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// A client stored this value.
     Set(Bytes),
     /// A client removed the key.
     Delete,
-    /// Its time to live ended.
+    /// The key's TTL expired.
     Expire,
 }
 
-/// The changes of the keys with one prefix. Dropping it closes its connection.
+/// A stream of changes to the keys with a given prefix. Dropping it closes the connection.
 pub struct Watch {
-    /// It holds the endpoints and the credentials.
+    /// Provides the endpoints and credentials.
     client: Client,
     target: String,
     cursor: Option<String>,
@@ -59,11 +60,11 @@ pub struct Watch {
     unread: Events,
 }
 
-/// Divides the bytes of a stream into events. A node ends each line with a line feed alone.
+/// Incremental parser for server-sent events. Only LF line endings are supported, since nodes send no others.
 #[derive(Default)]
 struct Events {
     bytes: BytesMut,
-    /// No event ends within this many bytes.
+    /// Length of the prefix of `bytes` that is known to contain no event terminator.
     searched: usize,
 }
 
@@ -74,13 +75,14 @@ struct Event {
 }
 
 impl Client {
-    /// Watches the keys that start with `prefix`, after a cursor or from now on.
+    /// Watches the keys that start with `prefix`, beginning after the cursor `after`, or at the current position if
+    /// `after` is `None`.
     ///
-    /// A cursor comes from a [`Page`](super::Page) or from [`Watch::cursor`]. In an ordinary cluster, a revision is a
-    /// cursor too. The watch has a connection of its own.
+    /// Cursors come from a [`Page`](super::Page) or from [`Watch::cursor`]. In an unsharded cluster, a revision is also
+    /// a valid cursor. The watch uses its own connection.
     ///
     /// # Errors
-    /// As for [`Watch::next`].
+    /// Same as [`Watch::next`].
     pub async fn watch(&self, prefix: &str, after: Option<&str>) -> Result<Watch, ClientError> {
         let client = Self {
             endpoints: self.endpoints.clone(),
@@ -100,11 +102,12 @@ impl Client {
 }
 
 impl Watch {
-    /// Waits for the next change. Dropping the future loses none.
+    /// Waits for the next change. This method is cancel safe: dropping the future loses no change.
     ///
     /// # Errors
-    /// [`ClientError::Compacted`], a refusal such as an expired token, or no node took the watch within the client's
-    /// patience. After the last, a further call tries again.
+    /// Returns [`ClientError::Compacted`] if the cursor is too old, `ClientError::Refused` if the request is rejected
+    /// (for example, an expired token), or `ClientError::Unavailable` if no node accepted the watch within the client's
+    /// timeout. In the last case, calling `next` again retries.
     pub async fn next(&mut self) -> Result<Change, ClientError> {
         loop {
             while let Some(Event { id, data }) = self.unread.next() {
@@ -132,7 +135,8 @@ impl Watch {
         self.cursor.as_deref().unwrap_or_default()
     }
 
-    /// Nodes keep histories of different lengths, so one node's 410 is not the last word.
+    /// Opens the stream, failing over between endpoints. Nodes retain different amounts of history, so a 410 from one
+    /// node is not final.
     async fn connect(&mut self) -> Result<(), ClientError> {
         let deadline = Instant::now() + self.client.patience;
         let (mut compacted, mut told) = (BTreeSet::new(), None);
@@ -163,7 +167,8 @@ impl Watch {
         }
     }
 
-    /// Opens a stream and reads its first event, which tells where it starts. Returns the node's refusal, if any.
+    /// Opens a stream and reads the first event, which carries the start position. Returns the status and error body if
+    /// the node rejects the request.
     async fn open(&mut self) -> Result<Option<(u16, Problem)>, Broken> {
         let Client { target, tls, authorization, .. } = &self.client;
         let mut connection = within(CONNECT_TIMEOUT, false, Connection::open(target, tls.as_ref())).await?;
@@ -195,7 +200,8 @@ impl Watch {
 }
 
 impl Events {
-    /// Adds the next bytes of a stream. `None`: the stream has ended, is silent, or sends an endless event.
+    /// Buffers the next chunk of the stream. Returns `None` if the stream ended or timed out, or if an event is too
+    /// large.
     async fn read(&mut self, body: &mut Incoming, time: Duration) -> Option<()> {
         let frame = timeout(time, body.frame()).await.ok()??.ok()?;
         self.bytes.extend_from_slice(frame.data_ref()?);
@@ -247,6 +253,7 @@ fn change_of(data: &[u8]) -> Result<Change, ClientError> {
     Ok(Change { key: item.key, revision: item.revision, effect })
 }
 
+/// Parsing does not depend on chunk boundaries, and an incomplete event is not returned.
 #[cfg(test)]
 #[test]
 fn events_are_the_same_wherever_the_stream_is_cut_and_half_an_event_is_none() {

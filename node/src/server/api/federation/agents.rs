@@ -1,4 +1,4 @@
-//! An operator's requests about programs and agents.
+//! Admin endpoints for programs and agents.
 
 use std::time::Duration;
 
@@ -22,14 +22,15 @@ use crate::server::api::problem::Problem;
 use crate::setup::config;
 use crate::setup::token::{Capability, Operation};
 
-/// The most agents of one request. Their command fits one entry.
+/// Maximum number of agents spawned per request, so that the command fits in one log entry.
 const MAX_COUNT: u32 = 2_048;
 
-/// Another node may lead the programs' group, so this node's replica gets a moment to learn of an upload.
+/// Number of times to poll for an uploaded program. Another node may lead the programs group, so the local replica can
+/// lag behind an upload.
 const PROGRAM_LOOKS: u32 = 50;
 const PROGRAM_PAUSE: Duration = Duration::from_millis(20);
 
-/// What a copy reserves unless the request says otherwise.
+/// Default resource reservation for each copy of an agent.
 const NEED: Resources = Resources { cpu_milli: 10, memory_mib: 16 };
 
 #[derive(Deserialize)]
@@ -118,7 +119,8 @@ impl Api {
         self.listing(|cluster| cluster.agents.iter().map(|(id, agent)| describe((*id, agent))).collect()).await
     }
 
-    /// A client that may call an agent may see it. It needs the last record to begin a session.
+    /// Describes an agent. Any client allowed to call the agent may do this, because it needs the last record number to
+    /// start a session.
     pub(super) async fn show(&self, by: &Capability, id: &str) -> Result<Response, Problem> {
         check_name(by, id)?;
         self.catch_up().await?;
@@ -149,7 +151,7 @@ impl Api {
         Ok(body::json(&self.by_region(why.await?)))
     }
 
-    /// Answers when the move has begun.
+    /// Starts a migration and responds without waiting for it to finish.
     pub(super) async fn migrate(&self, id: &str, body: Incoming) -> Result<Response, Problem> {
         let Migrate { to, stop_start } = self.read_json(body, r#"{"to":"n2","stop_start":false}"#).await?;
         let mode = if stop_start { Mode::StopStart } else { Mode::Live };
@@ -166,7 +168,7 @@ impl Api {
         Ok(body::json(&json!({ "id": agent.to_string() })))
     }
 
-    /// Refuses a request that adds this many bytes to a group, unless this voter and a quorum have room.
+    /// Rejects a request that adds `bytes` to `group` unless this voter and a quorum have enough disk space.
     async fn require_room(&self, group: GroupId, bytes: usize) -> Result<(), Problem> {
         self.look(move |event_loop, _| event_loop.admits(group, bytes).then_some(()).ok_or_else(disk_full)).await
     }
@@ -203,12 +205,13 @@ pub(super) fn find<'a>(cluster: &'a Cluster, id: &str) -> Result<(AgentId, &'a A
     found.ok_or_else(no_agent)
 }
 
-/// Like [`find`], but an agent that the client may not see does not exist.
+/// Like [`find`], but reports an agent that the client may not see as not found.
 pub(super) fn find_for<'a>(by: &Capability, cluster: &'a Cluster, id: &str) -> Result<(AgentId, &'a Agent), Problem> {
     find(cluster, id).ok().filter(|(_, agent)| may_see(by, &agent.spec.name)).ok_or_else(no_agent)
 }
 
-/// Refuses a name outside the client's token, whether or not an agent has it. An id tells no name.
+/// Rejects an agent name that the token does not cover, whether or not the agent exists. IDs always pass, because they
+/// reveal no name.
 pub(super) fn check_name(by: &Capability, id: &str) -> Result<(), Problem> {
     if number(id).is_some() || may_see(by, id) {
         return Ok(());
@@ -236,7 +239,7 @@ pub(super) fn number(id: &str) -> Option<AgentId> {
     }
 }
 
-/// A misspelt zone or node would score nothing, and nobody would notice.
+/// Validates placement hints. Otherwise a misspelt zone or node would silently have no effect on placement.
 fn check_hints(cluster: &Cluster, spec: &Spec) -> Result<(), Problem> {
     let present = cluster.roster.members().iter().filter(|(_, it)| it.departure != Some(Departure::Left));
     let unknown = spec.data.iter().find(|node| present.clone().all(|(id, _)| id != *node));

@@ -1,4 +1,4 @@
-//! An operator's request for a backup.
+//! Admin endpoint for backing up a federation.
 
 use super::Api;
 use crate::groups::federation::backup::{COPIED, save};
@@ -6,7 +6,7 @@ use crate::server::api::body::{self, Response};
 use crate::server::api::problem::Problem;
 
 impl Api {
-    /// One backup at a time, because each holds a copy of the state until its client has read it.
+    /// Only one backup runs at a time, because each keeps a copy of the state in memory until it is downloaded.
     pub(super) async fn backup(&self) -> Result<Response, Problem> {
         let busy = |_| Problem::busy("another backup is under way; try again later");
         let permit = self.backups.clone().try_acquire_owned().map_err(busy)?;

@@ -1,7 +1,8 @@
-//! A client's request to an agent.
+//! Client calls to agents.
 //!
-//! A write runs once for each session and number, whichever nodes get it. A client that names no session borrows one of
-//! the node's. The node's own repetitions are then safe, and the client's are not.
+//! A write is executed at most once per session and request number, regardless of which nodes receive it. If the client
+//! supplies no session, the node uses one from its own pool. The node's internal retries are then deduplicated, but the
+//! client's retries are not.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -24,7 +25,7 @@ use crate::server::api::body::{self, Response};
 use crate::server::api::problem::Problem;
 use crate::setup::token::{Capability, Operation};
 
-/// The longest request, with a JSON escape for each byte, and the other fields.
+/// Maximum body size: the largest message with every byte JSON-escaped, plus the other fields.
 const MAX_BODY_BYTES: usize = 6 * MAX_MESSAGE_BYTES + 1_024;
 
 const SHAPE: &str = r#"{"text":"+job"}, {"number":1} or {"base64":"AQ=="}"#;
@@ -49,9 +50,9 @@ struct Session {
     seen: u64,
 }
 
-/// The node's own sessions. Each serves one request at a time, so an agent sees few of them.
+/// Pool of node-owned sessions. Each serves one request at a time and is then reused, so agents track few sessions.
 pub(super) struct Sessions {
-    /// It tells this process's sessions from all others.
+    /// Distinguishes this process's session IDs from those of other processes.
     seed: u64,
     made: u64,
     idle: Vec<u64>,
@@ -91,7 +92,7 @@ impl Api {
         }?;
         auth::permit(by, if read { Operation::Get } else { Operation::Set }, &name)?;
 
-        // A session belongs to one subject and one agent, so no client can get another's answer.
+        // Sessions are scoped to one subject and one agent, so a client cannot obtain another client's response.
         let (client, number, seen, borrowed) = match call.session {
             Some(own) => (client(&(agent, Some(&by.subject), own.id)), RequestNumber(own.number), Seq(own.seen), None),
             None => {
@@ -137,7 +138,7 @@ impl Api {
         }
     }
 
-    /// An agent's id, name and last record, as this node's replicas know them.
+    /// Returns an agent's ID, name and last record number according to the local replicas.
     async fn running(&self, by: &Capability, id: &str) -> Result<(AgentId, String, Seq), Problem> {
         let (by, id) = (by.clone(), id.to_owned());
         let found = self.look(move |event_loop, cluster| match agents::find_for(&by, cluster, &id)? {
@@ -167,7 +168,7 @@ impl Call {
     }
 }
 
-/// Adds bytes to an object: as `base64`, and as `text` if they are text.
+/// Adds `bytes` to a JSON object as `base64`, and also as `text` if they are UTF-8 without NUL characters.
 pub(super) fn with_bytes(bytes: &[u8], mut object: Value) -> Value {
     object["base64"] = BASE64.encode(bytes).into();
     object["text"] = str::from_utf8(bytes).ok().filter(|text| !text.contains('\0')).into();

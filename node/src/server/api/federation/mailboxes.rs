@@ -1,7 +1,7 @@
-//! How does a device get its effects, and how does an operator see those that wait?
+//! Mailbox endpoints: devices fetch the messages (effects) that agents send them, and operators inspect the backlog.
 //!
-//! A device reads its mailbox and acknowledges a number, so the node makes no outgoing call. An effect stays until then,
-//! and the device may read it twice.
+//! A device polls its mailbox and acknowledges messages by number, so the node never makes outgoing calls. Delivery is
+//! at least once: a message stays in the mailbox until it is acknowledged.
 
 use hyper::body::Incoming;
 use quorumscope_core::types::RequestNumber;
@@ -19,11 +19,11 @@ use crate::server::api::body::{self, Response};
 use crate::server::api::problem::Problem;
 use crate::setup::token::{Capability, Operation};
 
-/// One read gives at most this many effects, and no more once it has this many bytes.
+/// A read returns at most `MAX_EFFECTS` messages, and stops early once it has collected `MAX_BYTES`.
 const MAX_EFFECTS: usize = 100;
 const MAX_BYTES: usize = 64 << 10;
 
-/// The list has at most this many mailboxes. A program can make a million.
+/// Maximum number of mailboxes in a listing. A program could create a million.
 const MAX_LISTED: usize = 4_096;
 
 #[derive(Deserialize)]
@@ -79,7 +79,7 @@ impl Api {
         Err(Problem::conflict("refused", detail))
     }
 
-    /// Answers from the mailboxes of the data group's leader.
+    /// Runs `look` on the up-to-date mailboxes of the data group's leader and responds with the result.
     async fn mail(&self, look: impl FnOnce(&Mail) -> Value + Send + 'static) -> Result<Response, Problem> {
         self.catch_up_with(DATA).await?;
         let answer = self.with(|event_loop| event_loop.data().map(|data| look(data.mail()))).await?;
@@ -87,7 +87,7 @@ impl Api {
     }
 }
 
-/// Adds its mailbox to the description of an agent. This node's replica may be a little behind.
+/// Adds a mailbox summary to an agent's JSON description. The local replica may be slightly stale.
 pub(super) fn with_mailbox(event_loop: &EventLoop, mut agent: Value) -> Value {
     if let (Some(data), Some(name)) = (event_loop.data(), agent["name"].as_str()) {
         agent["mailbox"] = summary(data.mail(), name);

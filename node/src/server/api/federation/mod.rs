@@ -1,7 +1,8 @@
-//! The REST interface of a federation's node.
+//! REST API of a federation node.
 //!
-//! `openapi.json` in this folder describes it. A voter answers the status itself and passes a call to the agent's host.
-//! It redirects other requests to the leader. A node without a vote redirects to a voter. Read `nodes`, then `agents`.
+//! `openapi.json` in this directory specifies the API. A voter serves status requests locally, forwards agent calls to
+//! the agent's host and redirects other requests to the leader. A non-voter redirects to a voter. Start with `nodes`,
+//! then read `agents`.
 
 mod agents;
 mod backup;
@@ -55,7 +56,7 @@ pub(super) enum Route {
     Admin(Admin),
 }
 
-/// Routes for a token that allows `admin`.
+/// Routes that require the `admin` permission.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Admin {
     List,
@@ -74,7 +75,7 @@ pub(super) enum Admin {
     Backup,
 }
 
-/// The parameter that sends a request to the global level.
+/// Query parameter that directs a request to the global level instead of the region.
 const GLOBAL: &[&str] = &["global"];
 
 const OPERATIONS: &[Endpoint<Route>] = &[
@@ -102,21 +103,21 @@ const OPERATIONS: &[Endpoint<Route>] = &[
 
 const DOCUMENT: &str = include_str!("openapi.json");
 
-/// The service of a federation's node.
+/// Service state of a federation node.
 pub(super) struct Agents {
     genesis: Hash256,
     event_loop: Handle,
     sessions: Mutex<call::Sessions>,
-    /// One uploaded program compiles at a time.
+    /// Limits compilation of uploaded programs to one at a time.
     compiler: Semaphore,
-    /// Calls to agents. An answered one counts as committed.
+    /// Counters for agent calls. A successful call counts as committed.
     calls: Mutex<Counters>,
     census: Arc<Mutex<watch::Census>>,
 }
 
 pub(super) type Api = shell::Api<Agents>;
 
-/// Serves the API until the future is dropped. It ends only if the certificate for TLS cannot be used.
+/// Serves the API until the future is dropped. The future completes only if the TLS certificate is unusable.
 pub(crate) async fn serve(
     listener: TcpListener,
     config: NodeConfig,
@@ -200,7 +201,7 @@ impl Api {
         shell::audit(by, route, answer)
     }
 
-    /// An answer that counts against the memory for bodies until it is sent.
+    /// Builds a JSON response that is charged to the body memory budget until it has been sent.
     fn large(&self, answer: &serde_json::Value) -> Response {
         let text = answer.to_string();
         let charge = self.bodies.overdraw(text.len());
@@ -214,7 +215,7 @@ impl Api {
         self.event_loop.with(work).await.ok_or_else(Problem::stopped)
     }
 
-    /// Looks at this node's replica, which may be behind. A node without a vote redirects to a voter.
+    /// Runs `look` on the local replica, which may be stale. A non-voter redirects to a voter instead.
     async fn look<T: Send + 'static>(
         &self,
         look: impl FnOnce(&EventLoop, &Cluster) -> Result<T, Problem> + Send + 'static,
@@ -240,7 +241,7 @@ impl Api {
             .ok_or(ProposeError::TimedOut)?)
     }
 
-    /// Commits a command, or makes an empty read without one. Only the group's leader does so.
+    /// Commits `command` to `group`, or performs an empty read if it is `None`. Succeeds only on the group's leader.
     async fn ask(&self, group: GroupId, command: Option<Bytes>) -> Result<Bytes, Problem> {
         self.require_vote().await?;
         match self.in_time(self.with(move |event_loop| event_loop.ask(group, command)).await?).await? {
@@ -254,7 +255,8 @@ impl Api {
         }
     }
 
-    /// Afterwards this node's replica has all that was decided before the request.
+    /// Read barrier: waits until the local replica of the cluster group has applied everything committed before this
+    /// call.
     async fn catch_up(&self) -> Result<(), Problem> {
         self.catch_up_with(CLUSTER).await
     }

@@ -1,4 +1,4 @@
-//! The status of a federation, and how nodes join and leave it.
+//! Federation endpoints for status and for nodes joining and leaving.
 
 use hyper::body::Incoming;
 use quorumscope_core::types::{NodeId, Span};
@@ -45,7 +45,7 @@ pub(super) struct Subject {
 }
 
 impl Api {
-    /// Any token may see the status.
+    /// Any valid token may read the status.
     pub(super) async fn status(&self, _by: &Capability) -> Result<Response, Problem> {
         let (own, peers) = (self.config.node.id, self.peers.clone());
         let mut zones: Vec<_> = peers.list().into_iter().filter_map(|peer| peer.zone).collect();
@@ -54,7 +54,7 @@ impl Api {
         let region = self.config.cluster.regions.name_of(own).map(str::to_owned);
         let gateway = self.gateway().map(|gateway| gateway.to_string());
         let status = self.look(move |event_loop, cluster| {
-            // For each node: its agents, its copies, and what they reserve.
+            // Per node: hosted agents, agent copies, and the resources reserved by those copies.
             let mut loads = BTreeMap::<NodeId, (u32, u32, Resources)>::new();
             let (mut agents, mut pending) = (0, 0);
             for agent in cluster.agents.values() {
@@ -114,7 +114,8 @@ impl Api {
         Ok(body::json(&json!({ "invitation": invitation.to_string() })))
     }
 
-    /// The application is the credential. The leader judges it first, so that a stranger cannot fill the log.
+    /// Admits a node. The application itself is the credential. The leader validates it before proposing it, so that
+    /// unauthenticated clients cannot fill the log.
     pub(super) async fn join(&self, body: Incoming) -> Result<Response, Problem> {
         let Join { application } = self.read_json(body, r#"{"application":"..."}"#).await?;
         let malformed = || Problem::malformed("this is not an application; `quorumscope federation join` makes one");
@@ -139,7 +140,7 @@ impl Api {
             self.decide(&command(node)).await
         };
         if let Err(problem) = decided.await {
-            // A client repeats the request if it got no answer.
+            // This may be a retry of a request that succeeded but whose response was lost.
             let is_done = self.look(move |_, cluster| {
                 let member = cluster.roster.members().get(&node);
                 Ok(member.is_some_and(|it| if quarantines { it.quarantined } else { it.departure.is_some() }))

@@ -1,8 +1,8 @@
-//! Which level answers a request?
+//! Routes requests between the regional and global levels of a federation.
 //!
-//! A gateway answers for the global agents, and a region's node for the region's own. The node redirects to a gateway
-//! when a request says `?global=true`, or names an agent that the region lacks. A gateway calls its nodes by the names
-//! of their regions.
+//! Gateways serve global agents, and a region's nodes serve that region's agents. A regional node redirects to a
+//! gateway if the request has `?global=true` or names an agent that the region does not have. In a gateway's responses,
+//! node IDs are replaced by region names.
 
 use hyper::StatusCode;
 use hyper::http::request::Parts;
@@ -14,7 +14,7 @@ use crate::server::api::problem::Problem;
 use crate::server::api::route;
 
 impl Api {
-    /// Refuses or redirects a request that belongs to the other level.
+    /// Rejects or redirects a request that belongs to the other level (regional or global).
     pub(super) fn check_level(&self, route: Route, id: &str, head: &Parts) -> Result<(), Problem> {
         let global = match route {
             Route::Status | Route::Admin(Admin::List | Admin::Spawn | Admin::Upload) => {
@@ -49,8 +49,8 @@ impl Api {
         Err(problem)
     }
 
-    /// The agent `id` may be a global one if the region lacks it. A request to end an agent does not go on to the
-    /// gateway, because its repetition would end the global agent of the same name.
+    /// Turns a `no-agent` error into a redirect to a gateway, because `id` may name a global agent. Requests to end an
+    /// agent are not redirected: a retry would end a global agent with the same name.
     pub(super) fn or_global(&self, route: Route, id: &str, problem: Problem) -> Problem {
         match route {
             _ if !self.is_in_region() || id.is_empty() || problem.code() != "no-agent" => problem,
@@ -62,14 +62,14 @@ impl Api {
         }
     }
 
-    /// The node's own gateway, or else any other that it reaches. On a gateway: itself.
+    /// Returns this node's gateway if connected, otherwise any connected gateway. A gateway returns itself.
     pub(super) fn gateway(&self) -> Option<NodeId> {
         let (regions, own) = (&self.config.cluster.regions, self.config.node.id);
         let reached = self.peers.list().into_iter().filter(|peer| peer.connected).map(|peer| peer.node).chain([own]);
         reached.filter(|node| regions.is_gateway(*node)).min_by_key(|node| Some(*node) != regions.gateway_of(own))
     }
 
-    /// Reads a node, or on a gateway a region.
+    /// Parses a migration target: a node ID, or a region name on a gateway.
     pub(super) fn place(&self, name: &str) -> Result<NodeId, Problem> {
         let regions = &self.config.cluster.regions;
         let problem = match (self.is_gateway(), name.parse()) {
@@ -80,7 +80,7 @@ impl Api {
         regions.named(name).filter(|_| self.is_gateway()).ok_or_else(|| Problem::conflict("refused", problem))
     }
 
-    /// On a gateway, writes the region's name for each node in an answer about agents.
+    /// On a gateway, replaces node IDs with region names in a JSON response about agents.
     pub(super) fn by_region(&self, mut answer: Value) -> Value {
         if self.is_gateway() {
             self.rename(&mut answer);
@@ -88,7 +88,7 @@ impl Api {
         answer
     }
 
-    /// On a gateway, writes the region's name for each node in a sentence.
+    /// On a gateway, replaces node IDs with region names in `text`.
     pub(super) fn with_regions(&self, text: &str) -> String {
         let rename = |part: &str| {
             let word = part.trim_end_matches(|letter: char| !letter.is_alphanumeric());

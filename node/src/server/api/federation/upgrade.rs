@@ -1,4 +1,4 @@
-//! An operator gives an agent another program.
+//! Admin endpoint for upgrading an agent to a different program.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use crate::node::propose::ProposeError;
 use crate::server::api::body::{self, Response};
 use crate::server::api::problem::Problem;
 
-/// The first disk format of a release that knows [`Command::Upgrade`].
+/// Lowest disk format whose releases support [`Command::Upgrade`].
 const FORMAT: u8 = 3;
 
-/// How often the handler looks whether the host has begun the new epoch.
+/// Interval at which the handler polls for the host to start the new epoch.
 const POLL: Duration = Duration::from_millis(10);
 
 #[derive(Deserialize)]
@@ -25,7 +25,7 @@ struct Upgrade {
 }
 
 impl Api {
-    /// Answers when the data group has fenced the old program, or at once if the agent has no host.
+    /// Responds once the data group has fenced the old program, or immediately if the agent has no host.
     pub(super) async fn upgrade(&self, id: &str, body: Incoming) -> Result<Response, Problem> {
         let Upgrade { program } = self.read_json(body, r#"{"program":"counter"}"#).await?;
         let (agent, state) = self.current(id).await?;
@@ -41,7 +41,7 @@ impl Api {
                 let now = self.look(move |event_loop, cluster| {
                     let state = cluster.agents.get(&agent).ok_or_else(super::agents::no_agent)?;
                     let acquired = event_loop.data().map(|data| data.epoch(agent));
-                    // A region acquires a global agent under an epoch of two parts.
+                    // A region acquires a global agent under a two-part epoch, so convert before comparing.
                     let reached = if agent.is_global() { state.epoch.in_region() } else { state.epoch };
                     Ok((state.holder().is_none() || acquired >= Some(reached)).then(|| describe((agent, state))))
                 });

@@ -1,4 +1,4 @@
-//! An operator's requests about votes.
+//! Admin endpoints for promoting and demoting voters.
 
 use std::time::Duration;
 
@@ -15,12 +15,12 @@ use crate::server::api::admin::Named;
 use crate::server::api::body::{self, Response};
 use crate::server::api::problem::Problem;
 
-/// The voters get a second to store an entry.
+/// Poll for up to one second (`LOOKS` times `PAUSE`) for the voters to store an entry.
 const LOOKS: u32 = 50;
 const PAUSE: Duration = Duration::from_millis(20);
 
 impl Api {
-    /// Answers when the log has decided. The groups change their members afterwards.
+    /// Responds once the command is committed. The groups' membership changes follow asynchronously.
     pub(super) async fn change_vote(
         &self,
         command: fn(NodeId) -> Command,
@@ -33,7 +33,7 @@ impl Api {
         Ok(body::json(&json!({ "node": node.to_string() })))
     }
 
-    /// A node that has just joined needs a moment to come up. The client repeats a request that gets 503.
+    /// Returns 503, which clients retry, if the node to be promoted has joined but is not up yet.
     async fn check_started(&self, command: &Command) -> Result<(), Problem> {
         let &Command::Promote(node) = command else { return Ok(()) };
         self.catch_up().await?;
@@ -47,8 +47,8 @@ impl Api {
         look.await
     }
 
-    /// Before a node loses its vote, a majority of the others must store a new entry. The log checks their health too,
-    /// but it calls a dead voter up for about a second.
+    /// Before a node loses its vote, checks that a majority of the remaining voters can store a new entry. The state
+    /// machine also checks their health, but it takes about a second to notice that a voter has died.
     pub(super) async fn check_majority(&self, command: &Command) -> Result<(), Problem> {
         let (&Command::Demote(node) | &Command::Quarantine(node)) = command else { return Ok(()) };
         let at_once = matches!(command, Command::Quarantine(_));
@@ -73,7 +73,7 @@ impl Api {
     }
 }
 
-/// A node's vote, as the status names it.
+/// Returns the node's voting state as shown in the status response.
 pub(super) fn vote(cluster: &Cluster, node: NodeId) -> &'static str {
     match cluster.voters.of(node) {
         Some(Vote::Gaining) => "gaining",

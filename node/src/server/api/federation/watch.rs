@@ -1,6 +1,7 @@
-//! `/health` and `/metrics` of a federation's node.
+//! `/health` and `/metrics` for a federation node.
 //!
-//! Labels name groups, peers and states, but no agent. Only a voter knows the nodes and the agents of the federation.
+//! Metric labels identify groups, peers and states, but never individual agents. Only voters report on the federation's
+//! nodes and agents.
 
 use std::time::Instant;
 
@@ -14,9 +15,10 @@ use crate::server::api::health::{self, Checks, Health};
 use crate::server::api::problem::Problem;
 use crate::server::telemetry::metrics::{Metric, Row, Value, counter, gauge, latency, seconds};
 
-/// The counts of nodes by health and of agents by state, after one entry.
+/// Cached counts of nodes by health and of agents by state, as of one log index.
 ///
-/// Both paths need no token, and counting holds up Raft. So the node counts at most once for each entry.
+/// Both endpoints are unauthenticated and counting blocks the Raft event loop, so the counts are recomputed at most
+/// once per log entry.
 #[derive(Clone, Default)]
 pub(super) struct Census {
     index: Option<LogIndex>,
@@ -79,7 +81,7 @@ impl Api {
         Ok(all)
     }
 
-    /// Counts a call when it begins, because its client may leave before the end.
+    /// Runs `call` and records metrics. The call is counted up front, because the client may disconnect before it ends.
     pub(super) async fn counted<T>(&self, call: impl Future<Output = Result<T, Problem>>) -> Result<T, Problem> {
         let began = Instant::now();
         lock(&self.calls).submitted += 1;
@@ -109,7 +111,7 @@ fn decisions(it: Decided) -> Vec<Row> {
     ]
 }
 
-/// How often each name occurs.
+/// Counts the occurrences of each of `names` in `all`.
 fn count<'a>(names: &[&str], all: impl Iterator<Item = &'a str>) -> Vec<(String, f64)> {
     let mut counts: Vec<(String, f64)> = names.iter().map(|name| ((*name).into(), 0.0)).collect();
     for name in all {

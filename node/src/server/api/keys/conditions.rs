@@ -1,26 +1,27 @@
 //! Entity tags and the headers `If-Match` and `If-None-Match` (RFC 9110 §8.8.3, §13.1).
 //!
-//! A key's tag is its revision in quotes. Every other tag is valid and matches nothing. The state machine evaluates the
-//! condition of a write, so no other write comes between the two.
+//! A key's entity tag is its revision in quotes. Any other well-formed tag is accepted but never matches. The state
+//! machine evaluates the condition, so the check and the write are atomic.
 
 use hyper::header::{HeaderMap, HeaderName, HeaderValue, IF_MATCH, IF_NONE_MATCH};
 use quorumscope_core::machine::kv::{Condition, MAX_REVISIONS, Revisions};
 
 use crate::server::api::problem::Problem;
 
-/// The tag of a revision. A cluster with an old format has no revisions, and gives 0.
+/// Returns the entity tag for a revision, or `None` for 0, which clusters on an old format without revisions report.
 pub(super) fn tag(revision: u64) -> Option<HeaderValue> {
     HeaderValue::try_from(format!("\"{revision}\"")).ok().filter(|_| revision != 0)
 }
 
-/// The condition that these headers state.
+/// Parses the write condition from the `If-Match` and `If-None-Match` headers.
 pub(super) fn of(headers: &HeaderMap) -> Result<Condition, Problem> {
     Ok(Condition { one_of: revisions(headers, &IF_MATCH)?, none_of: revisions(headers, &IF_NONE_MATCH)? })
 }
 
-/// Several lines of one header form one list (§5.3).
+/// Parses one conditional header. Repeated header lines form a single list (§5.3).
 ///
-/// An empty list is refused. It is more likely a script's unset variable than a wish to match nothing.
+/// An empty list is rejected, because it more likely comes from an unset script variable than from an intent to match
+/// nothing.
 fn revisions(headers: &HeaderMap, name: &HeaderName) -> Result<Option<Revisions>, Problem> {
     let lines = headers.get_all(name);
     let Some(first) = lines.iter().next() else { return Ok(None) };
@@ -36,12 +37,13 @@ fn revisions(headers: &HeaderMap, name: &HeaderName) -> Result<Option<Revisions>
     if !(1..=MAX_REVISIONS).contains(&tags.len()) {
         return Err(invalid());
     }
-    // `If-Match` compares strongly, and `If-None-Match` weakly (§8.8.3.2).
+    // `If-Match` uses strong comparison and `If-None-Match` uses weak comparison (§8.8.3.2).
     let usable = tags.into_iter().filter(|(is_weak, _)| !is_weak || name == IF_NONE_MATCH);
     Ok(Some(Revisions::These(usable.filter_map(|(_, text)| revision_of(text)).collect())))
 }
 
-/// Adds each tag of a list: whether it is weak, and its text. A tag may hold commas, and a list empty elements.
+/// Appends each tag in the list to `tags` as `(is_weak, text)`. Tags may contain commas, and the list may contain empty
+/// elements.
 fn parse<'a>(mut rest: &'a [u8], tags: &mut Vec<(bool, &'a [u8])>) -> Option<()> {
     loop {
         rest = rest.trim_ascii_start();

@@ -1,4 +1,4 @@
-//! The JSON that tells a client about a key: in an answer, in a list and in an event.
+//! JSON representation of a key in responses, listings and watch events.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use crate::server::api::body::{self, Charge, Response};
 
-/// Each kind of answer fills some of these.
+/// All JSON fields that can describe a key. Each kind of response sets a subset.
 #[derive(Default, Serialize)]
 pub(in crate::server::api) struct Fields<'a> {
     #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
@@ -40,12 +40,13 @@ impl<'a> Fields<'a> {
         Self { key: Some(key), ..Self::default() }
     }
 
-    /// The answer to a get says with null that the key has no value.
+    /// Sets `value` to null, which is how a get response reports a missing key.
     pub(in crate::server::api) fn without_value(self) -> Self {
         Self { value: Some(None), ..self }
     }
 
-    /// Bytes that are not UTF-8 have `value_base64` and no `value`. So no reader can take their encoding for the value.
+    /// Sets the value and TTL. Non-UTF-8 bytes go in `value_base64` and `value` is omitted, so clients cannot mistake
+    /// the encoding for the value.
     pub(in crate::server::api) fn with_value(self, value: &'a [u8], ttl: Option<Span>) -> Self {
         let ttl_ms = ttl.map(|ttl| ttl.0.div_ceil(1_000));
         match str::from_utf8(value) {
@@ -63,7 +64,7 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// Builds an answer in one buffer, if `value_bytes` of it are values that need no escapes.
+/// Serializes a response. `value_bytes` is the total size of its values, used to preallocate the buffer.
 pub(in crate::server::api) fn encode(answer: &impl Serialize, value_bytes: usize) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(value_bytes + 112);
     serde_json::to_writer(&mut bytes, answer).expect("numbers and strings serialize, and a vector takes all bytes");

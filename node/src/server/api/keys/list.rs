@@ -1,6 +1,7 @@
-//! `GET /kv`: the keys with a prefix, in pages.
+//! `GET /kv`: paginated listing of the keys with a given prefix.
 //!
-//! The node reads only prefixes that the token covers. So neither a page nor its `more` tells of any other key.
+//! Only prefixes that the token covers are read, so neither a page nor its `more` flag leaks information about other
+//! keys.
 
 use hyper::http::request::Parts;
 use quorumscope_core::machine::kv::{Item, List};
@@ -22,7 +23,7 @@ struct Listed<'a> {
 }
 
 impl<S: Backend> Api<S> {
-    /// A page has the keys of one of the token's prefixes. So it comes from one read.
+    /// Returns one page. A page never spans two of the token's prefixes, so its keys come from a single read.
     pub(super) async fn list(&self, scope: S::Scope, by: &Capability, head: &Parts) -> Result<Response, Problem> {
         let (prefix, after) = (key_parameter(head, "prefix")?.unwrap_or_default(), key_parameter(head, "after")?);
         let invalid = || Problem::malformed(format!("limit must be a whole number from 1 to {MAX_PAGE_KEYS}"));
@@ -33,7 +34,7 @@ impl<S: Backend> Api<S> {
         while found.is_empty()
             && let Some(prefix) = prefixes.next()
         {
-            // `after` lies at or beyond the next prefix, and so beyond all keys of this one.
+            // Skip this prefix: `after` is at or past the next prefix, and therefore past all keys under this one.
             if prefixes.peek().is_some_and(|next| Some(*next) <= after.as_deref()) {
                 continue;
             }
@@ -55,7 +56,7 @@ impl<S: Backend> Api<S> {
     }
 }
 
-/// A query parameter that holds a key or its beginning. As in a form, `+` stands for a space.
+/// Parses a query parameter that contains a key or key prefix. As in form encoding, `+` decodes to a space.
 pub(super) fn key_parameter(head: &Parts, name: &str) -> Result<Option<String>, Problem> {
     match parameter(head, name)?.map(|text| decode(&text.replace('+', " "))).transpose()? {
         Some(text) if text.len() > MAX_KEY_BYTES => Err(Problem::too_large(name, MAX_KEY_BYTES)),
@@ -64,7 +65,7 @@ pub(super) fn key_parameter(head: &Parts, name: &str) -> Result<Option<String>, 
     }
 }
 
-/// The parts of `prefix` that the token may get. They are sorted and disjoint, and there is at least one.
+/// Narrows `prefix` to the prefixes that the token may read. The result is sorted, disjoint and non-empty.
 pub(super) fn visible<'a>(by: &'a Capability, prefix: &'a str) -> Result<Vec<&'a str>, Problem> {
     if by.allows(Operation::Get, prefix) {
         return Ok(vec![prefix]);

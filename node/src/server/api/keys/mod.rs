@@ -1,9 +1,9 @@
-//! The requests about keys, for ordinary and for sharded nodes.
+//! Key-value endpoints shared by unsharded and sharded nodes.
 //!
-//! The handlers here read the request, check the token and build the answer. A [`Backend`] carries the request to a
-//! state machine. This file has the requests about one key; `list` and `watch` have those about a prefix.
+//! The handlers parse the request, check the token and build the response. A [`Backend`] submits the request to the
+//! state machine. This file handles single-key requests; `list` and `watch` handle prefix requests.
 //!
-//! A set is the hot path. Its answer is built in one buffer.
+//! Setting a key is the hot path, so its response is built in a single buffer.
 
 mod conditions;
 pub(super) mod fields;
@@ -32,16 +32,16 @@ use super::shell::{Api, Routes};
 use crate::setup::token::{Capability, Operation};
 use fields::Fields;
 
-/// The longest key, in bytes of UTF-8.
+/// Maximum key length in bytes (UTF-8).
 pub const MAX_KEY_BYTES: usize = 1 << 10;
 
-/// The longest value, in bytes. With its key, its condition and its session, it fits into one log entry.
+/// Maximum value length in bytes. A value of this size fits in one log entry with its key, condition and session.
 pub const MAX_VALUE_BYTES: usize = 512 << 10;
 
-/// The most keys in one page of a list.
+/// Maximum number of keys in one page of a listing.
 pub const MAX_PAGE_KEYS: u32 = quorumscope_core::machine::kv::MAX_PAGE_KEYS;
 
-/// Ten years. The bound keeps log time far from overflow.
+/// Maximum TTL (ten years). The limit keeps expiry times far from overflowing.
 const MAX_TTL_MS: u64 = 10 * 365 * 24 * 3_600_000;
 
 const BYTES: &str = "application/octet-stream";
@@ -57,7 +57,7 @@ pub(super) enum Request {
 }
 
 impl Request {
-    /// The row of a service's table that leads from `path` to this request.
+    /// Returns the route table entry that maps `path` to this request.
     pub(super) const fn at<R: Copy>(self, path: &'static str, route: R) -> Endpoint<R> {
         const WRITE: &[&str] = &["if-match", "if-none-match", "session", "request-number", "acknowledged"];
         match self {
@@ -71,12 +71,12 @@ impl Request {
     }
 }
 
-/// A service that holds keys.
+/// A service that stores keys and backs the key-value endpoints.
 pub(super) trait Backend: Routes {
-    /// Names one of its sets of keys.
+    /// Selects one of the service's key spaces.
     type Scope: Copy + Send + Sync + 'static;
 
-    /// Writes in the session that the request's headers name, if any.
+    /// Commits a write, within the session given in the request headers, if any.
     async fn update(
         api: &Api<Self>,
         scope: Self::Scope,
@@ -87,13 +87,13 @@ pub(super) trait Backend: Routes {
 
     async fn get(api: &Api<Self>, scope: Self::Scope, key: String, how: ReadHow) -> Result<Found, Problem>;
 
-    /// A watch from the cursor misses no change that the page lacks.
+    /// Returns a page of keys and a cursor. A watch from that cursor sees every change that the page does not reflect.
     async fn list(api: &Api<Self>, scope: Self::Scope, list: List, how: ReadHow) -> Result<(Page, Cursor), Problem>;
 
-    /// Checks the cursor at which a watch begins. Without one, it begins at the present.
+    /// Validates and returns the cursor at which a watch starts. `None` starts at the current position.
     async fn begin(api: &Api<Self>, scope: Self::Scope, after: Option<Cursor>) -> Result<Cursor, Problem>;
 
-    /// Waits for changes. `None`: the history no longer has them, or the node has stopped.
+    /// Waits for changes after the cursor. Returns `None` if they have been compacted or the node has stopped.
     fn changes(
         api: &Api<Self>,
         scope: Self::Scope,
@@ -101,11 +101,11 @@ pub(super) trait Backend: Routes {
         after: &Cursor,
     ) -> impl Future<Output = Option<Changes>> + Send;
 
-    /// Whether the node knows a leader, from which it would hear of changes.
+    /// Returns whether the node knows a leader and can therefore expect to receive changes.
     fn is_led(api: &Api<Self>, scope: Self::Scope) -> impl Future<Output = bool> + Send;
 }
 
-/// The log that answered a request.
+/// Where a request was served: a log position, or a group of a sharded cluster.
 #[derive(Clone, Copy)]
 pub(super) enum Place {
     Log(LogIndex, Term),
@@ -115,7 +115,7 @@ pub(super) enum Place {
 pub(super) struct Updated {
     pub(super) place: Place,
     pub(super) written: Written,
-    /// A sharded cluster keeps no replaced values.
+    /// The replaced value. Always `None` in a sharded cluster.
     pub(super) previous: Option<Bytes>,
 }
 
@@ -125,7 +125,8 @@ pub(super) struct Found {
 }
 
 impl<S: Backend> Api<S> {
-    /// `key` is the path's parameter. The rare handlers are boxed, which keeps the future of a set or a get small.
+    /// Dispatches a key request; `key` is the path parameter. Rarely used handlers are boxed to keep the future small
+    /// for sets and gets.
     pub(super) async fn keys(
         self: &Arc<Self>,
         (request, scope, key): (Request, S::Scope, &str),
@@ -156,7 +157,8 @@ impl<S: Backend> Api<S> {
         self.update(scope, by, head, Update { key, action, condition }).await
     }
 
-    /// A client that may not get the key learns only whether it had a value.
+    /// Commits a write and builds the response. A client without `get` permission on the key is told whether a previous
+    /// value existed, but not the value itself.
     pub(super) async fn update(
         &self,
         scope: S::Scope,
@@ -169,7 +171,7 @@ impl<S: Backend> Api<S> {
         let Updated { place, written, previous } = S::update(self, scope, by, head, update).await?;
         let (revision, existed) = match written {
             Written::Done { revision, existed } => (revision, existed),
-            // Without its condition, this renewal would get 404 (RFC 9110 §13.2.1).
+            // 404 takes precedence over a failed precondition (RFC 9110 §13.2.1).
             Written::Unmet { current: None } if renews => return Err(no_key()),
             Written::Unmet { current } => return Err(unmet(current, may_get)),
             Written::NoKey => return Err(no_key()),
@@ -179,7 +181,7 @@ impl<S: Backend> Api<S> {
             }
         };
         let previous = previous.as_deref().filter(|_| may_get).unwrap_or_default();
-        // Clients of earlier releases reject an answer with both `index` and `revision`.
+        // Clients of earlier releases reject a response that has both `index` and `revision`.
         let answer = Fields { revision: matches!(place, Place::Group(_)).then_some(revision), ..place.fields() };
         let answer = if renews { answer } else { answer.with_previous(existed.then_some(previous)) };
         let bytes = fields::encode(&answer, previous.len());
@@ -187,7 +189,8 @@ impl<S: Backend> Api<S> {
         Ok(tagged(fields::respond(bytes, charge), if deletes { 0 } else { revision }))
     }
 
-    /// An absent key gets 404 whatever the condition says (RFC 9110 §13.2.1). `If-Match` comes first (§13.2.2).
+    /// Reads a key. A missing key returns 404 regardless of preconditions (RFC 9110 §13.2.1). `If-Match` is evaluated
+    /// before `If-None-Match` (§13.2.2).
     async fn get(&self, scope: S::Scope, by: &Capability, key: &str, head: &Parts) -> Result<Response, Problem> {
         let (key, condition) = (permitted(by, Operation::Get, decode(key)?)?, conditions::of(&head.headers)?);
         let Found { place, item } = S::get(self, scope, key, consistency(head)?).await?;
@@ -246,7 +249,7 @@ fn unmet(current: Option<u64>, may_get: bool) -> Problem {
     problem.with_tag(current.filter(|_| may_get).and_then(conditions::tag))
 }
 
-/// Whether `Accept` ranks the bare value above JSON (RFC 9110 §12.5.1). Wildcards stand for JSON.
+/// Returns whether the `Accept` header prefers raw bytes to JSON (RFC 9110 §12.5.1). Wildcards select JSON.
 fn wants_bytes(head: &Parts) -> bool {
     let weight = |wanted: &str| {
         let lines = head.headers.get_all(ACCEPT).into_iter().filter_map(|line| line.to_str().ok());
@@ -292,7 +295,7 @@ pub(super) fn permitted(by: &Capability, operation: Operation, key: String) -> R
     permit(by, operation, &key).map(|()| key)
 }
 
-/// The cluster keeps its own settings under such keys.
+/// Returns whether `key` is reserved for the cluster's internal settings.
 pub(super) fn is_reserved(key: &str) -> bool {
     key.starts_with('\0')
 }

@@ -1,7 +1,8 @@
-//! `GET /watch`: the changes of the keys with a prefix, as server-sent events.
+//! `GET /watch`: streams changes to the keys with a given prefix as server-sent events.
 //!
-//! The changes come from the history in the replicated state. So they are effects, and every node has the same cursors.
-//! If a reader falls behind that history, its stream ends and its next request gets 410.
+//! Changes come from the history in the replicated state machine, so only writes that took effect appear, and cursors
+//! are valid on every node. If a client falls behind the retained history, its stream ends and its next request gets
+//! 410.
 
 use std::sync::Arc;
 
@@ -34,7 +35,7 @@ impl<S: Backend> Api<S> {
         visible(by, &prefix)?;
         let cursor = |text| percent_decode_str(text).decode_utf8_lossy().parse::<Cursor>();
         let asked = parameter(head, "after")?.map(cursor).transpose()?;
-        // A browser that reconnects repeats the URL, and adds the header.
+        // A reconnecting browser reuses the original URL and adds this header, so the header takes precedence.
         let asked = header(head, "last-event-id")?.or(asked);
         let seat = self.streams.seat(by)?;
         let start = S::begin(self, scope, asked).await?;
@@ -47,7 +48,8 @@ impl<S: Backend> Api<S> {
         Ok(seat.respond(self.peers.clone(), start, events))
     }
 
-    /// A node without a leader may be cut off. It ends a quiet stream, so that the reader turns to another node.
+    /// Streams batches of changes. A node with no leader may be partitioned, so it ends an idle stream to make the
+    /// client fail over to another node.
     fn batches(
         self: &Arc<Self>,
         scope: S::Scope,

@@ -1,4 +1,4 @@
-//! An operator's requests about a sharded cluster as a whole: its status, its nodes and its backup.
+//! Cluster-wide admin endpoints of a sharded cluster: status, membership changes, format upgrades and backups.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use crate::server::api::problem::Problem;
 use crate::server::api::status;
 use crate::storage::disk::NEWEST_FORMAT;
 
-/// How often a handler looks whether its change is complete.
+/// Interval at which a handler polls for the completion of a membership change.
 const POLL: Duration = Duration::from_millis(20);
 
 #[derive(Default, Deserialize)]
@@ -34,7 +34,8 @@ struct Members {
 }
 
 impl Api {
-    /// The replicas for the status, with the global group first. A node counts as a voter once it votes in all groups.
+    /// Returns the readings for `/raft/status`, global group first. A node is listed as a voter only once it votes in
+    /// all groups.
     pub(super) async fn status(&self) -> Result<Vec<Reading>, Problem> {
         let mut groups = self.node.status().await?;
         groups.retain(|group| !matches!(group.id, GroupId::Local(_)));
@@ -48,7 +49,7 @@ impl Api {
         Ok([global].into_iter().chain(groups.into_iter().skip(1).map(|group| group.reading)).collect())
     }
 
-    /// The index in the answer is one of the global group.
+    /// Upgrades the disk format. The `index` in the response refers to the global group's log.
     pub(super) async fn format(&self, body: Incoming) -> Result<Response, Problem> {
         let Format { level } = self.read_json(body, r#"{"level":3}"#).await?;
         if level != NEWEST_FORMAT {
@@ -67,7 +68,8 @@ impl Api {
         Ok(body::json(&json!({ "index": index, "level": level })))
     }
 
-    /// Answers when all groups have changed. After the request timeout it names those that have not.
+    /// Changes the membership and responds once all groups have applied the change. On timeout, the response lists the
+    /// groups that are still pending.
     pub(super) async fn change(&self, body: Incoming) -> Result<Response, Problem> {
         let asked: Members = self.read_json(body, r#"{"add":["n4"],"remove":["n1"]}"#).await?;
         if !asked.observe.is_empty() || !asked.demote.is_empty() {
@@ -95,7 +97,7 @@ impl Api {
         }
     }
 
-    /// One backup at a time, because each holds a copy of the state until its client has read it.
+    /// Only one backup runs at a time, because each keeps a copy of the state in memory until it is downloaded.
     pub(super) async fn backup(&self) -> Result<Response, Problem> {
         let busy = |_| Problem::busy("another backup is under way; try again later");
         let permit = self.backups.clone().try_acquire_owned().map_err(busy)?;

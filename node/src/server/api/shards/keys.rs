@@ -1,6 +1,7 @@
-//! Sharded, global and local keys, and the sessions that they share.
+//! Key-value backend for sharded, global and local keys, and the sessions that they share.
 //!
-//! Keys, values, tokens and session headers are those of an ordinary node. A session has one open request at a time.
+//! Keys, values, tokens and session headers work as on an unsharded node, except that a session may have only one
+//! request in flight.
 
 use hyper::http::request::Parts;
 use quorumscope_core::machine::kv::{Changes, Cursor, List, Page, Update};
@@ -44,7 +45,7 @@ impl Backend for Shards {
         Ok(Found { place: Place::Group(group), item })
     }
 
-    /// The cursor comes first, because the groups go on while the page is read.
+    /// Takes the cursor before reading the page, because the groups keep committing during the read.
     async fn list(api: &Api, scope: Scope, list: List, how: ReadHow) -> Result<(Page, Cursor), Problem> {
         is_linearizable(how)?;
         let deadline = api.deadline();
@@ -99,14 +100,15 @@ impl Api {
     }
 
     async fn request_of(&self, by: &Capability, head: &Parts) -> Result<Option<(Session, RequestNumber)>, Problem> {
-        // A group keeps only the last result, so each request acknowledges all before it.
+        // A group caches only the last response, so each request implicitly acknowledges all earlier ones.
         let Some(request) = kv::request_of(head)? else { return Ok(None) };
         Ok(Some((self.session(by, Named(request.session)).await?, request.number)))
     }
 
-    /// A group forgets its oldest sessions first. So invented sessions from the future would push out all true ones.
+    /// Validates a session ID. Groups evict their oldest sessions first, so forged IDs with a future log index could
+    /// otherwise evict all real sessions.
     ///
-    /// An older release opens sessions without an owner. They count until the cluster has left its format.
+    /// Older releases open sessions without an owner. These are accepted until the cluster's format is upgraded.
     async fn session(&self, by: &Capability, Named(name): Named) -> Result<Session, Problem> {
         let session = Session { opened: name.opened, nonce: name.client.0 };
         let is_known = || session.opened <= self.node.map.borrow().0;

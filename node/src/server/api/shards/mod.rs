@@ -1,7 +1,7 @@
-//! The REST interface of a sharded cluster's node.
+//! REST API of a node in a sharded cluster.
 //!
-//! Any node answers any request. `keys` serves the three kinds of keys, and this file the map. `openapi.json` in this
-//! folder describes both, with the components of an ordinary node's document.
+//! Any node can serve any request. `keys` handles sharded, global and local keys; this file handles the shard map.
+//! `openapi.json` in this directory specifies both, reusing components from the unsharded node's specification.
 
 mod admin;
 mod keys;
@@ -112,14 +112,14 @@ struct Order {
     to: String,
 }
 
-/// The service of a sharded node.
+/// Service state of a sharded node.
 pub(super) struct Shards {
     node: Handle,
 }
 
 pub(super) type Api = shell::Api<Shards>;
 
-/// Serves the API until the future is dropped. It ends only if the certificate for TLS cannot be used.
+/// Serves the API until the future is dropped. The future completes only if the TLS certificate is unusable.
 pub(crate) async fn serve(listener: TcpListener, config: NodeConfig, peers: Peers, node: Handle) -> io::Error {
     Api::new(config.into(), peers, Limits::default(), Shards { node }).serve(listener, Service::Shards, None).await
 }
@@ -201,7 +201,8 @@ impl Api {
         Ok(self.node.catch_up(self.deadline()).await.map_err(|_| Failed::Unknown)?)
     }
 
-    /// Waits for the end of the move. A range that is at its target needs none, so a client may repeat the request.
+    /// Moves a range and waits for the move to finish. Succeeds if the range is already on the target group, so the
+    /// request is safe to retry.
     async fn shift(&self, Order { slot, to }: Order) -> Result<(), Problem> {
         let (slot, to) = (Slot(slot), to.strip_prefix('g').and_then(|number| number.parse().ok()).unwrap_or(0));
         let order = Question::Command(Command::Move(slot, to));
@@ -239,7 +240,7 @@ impl Api {
         Ok(all)
     }
 
-    /// This node's replicas may be behind.
+    /// Returns the shard map according to the local replicas, which may be stale.
     async fn map(&self) -> Result<Response, Problem> {
         let groups = self.node.status().await?.into_iter().map(|group| {
             let (name, leader) =

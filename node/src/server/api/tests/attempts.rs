@@ -1,4 +1,4 @@
-//! The table of attempts and answers in docs/rest.md.
+//! Tests the rejected requests and their responses that are listed in docs/rest.md.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -12,6 +12,7 @@ use crate::setup::config::{ProtocolKind, Signer};
 use crate::setup::keys::SecretKey;
 use crate::setup::token::{Capability, Operation};
 
+/// Invalid tokens and bad requests change no state and leave no secrets in the log output.
 #[tokio::test]
 async fn wrong_tokens_and_bad_requests_change_nothing_and_leave_no_secret_in_the_log() {
     let [log, unused] = [(); 2].map(|()| tempfile::NamedTempFile::new().unwrap());
@@ -111,7 +112,8 @@ async fn a_token_in_the_cache_still_expires() {
     until(async || (ask(&token).await == 401).then_some(())).await;
 }
 
-/// Builds the signed bytes from their description in docs/rest.md.
+/// A replayed signed proposal is applied once, and a modified one is rejected. The signed message is built from its
+/// description in docs/rest.md.
 #[tokio::test]
 async fn a_replayed_signed_proposal_is_applied_once_and_a_changed_one_is_refused() {
     let key = SecretKey::from_bytes([3; 32]);

@@ -1,4 +1,4 @@
-//! Clusters in which some disks report that they lack room. `tests/all/native/faults` fills real ones.
+//! Tests with injected disk-full faults. `tests/all/native/faults` has tests that fill real disks.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ impl Nodes {
         assert_eq!(self.ask(node, "PUT /faults", &format!(r#"{{"disk_full":{full}}}"#)).await.status, 200);
     }
 
-    /// Repeats a request at the nodes in turn until one gives this status and code. Returns that node.
+    /// Retries a request on each node in turn until one returns the given status and error code. Returns that node.
     async fn gets(&self, line: &str, body: &str, problem: (u16, &str)) -> usize {
         let mut nodes = (0..self.configs.len()).cycle();
         until(async || {
@@ -26,7 +26,7 @@ impl Nodes {
         until(async || self.ask(node, line, "").await.text.contains(text).then_some(())).await;
     }
 
-    /// Waits for a node that leads the keys.
+    /// Waits for a node that leads the group storing the `/kv` keys.
     async fn leader(&self) -> usize {
         let leads =
             |line: &str| line.ends_with(r#"role="leader"} 1"#) && !line.contains("global") && !line.contains("local");
@@ -45,7 +45,7 @@ async fn hands_over_and_then_refuses(plan: Plan) {
     nodes.set_full(first, true).await;
     nodes.gets("PUT /kv/x", "1", (200, "")).await;
 
-    // The third node has room, but no quorum has.
+    // Only the third node has free space, which is not a quorum.
     let (second, third) = ((first + 1) % 3, (first + 2) % 3);
     nodes.set_full(second, true).await;
     until(async || (nodes.leader().await == third).then_some(())).await;
@@ -59,6 +59,7 @@ async fn hands_over_and_then_refuses(plan: Plan) {
     nodes.gets("PUT /kv/x", "3", (200, "")).await;
 }
 
+/// A leader with a full disk transfers leadership. Once no quorum has free space, writes that add data are rejected.
 #[tokio::test]
 async fn a_full_leader_hands_over_and_a_cluster_refuses_once_no_quorum_has_room() {
     tokio::join!(
@@ -93,6 +94,7 @@ async fn a_full_sharded_node_refuses_a_move() {
     nodes.gets("POST /shards/move", r#"{"slot":0,"to":"g2"}"#, (503, "disk-full")).await;
 }
 
+/// Writing calls, program uploads and new agents are rejected; reading calls and agent deletion still work.
 #[tokio::test]
 async fn a_full_federation_refuses_calls_programs_and_agents_but_serves_reads_and_stops() {
     let nodes = Nodes::start(federated(1), |_| {}).await;

@@ -1,4 +1,4 @@
-//! Clients that hold connections or memory.
+//! Tests for clients that tie up connections or memory.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -18,7 +18,7 @@ async fn open(address: SocketAddr, text: &str) -> TcpStream {
     stream
 }
 
-/// All that the node sends before it closes or resets the connection.
+/// Reads everything the node sends until it closes or resets the connection.
 async fn rest_of(stream: &mut TcpStream) -> String {
     let mut bytes = Vec::new();
     drop(timeout(PATIENCE, stream.read_to_end(&mut bytes)).await.expect("the node keeps the connection"));
@@ -75,7 +75,7 @@ async fn a_slow_reader_is_dropped_and_its_memory_returns() {
     let get = format!("GET /kv/large HTTP/1.1\r\nAuthorization: Bearer {}\r\n\r\n", cluster.admin);
     let mut slow = open(address, &get).await;
     slow.read_u8().await.unwrap();
-    // The budget holds one such answer.
+    // The budget has space for only one such response.
     let (url, token) = (format!("http://{address}"), [bearer(&cluster.admin)]);
     until(async || (send(&url, "GET /kv/large", &token, "").await.status == 200).then_some(())).await;
     assert!(rest_of(&mut slow).await.len() < MAX_VALUE_BYTES);

@@ -1,4 +1,4 @@
-//! Tests of the API against real daemons in this process, and the cluster that they share.
+//! API tests against real in-process daemons, and their shared cluster fixture.
 
 mod attempts;
 mod full;
@@ -37,7 +37,7 @@ use crate::setup::keys::{self, Plan, SecretKey};
 use crate::setup::token::{Capability, Operation};
 use crate::storage::disk::Disk;
 
-/// Only a broken node makes a test wait this long.
+/// Test timeout. It is long enough that only a broken node exceeds it.
 const PATIENCE: Duration = Duration::from_secs(120);
 
 struct Cluster {
@@ -64,7 +64,7 @@ impl Cluster {
         Self::in_format(crate::NEWEST_FORMAT, nodes, protocol, adjust).await
     }
 
-    /// The folders start in `format`, so that a test can raise it.
+    /// Starts a cluster whose data directories use disk format `format`, so that a test can upgrade it.
     async fn in_format(format: u8, nodes: u16, protocol: ProtocolKind, adjust: impl Fn(&mut NodeConfig)) -> Self {
         let dir = TempDir::new().unwrap();
         let files = keys::generate(dir.path(), &Plan { nodes, protocol, port: free_base(), ..Plan::default() });
@@ -74,7 +74,7 @@ impl Cluster {
             let mut config = NodeConfig::load_with(file, []).unwrap();
             config.node.segment_bytes = Some(1 << 20);
             config.consensus.request_timeout = Some(PATIENCE);
-            // A loaded machine must not depose a leader.
+            // Use a long election timeout, so that a loaded machine does not trigger elections.
             config.consensus.election_timeout = Some(Duration::from_millis(if nodes == 1 { 150 } else { 1_500 }));
             adjust(&mut config);
             let mut older = config.clone();
@@ -103,7 +103,7 @@ impl Cluster {
         Client::new(&config, PATIENCE).unwrap()
     }
 
-    /// Waits until a leader has committed a write, and returns its position.
+    /// Waits until a leader has committed a write, and returns the leader's index in `daemons`.
     async fn leader(&self) -> usize {
         let mut client = self.client();
         client.set("ready", "", None).await.unwrap();
@@ -132,10 +132,10 @@ impl Cluster {
         send(self.url(node), line, &[bearer(&self.admin)], body.to_owned()).await
     }
 
-    /// Serves a single node on a second port, under these limits.
+    /// Serves the first node's API on a second port with the given limits.
     async fn limited(&self, limits: Limits) -> SocketAddr {
         let socket = TcpSocket::new_v4().unwrap();
-        // The kernel must not absorb a large answer.
+        // Use a small send buffer, so that the kernel cannot buffer an entire large response.
         socket.set_send_buffer_size(64 << 10).unwrap();
         socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
         let listener = socket.listen(128).unwrap();
@@ -186,7 +186,7 @@ async fn until<T>(mut found: impl AsyncFnMut() -> Option<T>) -> T {
     tokio::time::timeout(PATIENCE, search).await.expect("the condition never held")
 }
 
-/// A base port for up to four nodes, below the range from which systems draw ports. No two tests get the same one.
+/// Returns a free base port for up to four nodes, below the ephemeral port range. Each test gets a different one.
 fn free_base() -> u16 {
     static TURN: AtomicU16 = AtomicU16::new(0);
     let is_free = |port: u16| std::net::TcpListener::bind(("127.0.0.1", port)).is_ok();

@@ -1,4 +1,4 @@
-//! What the API and its client do for clients that behave.
+//! Tests of normal API and client operation.
 
 use std::time::Duration;
 
@@ -43,7 +43,7 @@ async fn keys_are_set_read_expired_and_deleted_over_tls() {
 async fn a_write_whose_answer_is_lost_happens_once() {
     let cluster = Cluster::of(1).await;
     cluster.leader().await;
-    // The first endpoint forwards to the node, and closes the connection in place of a write's answer.
+    // The first endpoint is a proxy that closes the connection instead of forwarding a write's response.
     let (proxy, node) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), cluster.configs[0].node.listen_api);
     let endpoints = vec![format!("http://{}", proxy.local_addr().unwrap()), cluster.url(0).into()];
     let lost = tokio::spawn(async move {
@@ -102,7 +102,7 @@ async fn a_reader_behind_the_start_of_the_log_gets_410() {
     assert_eq!(cluster.ask(0, "GET /raft/commits?after=0", "").await.problem(), (410, "compacted"));
 }
 
-/// The large state keeps the automatic snapshot busy while a further write and the request arrive.
+/// The large state keeps an automatic snapshot in progress while another write and the snapshot request arrive.
 #[tokio::test]
 async fn a_snapshot_on_request_follows_one_that_is_under_way() {
     let cluster = Cluster::start(1, ProtocolKind::Raft, |config| config.consensus.snapshot_threshold = Some(8)).await;
@@ -118,6 +118,7 @@ async fn a_snapshot_on_request_follows_one_that_is_under_way() {
     }
 }
 
+/// Covers leadership transfer, full disks, a membership change, a format upgrade and loss of quorum.
 #[tokio::test]
 async fn an_operator_moves_the_leader_and_changes_members_while_health_follows() {
     let mut cluster = Cluster::in_format(1, 3, ProtocolKind::Raft, |config| {
@@ -140,7 +141,7 @@ async fn an_operator_moves_the_leader_and_changes_members_while_health_follows()
     let refusal = client.post("/raft/format", &upgrade).await.unwrap_err().to_string();
     assert_eq!(refusal, "n3 supports formats up to 1; upgrade it first");
 
-    // With room on another node, n1 would hand over.
+    // Fill n1's disk last, or it would transfer leadership to a node with free space.
     for node in [2, 1, 0] {
         assert_eq!(cluster.ask(node, "PUT /faults", r#"{"disk_full":true}"#).await.status, 200);
     }
@@ -170,6 +171,7 @@ async fn an_operator_moves_the_leader_and_changes_members_while_health_follows()
     assert_eq!((refused.problem(), &refused.headers["retry-after"]), ((503, "no-leader"), &1.into()));
 }
 
+/// Any PBFT replica serves key requests. Snapshot and transfer requests are rejected as unsupported.
 #[tokio::test]
 async fn every_pbft_replica_takes_requests_and_says_what_it_lacks() {
     let cluster = Cluster::start(4, ProtocolKind::Pbft, |_| {}).await;

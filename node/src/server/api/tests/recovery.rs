@@ -1,4 +1,4 @@
-//! A damaged log, a lost majority and a backup, on real daemons.
+//! Recovery tests on real daemons: a corrupt log, a lost majority and restoring a backup.
 
 use std::os::unix::fs::FileExt as _;
 
@@ -66,6 +66,7 @@ async fn a_survivor_founds_a_new_cluster_with_all_its_entries() {
     assert!(read.index.0 > written + (1 << 32));
 }
 
+/// Large values trigger a snapshot by log size, and sessions do not cache the values of unsigned gets.
 #[tokio::test]
 async fn large_values_do_not_pile_up_in_the_log_or_in_sessions() {
     for protocol in [ProtocolKind::Raft, ProtocolKind::Paxos] {
@@ -89,6 +90,7 @@ async fn large_values_do_not_pile_up_in_the_log_or_in_sessions() {
     }
 }
 
+/// The follower also shuts down cleanly while entries keep arriving.
 #[tokio::test]
 async fn a_restarted_follower_is_ready_only_after_it_has_caught_up_and_stops_under_load() {
     let mut cluster = Cluster::of(3).await;

@@ -1,4 +1,5 @@
-//! Each operation of each sort obeys its whole request or refuses it, and its document says which.
+//! Tests that every operation, on every kind of node, rejects input that it would otherwise ignore, and that the
+//! OpenAPI specifications list exactly what is accepted.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,7 @@ use crate::server::api::{Store, shell::Routes};
 use crate::setup::config::ProtocolKind;
 use crate::setup::keys::Plan;
 
-/// Standard headers that no node may ignore, even if no operation takes them.
+/// Standard headers that a node must reject, rather than ignore, if the operation does not support them.
 const STANDARD: [&str; 8] = [
     "if-match",
     "if-none-match",
@@ -64,6 +65,7 @@ fn documents<S: Routes>() {
     }
 }
 
+/// Compares operations, query parameters, headers and bodies.
 #[test]
 fn each_document_has_its_tables_operations_with_their_parameters_headers_and_bodies() {
     documents::<Store>();

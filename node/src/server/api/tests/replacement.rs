@@ -1,4 +1,4 @@
-//! Replacement, backup and restore under Paxos and the Byzantine protocols, on real daemons.
+//! Tests of node replacement, backup and restore under Paxos and the Byzantine protocols, on real daemons.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use crate::node::packet::Packet;
 use crate::node::replica::Notice;
 use crate::setup::backup::{self, Trust};
 
-/// These clusters wait for dead leaders. An election at any moment does them no harm.
+/// Shortens the election timeout. These tests wait for dead leaders to be replaced and tolerate spurious elections.
 fn hurry(config: &mut NodeConfig) {
     config.node.segment_bytes = Some(1 << 20);
     config.consensus.request_timeout = Some(PATIENCE);
@@ -60,7 +60,7 @@ impl Cluster {
         self.daemons[node] = Some(Daemon::start(self.configs[node].clone()).await.unwrap());
     }
 
-    /// A client that asks this node alone.
+    /// Returns a client whose only endpoint is `node`.
     fn client_at(&self, node: usize) -> Client {
         let config = ClientConfig::load(self.dir.path().join("client.toml")).unwrap();
         Client::new(&ClientConfig { endpoints: vec![self.url(node).into()], ..config }, PATIENCE).unwrap()
@@ -71,7 +71,7 @@ impl Cluster {
         change.signed(self.configs[0].cluster.id, &SecretKey::read(&self.dir.path().join(key)).unwrap()).to_string()
     }
 
-    /// n5 takes the place of n4.
+    /// Replaces n4 with n5.
     async fn replace(&self, epoch: u64) {
         let body = self.signed("ca.key", epoch, &[5], &[4]);
         let answer = self.client_at(0).request(Method::POST, "/raft/members", body).await.unwrap();
@@ -90,6 +90,7 @@ impl Cluster {
     }
 }
 
+/// A removed replica ends its watches and accepts no new ones.
 #[tokio::test]
 async fn a_removed_replica_ends_its_watches_and_takes_no_new_one() {
     let mut cluster = Cluster::start(4, ProtocolKind::Pbft, hurry).await;
@@ -104,7 +105,8 @@ async fn a_removed_replica_ends_its_watches_and_takes_no_new_one() {
     assert_eq!(tokio::time::timeout(PATIENCE, watch.next()).await.unwrap().unwrap().key, "after");
 }
 
-/// n3 misses the change and never meets n5. So it needs n5's key from peers, which have restarted since.
+/// n3 misses the membership change and never connects to n5, so it must get n5's key from peers that have restarted in
+/// the meantime.
 async fn is_replaced_backed_up_and_restored(protocol: ProtocolKind) {
     let mut old = Cluster::start(4, protocol, hurry).await;
     old.client().set("before", "1", None).await.unwrap();
@@ -156,7 +158,7 @@ async fn paxos_is_restored_and_then_replaces_a_dead_node() {
     let mut new = Cluster::restored(3, ProtocolKind::Paxos, &old.client().backup().await.unwrap()).await;
     new.stop(2).await;
     new.launch_successor().await;
-    // A change whose answer is lost may have happened, so the members decide.
+    // A change may succeed even if its response is lost, so check the membership instead of the response.
     for (how, node, list, length) in
         [("add", 4, "learners", 1), ("promote", 4, "voters", 4), ("remove", 3, "voters", 3)]
     {
@@ -172,6 +174,7 @@ async fn paxos_is_restored_and_then_replaces_a_dead_node() {
     assert_eq!(new.client().get("kept", ReadHow::Index).await.unwrap().as_deref(), Some("1"));
 }
 
+/// Also checks that a removed node's key can no longer submit requests.
 #[tokio::test]
 async fn only_the_operator_changes_voters_and_a_removed_key_submits_nothing() {
     let mut cluster = Cluster::start(4, ProtocolKind::Pbft, hurry).await;
@@ -206,7 +209,7 @@ async fn only_the_operator_changes_voters_and_a_removed_key_submits_nothing() {
     let signer = Ed25519Signer::new(Identity::Node(NodeId(4)), cluster.configs[3].secret());
     let bundle = Bundle::signed(id, [Proposal::open_session(client, RequestNumber(1))].into_iter().collect(), &signer);
     let request = Packet::<()>::Requests(Arc::new(bundle)).encode();
-    // A replica answers a peer of an older epoch. That shows that it has read the request before.
+    // A replica responds to a peer in an older epoch, which proves that it has read the preceding request.
     let behind = Packet::Message(1, pbft::Message::about_epochs(epoch::Message::Here { epoch: 0 })).encode();
     until(async || {
         [&request, &behind].into_iter().for_each(|packet| _ = thief.send(NodeId(1), packet.clone()));
@@ -223,7 +226,7 @@ async fn a_liars_signature_does_not_enter_a_backup() {
     let mut cluster = Cluster::start(4, ProtocolKind::Pbft, hurry).await;
     cluster.stop(1).await;
     let (liar, mut packets) = Peers::start(&cluster.configs[1], Incarnation(9)).await.unwrap();
-    // The honest voters rebuild this value first, so the liar's answer usually precedes theirs.
+    // Honest voters must rebuild this large value first, so the Byzantine node usually responds before them.
     cluster.client_at(0).set("x", &"v".repeat(100_000), None).await.unwrap();
     let lies = async {
         while let Some((from, packet)) = packets.recv().await {
@@ -238,7 +241,7 @@ async fn a_liars_signature_does_not_enter_a_backup() {
     }
 }
 
-/// The release before signed backups wrote this file, after `kv set colour green` on one Paxos node.
+/// The fixture was written by the release before signed backups, after `kv set colour green` on one Paxos node.
 #[tokio::test]
 async fn a_backup_of_an_older_release_is_restored() {
     let cluster = Cluster::restored(1, ProtocolKind::Raft, include_bytes!("../../../../fixtures/backup-1")).await;

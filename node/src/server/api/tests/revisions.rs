@@ -1,4 +1,4 @@
-//! Revisions below the REST API: upgrades of older folders, restores, and the handle of a sharded node.
+//! Tests of revisions through the node handles, below the REST API: format upgrades, restores and sharded nodes.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::setup::config::{NodeConfig, ProtocolKind};
 use crate::setup::keys::{self, Plan};
 use crate::{Daemon, Handle, NEWEST_FORMAT, ProposeError};
 
-/// The settings of a cluster's only node.
+/// Generates the configuration for a single-node cluster.
 fn generate(plan: Plan) -> (NodeConfig, TempDir) {
     let dir = TempDir::new().unwrap();
     let files = keys::generate(dir.path(), &Plan { nodes: 1, port: free_base(), ..plan }).unwrap();
@@ -37,6 +37,7 @@ async fn write(node: &Handle, update: Update) -> u64 {
     revision
 }
 
+/// An older disk format accepts only plain writes until it is upgraded.
 #[tokio::test]
 async fn an_older_folder_takes_plain_writes_until_its_upgrade_and_conditions_afterwards() {
     for protocol in [ProtocolKind::Raft, ProtocolKind::Pbft] {
@@ -83,6 +84,7 @@ async fn two_restores_of_one_backup_hand_out_rising_revisions() {
     }
 }
 
+/// An older sharded node upgrades its format on request, and a watch sees a key expire after its range has moved.
 #[tokio::test]
 async fn an_older_sharded_folder_rises_on_request_and_a_watcher_hears_an_expiry_after_a_move() {
     let (config, _dir) = generate(Plan { shards: Some(2), ..Plan::default() });

@@ -1,4 +1,4 @@
-//! A session belongs to its subject, binds each number to one request, and can be closed.
+//! Session tests: a session belongs to one subject, binds each request number to one request, and can be closed.
 
 use super::sorts::{Nodes, ordinary, sharded};
 use super::{bearer, send};
@@ -43,7 +43,7 @@ async fn a_client_that_closes_leaves_no_old_value_in_the_state() {
         }
         nodes.ask(0, "POST /raft/snapshot", "").await.json["bytes"].as_u64().unwrap()
     };
-    // The history of changes is full after the first writes.
+    // Fill the change history first, so that it no longer grows the snapshot.
     let before = snapshot_after(HISTORY_WRITES).await;
     assert!(snapshot_after(8).await < before + 300_000);
 }

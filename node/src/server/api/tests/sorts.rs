@@ -1,4 +1,4 @@
-//! Clusters of every sort in this process.
+//! Test fixture that runs any kind of cluster in-process.
 
 use std::any::Any;
 use std::path::PathBuf;
@@ -57,7 +57,7 @@ impl Nodes {
         nodes
     }
 
-    /// A killed node frees its folder and its ports a moment later.
+    /// Starts a node, retrying because a killed node takes a moment to release its data directory and ports.
     pub(super) async fn resume(&mut self, node: usize) {
         let config = &self.configs[node];
         let start = async || match config.cluster.shards.is_some() || config.cluster.agents.is_some() {

@@ -1,4 +1,4 @@
-//! Watches that resume, fall behind, or are too many.
+//! Tests of event streams: resuming, falling behind and stream limits.
 
 use std::time::Duration;
 
@@ -15,17 +15,17 @@ use crate::server::api::client::{ClientError, Effect};
 use crate::setup::config::ProtocolKind;
 use crate::setup::token::{Capability, Operation};
 
-/// Reads an event stream, and only when it is asked to.
+/// An event stream client that reads only on demand.
 pub(super) struct Reader(Lines<BufReader<tokio::net::TcpStream>>);
 
 impl Reader {
-    /// The error is the status of a refusal.
+    /// Opens a stream. Returns the HTTP status as the error if the request is rejected.
     pub(super) async fn open(url: &str, target: &str, token: &str, last: Option<&str>) -> Result<Self, u16> {
         let socket = TcpSocket::new_v4().unwrap();
         socket.set_recv_buffer_size(64 << 10).unwrap();
         let mut stream = socket.connect(url.trim_start_matches("http://").parse().unwrap()).await.unwrap();
         let last = last.map(|id| format!("Last-Event-ID: {id}\r\n")).unwrap_or_default();
-        // HTTP/1.0 has no chunks.
+        // Use HTTP/1.0 to avoid chunked encoding.
         let head = format!("GET {target} HTTP/1.0\r\nAuthorization: Bearer {token}\r\n{last}\r\n");
         stream.write_all(head.as_bytes()).await.unwrap();
         let mut reader = Self(BufReader::new(stream).lines());
@@ -53,6 +53,7 @@ impl Reader {
     }
 }
 
+/// Also checks that closing a stream releases its permit.
 #[tokio::test]
 async fn one_subject_cannot_take_all_streams_and_a_closed_stream_frees_its_place() {
     let cluster = Cluster::of(1).await;
@@ -91,7 +92,7 @@ async fn a_stalled_watcher_is_dropped_and_gets_410_once_the_history_has_moved_on
 #[tokio::test]
 async fn the_clients_watch_goes_on_at_another_node() {
     let mut nodes = Nodes::start(ordinary(3, ProtocolKind::Raft), |_| {}).await;
-    // A new client asks the first node.
+    // A new client connects to the first node.
     let (mut watch, mut client) = (nodes.client().watch("k", None).await.unwrap(), nodes.client());
     for round in 0..2 {
         let values = [0, 1].map(|count| format!("{round}.{count}"));

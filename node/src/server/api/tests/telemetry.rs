@@ -1,4 +1,4 @@
-//! Metrics and spans, as Prometheus and an OTLP receiver get them.
+//! Tests of metrics and spans as seen by Prometheus and by an OTLP collector.
 
 use std::convert::Infallible;
 
@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use super::{Cluster, PATIENCE};
 use crate::setup::config::ProtocolKind;
 
-/// An OTLP/HTTP receiver. It passes on each span and each metric, with the path at which it arrived.
+/// A minimal OTLP/HTTP collector. Sends each span and metric to `items`, along with the request path.
 async fn receive(listener: TcpListener, items: mpsc::Sender<(String, Value)>) {
     let service = service_fn(async |request: hyper::Request<Incoming>| {
         assert_eq!(request.headers()["content-type"], "application/json");
@@ -27,7 +27,7 @@ async fn receive(listener: TcpListener, items: mpsc::Sender<(String, Value)>) {
         Ok::<_, Infallible>(hyper::Response::new("{}".to_owned()))
     });
     while let Ok((stream, _)) = listener.accept().await {
-        // Some collectors close the connection after each answer.
+        // Disable keep-alive, like collectors that close the connection after each response.
         drop(http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service).await);
     }
 }
@@ -54,7 +54,7 @@ async fn prometheus_and_a_collector_get_the_same_metrics_and_the_collector_gets_
         assert_eq!(count, value("consensus_proposals_committed_total"));
 
         let mut missing: Vec<_> = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")).collect();
-        // The exporter reads the node, and not its API.
+        // API metrics are not exported over OTLP.
         missing.retain(|line| !line.starts_with("consensus_api_"));
         let (mut root, mut spans) = (None, Vec::new());
         let is_child =

@@ -1,4 +1,4 @@
-//! `/ready`, `/health` and the status tell the truth on every sort of cluster.
+//! Tests that `/ready`, `/health` and `/raft/status` are accurate on every kind of cluster.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -38,13 +38,14 @@ impl Nodes {
         .await
     }
 
-    /// A running node that does not lead.
+    /// Returns a node that is not the leader.
     async fn follower(&self) -> usize {
         if self.status(2).await["role"] == "leader" { 1 } else { 2 }
     }
 }
 
-/// The files below a folder. The caller blocks the event loops, so the writers soon rest and two readings agree.
+/// Reads all files under a directory, repeating until two reads agree. The call blocks the event loops, so disk writes
+/// soon stop.
 fn files_at_rest(folder: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     fn read(path: PathBuf) -> Vec<(PathBuf, Vec<u8>)> {
         match fs::read_dir(&path) {
@@ -56,7 +57,8 @@ fn files_at_rest(folder: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     std::iter::repeat_with(|| read(folder.into())).find(|files| *files == read(folder.into())).unwrap()
 }
 
-/// The follower first hears the others, and can neither ask for entries nor store them.
+/// Restarts a follower that at first receives messages but can neither request nor store entries, and checks that it is
+/// not ready until it has caught up.
 async fn is_ready_only_with_all_commits(plan: Plan) {
     let mut nodes = Nodes::start(plan, |_| {}).await;
     let follower = nodes.follower().await;
@@ -74,7 +76,7 @@ async fn is_ready_only_with_all_commits(plan: Plan) {
         assert!(!is_ready || applied >= Some(goal), "ready at {applied:?} of {goal}: {before}");
         let is_connected = before["peers"].as_array().unwrap().iter().all(|peer| peer["connected"] == true);
         looks += u32::from(is_connected);
-        // Some protocols name no leader to a node that cannot ask.
+        // In some protocols, a node that cannot send messages never learns the leader.
         (is_connected && before["leader"].is_string() || looks > 20).then_some(())
     })
     .await;
@@ -93,9 +95,11 @@ async fn a_returning_node_of_each_sort_is_ready_only_with_all_commits() {
     futures_util::future::join_all(all).await;
 }
 
-/// `restarts`: the node starts once more after the copy, so the copy's incarnation is not new.
+/// Checks that a node started from an old copy of its data is reported. If `restarts` is set, the node restarts once
+/// after the copy is taken, so the copy's incarnation is stale.
 ///
-/// After an election the leader knows nothing of the follower, which then catches up unseen. The test tries again.
+/// A newly elected leader has no record of the follower's progress, so the follower may catch up undetected. The test
+/// retries in that case.
 async fn names_an_old_copy(plan: Plan, restarts: bool) {
     let is_byzantine = plan.protocol.is_byzantine();
     let mut nodes = Nodes::start(plan, |_| {}).await;
@@ -164,7 +168,8 @@ async fn a_hanging_disk_fails_readiness() {
     tokio::join!(hangs(ordinary(4, ProtocolKind::Pbft)), hangs(sharded(3)));
 }
 
-/// Each Byzantine replica takes the read, and answers 504 if no quorum orders it.
+/// A Byzantine replica accepts the read and returns 504 if no quorum orders it. The client must not describe that as a
+/// command that may still be applied.
 #[tokio::test]
 async fn a_failed_read_never_says_that_it_may_still_happen() {
     let hurried = |config: &mut NodeConfig| config.consensus.request_timeout = Some(Duration::from_millis(100));
@@ -183,6 +188,7 @@ async fn a_failed_read_never_says_that_it_may_still_happen() {
     .await;
 }
 
+/// A replica that started a view change alone is ready as long as the others continue in the old view.
 #[tokio::test]
 async fn a_pbft_replica_that_has_left_its_view_alone_is_ready_while_the_others_go_on() {
     let mut nodes = Nodes::start(ordinary(4, ProtocolKind::Pbft), |_| {}).await;
@@ -190,7 +196,7 @@ async fn a_pbft_replica_that_has_left_its_view_alone_is_ready_while_the_others_g
     [0, 2, 3].into_iter().for_each(|node| nodes.running[node] = None);
     let has_left = until(async || (consensus(&nodes).await["status"] != "healthy").then_some(()));
     tokio::select! { () = has_left => {}, answer = nodes.ask(1, "PUT /kv/x", "1") => panic!("{answer:?}") }
-    // The restart drops the request, which would make the others change their view too.
+    // Restart to drop the pending request, which would otherwise trigger a view change on the other replicas too.
     nodes.running[1] = None;
     for node in 0..4 {
         nodes.resume(node).await;
@@ -198,7 +204,7 @@ async fn a_pbft_replica_that_has_left_its_view_alone_is_ready_while_the_others_g
     nodes.ready(1).await;
 }
 
-/// The agent sends itself an effect for each one that it gets.
+/// The agent sends itself a message for each one it receives, so commits continue until delivery is paused.
 #[tokio::test]
 async fn effects_wait_while_the_disk_is_full() {
     let program = r#"(module (import "agent" "send" (func $send (param i32 i32 i32 i32)))

@@ -1,4 +1,4 @@
-//! Conditions, lists, watches, renewals and binary values. Each test runs on an ordinary and on a sharded node.
+//! Tests of conditional requests, listings, watches, TTL renewals and binary values, on unsharded and sharded nodes.
 
 use std::time::Duration;
 
