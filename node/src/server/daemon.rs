@@ -1,7 +1,7 @@
-//! A node as a server: its disk, its direct links and its REST API.
+//! Runs a node as a server, with disk storage, direct peer connections and the REST API.
 //!
-//! `offline` formats, restores and retires a data folder, with `founding` for Byzantine protocols.
-//! `repair` mends a damaged log before the node starts.
+//! `offline` formats, restores and retires data directories, using `founding` for Byzantine protocols. `repair` repairs
+//! a corrupt log before the node starts.
 
 mod founding;
 mod offline;
@@ -33,34 +33,35 @@ use crate::storage::store::{Store as _, StoreError};
 
 pub use offline::Retired;
 
-/// Spans that wait for the exporter.
+/// Capacity of the queue of spans awaiting export.
 const SPAN_QUEUE: usize = 4_096;
 
-/// One command in this many gets spans, unless the configuration says otherwise.
+/// Default trace sampling rate: one in this many commands.
 const SAMPLE_ONE_IN: u64 = 1_000;
 
-/// A running server. Dropping it kills it.
+/// A running node with its REST API. Dropping it kills the node.
 #[derive(Debug)]
 pub struct Daemon {
     node: Node,
     api: SocketAddr,
-    /// The API. It returns why it ended.
+    /// The API task. It returns the reason why it ended.
     tasks: JoinSet<String>,
 }
 
 impl Daemon {
-    /// Starts a node from its formatted data folder. If its Raft log is damaged, this waits until a peer has repaired it.
+    /// Starts a node from a formatted data directory. If the Raft log is corrupt, waits until it has been repaired from
+    /// a peer.
     ///
     /// # Errors
-    /// The configuration cannot work, the data folder cannot be used, or an address is not free.
+    /// Fails if the configuration is invalid, the data directory is unusable, or a listen address cannot be bound.
     pub async fn start(config: NodeConfig) -> Result<Self, DaemonError> {
         Self::start_with(config, NoHooks).await
     }
 
-    /// Starts a node with hooks.
+    /// Like `start`, but calls `hooks` on node events.
     ///
     /// # Errors
-    /// As for [`Self::start`].
+    /// Same as [`Self::start`].
     pub async fn start_with(config: NodeConfig, hooks: impl Hooks) -> Result<Self, DaemonError> {
         if config.cluster.shards.is_some() {
             return Err(DaemonError::input("this node belongs to a sharded cluster; start it as a `GroupDaemon`"));
@@ -143,7 +144,7 @@ impl Daemon {
         Ok(Self { node, api, tasks })
     }
 
-    /// Describes the node's cluster to a relay that watches it. The relay's time starts now.
+    /// Returns the cluster description for a relay that observes this cluster. Its time origin is set to now.
     #[must_use]
     pub fn describe(NodeConfig { cluster, .. }: &NodeConfig) -> Cluster {
         let mut nodes: Vec<_> = cluster.members.iter().map(|member| member.id).collect();
@@ -161,19 +162,19 @@ impl Daemon {
         }
     }
 
-    /// The node, for requests from this process.
+    /// Returns the node, for in-process requests.
     #[must_use]
     pub fn node(&self) -> &Node {
         &self.node
     }
 
-    /// The address of its REST API.
+    /// Returns the address that the REST API listens on.
     #[must_use]
     pub fn api(&self) -> SocketAddr {
         self.api
     }
 
-    /// Waits until the node or its API fails, and returns the reason. The process should exit then.
+    /// Waits until the node or its API fails and returns the reason. The process should then exit.
     pub async fn failure(&mut self) -> String {
         tokio::select! {
             fact = self.node.failure() => fact,
@@ -181,7 +182,8 @@ impl Daemon {
         }
     }
 
-    /// Hands over leadership, finishes all writes, and releases the data folder and the addresses.
+    /// Shuts down gracefully: transfers leadership, completes pending writes, and releases the data directory and
+    /// ports.
     pub async fn stop(mut self) {
         self.node.stop().await;
         self.tasks.shutdown().await;

@@ -1,4 +1,4 @@
-//! A node of a federation or of a sharded cluster as a server: its event loop and its REST API.
+//! Runs a node of a federation or sharded cluster as a server, with its event loop and REST API.
 
 use tokio::task::JoinSet;
 
@@ -8,18 +8,18 @@ use crate::node::DaemonError;
 use crate::os::entropy::random_seed;
 use crate::setup::config::NodeConfig;
 
-/// A running server of many Raft groups. Dropping it kills it, which the other nodes treat like a crash.
+/// A running node that hosts multiple Raft groups. Dropping it kills the node, which its peers see as a crash.
 #[derive(Debug)]
 pub struct GroupDaemon {
-    /// The event loop and the API. Each returns why it ended.
+    /// The event loop and API tasks. Each returns the reason why it ended.
     tasks: JoinSet<String>,
 }
 
 impl GroupDaemon {
-    /// Starts a node from the data folder that [`Daemon::init`](crate::Daemon::init) has formatted.
+    /// Starts a node from a data directory formatted by [`Daemon::init`](crate::Daemon::init).
     ///
     /// # Errors
-    /// The configuration cannot work, the data folder cannot be used, or an address is not free.
+    /// Fails if the configuration is invalid, the data directory is unusable, or a listen address cannot be bound.
     pub async fn start(config: NodeConfig) -> Result<Self, DaemonError> {
         if let Some(count) = config.cluster.shards {
             let Launched { handle, mut tasks, listener, peers } = shards::start(&config, count).await?;
@@ -33,7 +33,7 @@ impl GroupDaemon {
         Ok(Self { tasks })
     }
 
-    /// Waits until the node or its API fails, or until a federation refuses the node for good. Returns the reason.
+    /// Waits until the node or its API fails, or the federation permanently rejects the node, and returns the reason.
     pub async fn failure(&mut self) -> String {
         match self.tasks.join_next().await {
             Some(ended) => ended.unwrap_or_else(|error| error.to_string()),

@@ -1,11 +1,11 @@
-//! The host: owns the nodes of a process and executes commands.
+//! Runs a cluster's nodes in one process and executes commands on them.
 //!
-//! The host starts each node on a store that outlives it, and joins the relay's room. It executes the controllers'
-//! commands and runs the client that submits their proposals.
+//! The host starts each node on a store that survives the node's restarts, and joins the relay room. It executes
+//! commands from controllers and runs the client that submits their proposals.
 //!
-//! It records crashes, cut links and client operations under `NodeId(0)`.
+//! The host's own records (crashes, cut links and client operations) have the origin `NodeId(0)`.
 //!
-//! Read `commands` next, then `records` and `stores`. `tabs` adds browser tabs.
+//! Read `commands` next, then `records` and `stores`. `tabs` lets browser tabs join as nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -34,51 +34,51 @@ mod tabs;
 use commands::Progress;
 pub use tabs::{Presenter, TabSettings, Tabs, qr_code};
 
-/// The client that people propose by.
+/// ID of the client that submits the controllers' proposals.
 const CLIENT: ClientId = ClientId(1);
 
-/// How long the host waits to hear that a killed node's connection is over.
+/// How long to wait for the relay to report that a killed node has disconnected.
 const GONE_WITHIN: Span = Span::from_secs(2);
 
-/// What a host is started with.
+/// Configuration for a `Host`.
 #[derive(Clone, Debug)]
 pub struct HostSettings {
-    /// What people call the cluster.
+    /// Display name of the cluster.
     pub name: String,
-    /// Settings of the cluster; its voters are started.
+    /// Raft configuration. The host starts a node for each voter.
     pub config: Config<AllOn>,
     /// The number of spare nodes, numbered after the last voter. An operator can add them to the cluster.
     pub spares: u32,
-    /// The folder that keeps the nodes' stores. Without one they end with the process.
+    /// Directory for the nodes' stores. If `None`, state is kept in memory only.
     pub data: Option<PathBuf>,
-    /// `ws://host:port/peer`.
+    /// The relay's WebSocket URL, of the form `ws://host:port/peer`.
     pub url: String,
-    /// The room's name.
+    /// Name of the relay room to join.
     pub room: String,
-    /// The room's secret for nodes.
+    /// Token with which the nodes join the room.
     pub node_token: String,
-    /// The room's secret for the host.
+    /// Token with which the host joins the room.
     pub host_token: String,
 }
 
-/// Why a host cannot start.
+/// Error returned when a host fails to start.
 #[derive(Debug, thiserror::Error)]
 pub enum HostError {
-    /// The settings make no sense.
+    /// The Raft configuration is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// A node does not start.
+    /// A node failed to start.
     #[error("{0} does not start: {1}")]
     Node(NodeId, StartError),
-    /// The data folder cannot be used.
+    /// The data directory or state file is unusable.
     #[error("{0}: {1}")]
     Data(PathBuf, String),
-    /// There are no random bytes.
+    /// The operating system's random number generator failed.
     #[error(transparent)]
     Entropy(#[from] NoEntropy),
 }
 
-/// A running host with its nodes. Dropping it kills them all.
+/// A running host and its nodes. Dropping it kills all of them.
 #[derive(Debug)]
 pub struct Host {
     questions: mpsc::Sender<(NodeId, oneshot::Sender<Option<Report>>)>,
@@ -95,26 +95,26 @@ impl Host {
     /// Starts the nodes and joins the room.
     ///
     /// # Errors
-    /// The settings make no sense, a store cannot be used, or there is no randomness.
+    /// Fails if the settings are invalid, a store is unusable, or the OS provides no randomness.
     pub fn start(settings: HostSettings) -> Result<Self, HostError> {
         Self::run(Owner::new(settings)?)
     }
 
-    /// Like [`Self::start`], and admits browser tabs.
+    /// Like [`Self::start`], but also lets browser tabs join as nodes.
     ///
     /// # Errors
-    /// As for [`Self::start`].
+    /// Same as [`Self::start`].
     pub fn start_with(settings: HostSettings, tabs: Tabs) -> Result<(Self, Presenter), HostError> {
         let mut owner = Owner::new(settings)?;
         let presenter = owner.open_to(tabs, None)?;
         Ok((Self::run(owner)?, presenter))
     }
 
-    /// Admits browser tabs to a cluster of daemons, and starts no node. `cluster` is what the relay's room watches. Of
-    /// `settings` only the relay's address and the host's token count.
+    /// Lets browser tabs join an existing cluster of daemons, without starting any nodes. `cluster` describes the
+    /// cluster that the relay room observes. Only the relay URL, room name and host token in `settings` are used.
     ///
     /// # Errors
-    /// The host's file cannot be written, or there is no randomness.
+    /// Fails if the host's state file cannot be written or the OS provides no randomness.
     pub fn beside_daemons(
         settings: HostSettings,
         tabs: Tabs,
@@ -136,22 +136,22 @@ impl Host {
         Ok(Self { questions, task: tokio::spawn(owner.run(asked)) })
     }
 
-    /// What a node says of itself; `None` where it does not run.
+    /// Returns a node's report of its current state, or `None` if the node is not running.
     pub async fn report(&self, node: NodeId) -> Option<Report> {
         let (ask, answer) = oneshot::channel();
         self.questions.send((node, ask)).await.ok()?;
         answer.await.ok().flatten()
     }
 
-    /// Ends host and nodes, and releases their stores.
+    /// Stops the host and its nodes and releases their stores.
     pub async fn stop(mut self) {
         self.questions = mpsc::channel(1).0;
-        // The task ends when its questions do.
+        // The task exits once the `questions` channel is closed.
         let _ = (&mut self.task).await;
     }
 }
 
-/// One node of the host's own.
+/// A node that runs in this process.
 struct Owned {
     store: stores::Kept,
     state: Lifecycle,
@@ -159,7 +159,8 @@ struct Owned {
 
 enum Lifecycle {
     Down,
-    /// Killed; its connection's end is awaited, so that nothing of it is recorded after its crash.
+    /// Killed, but still connected to the relay. The crash is recorded after the disconnect, so that none of the node's
+    /// records follow it.
     Ending {
         order: u64,
         until: Mono,
@@ -178,7 +179,7 @@ struct Owner {
     nodes: BTreeMap<NodeId, Owned>,
     client: Client,
     cut: BTreeSet<(Endpoint, Endpoint)>,
-    /// The record of the last change of the links.
+    /// ID of the most recent `LinksCut` record.
     last_cut: Option<RecordId>,
     sequence: u64,
     unpublished: Vec<Record>,
@@ -218,7 +219,7 @@ impl Owner {
     }
 
     fn of(settings: HostSettings, cluster: Cluster, stores: Vec<stores::Kept>) -> Result<Self, HostError> {
-        // It names no cluster, because a new round replaces that.
+        // The hello omits the cluster ID, because starting a new round changes it.
         let (room, token) = (settings.room.clone(), settings.host_token.clone());
         let hello = Hello { role: Role::Host, room, token, cluster: None };
         let owned = stores.into_iter().map(|store| Owned { store, state: Lifecycle::Down });
@@ -346,7 +347,7 @@ impl Owner {
         self.act(Some(first), acts);
     }
 
-    /// Does what the client wants done.
+    /// Executes the client's actions: sends its requests and records its results.
     fn act(&mut self, cause: Option<RecordId>, acts: Vec<Act>) {
         for act in acts {
             match act {
@@ -358,7 +359,7 @@ impl Owner {
                     let body = Body::Asked { client, number, to, operation: text, attempt };
                     let id = self.record(None, cause, body);
                     self.record(None, Some(id), Body::Departed { message: id, arrives: None, duplicate: false });
-                    // The record goes first: a node's answer must not be in the stream before the question.
+                    // Publish the request record first, so that it precedes the node's response in the stream.
                     self.publish();
                     let is_cut = self.cut.contains(&(Endpoint::Client(client), Endpoint::Node(to)));
                     let sent = match (self.host_of(to), request) {
@@ -382,7 +383,8 @@ impl Owner {
         }
     }
 
-    /// Handles the end of a node's connection. If the node was killed, the stream now holds all that it published.
+    /// Handles a node's disconnect. If the node was killed, all its records are now in the stream, so the crash can be
+    /// recorded.
     fn on_gone(&mut self, node: NodeId) {
         let Some(owned) = self.nodes.get_mut(&node) else { return };
         if let Lifecycle::Ending { order, .. } = owned.state {

@@ -1,7 +1,7 @@
-//! The programs that join the lower layers.
+//! Servers that assemble the lower layers into running nodes.
 //!
-//! `daemon` serves a key-value node and `group_daemon` a node of many groups. Both use [`api`] and [`telemetry`]. `host`
-//! runs the page's cluster in one process.
+//! `daemon` runs a key-value node and `group_daemon` runs a multi-group node. Both use [`api`] and [`telemetry`].
+//! `host` runs the web page's cluster in a single process.
 
 pub mod api;
 pub(crate) mod daemon;

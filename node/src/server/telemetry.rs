@@ -1,7 +1,7 @@
 //! Metrics and logs.
 //!
-//! `metrics` has the one table that feeds both `/metrics` and OTLP. `logs` writes JSON lines. docs/monitoring.md
-//! explains them to operators.
+//! `metrics` defines the metrics that are exported through both `/metrics` and OTLP. `logs` writes JSON lines. See
+//! docs/monitoring.md for the operator's guide.
 
 mod logs;
 pub(crate) mod metrics;

@@ -1,8 +1,9 @@
-//! How does a Byzantine cluster begin from a backup?
+//! Bootstraps a Byzantine cluster from a backup.
 //!
-//! An epoch can begin from any state, so a restored cluster begins in epoch 1, with the backup's state as its root. No
-//! node is ever in epoch 0. The proof of epoch 1 has no signatures: each node takes it from the operator, when its data
-//! folder is formatted. A node that joins later needs no backup. It never votes in epoch 1, and fetches a later root.
+//! An epoch can start from any state, so a restored cluster starts in epoch 1 with the backup's state as its root; no
+//! node is ever in epoch 0. The proof of epoch 1 is unsigned: each node trusts it because the operator supplies it when
+//! formatting the data directory. A node that joins later needs no backup, because it never votes in epoch 1 and
+//! fetches the root of a later epoch.
 
 use std::sync::Arc;
 
@@ -19,7 +20,7 @@ use crate::os::clock::Clock;
 use crate::setup::config::{NodeConfig, ProtocolKind};
 use crate::storage::disk::{DiskStore, Durable};
 
-/// Formats the data folder of a node in a restored cluster. A node that joins later has no `state`.
+/// Formats the data directory of a node in a restored cluster. `state` is `None` for a node that joins later.
 pub(super) fn format(config: &NodeConfig, state: Option<Snapshot>) -> Result<(), DaemonError> {
     match config.cluster.protocol {
         ProtocolKind::Pbft => format_as::<pbft::Pbft<AllOn>>(config, &settings::pbft(config)?.0, state),

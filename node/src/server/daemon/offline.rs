@@ -1,4 +1,4 @@
-//! Operations on the data folder of a node that does not run: format, restore, retire.
+//! Offline operations on a stopped node's data directory: format, restore and retire.
 
 use std::sync::Arc;
 
@@ -22,22 +22,24 @@ use crate::setup::config::{NodeConfig, ProtocolKind, Role};
 use crate::storage::disk::{DiskStore, Durable};
 use crate::storage::store::StoreError;
 
-/// What is left of a retired node.
+/// The state salvaged from a retired node.
 #[derive(Clone, Debug)]
 pub struct Retired {
-    /// A backup with all its entries applied, committed or not.
+    /// A backup with all of the node's log entries applied, whether committed or not.
     pub backup: Bytes,
-    /// Its last entry. Restore the backup of the survivor with the highest term, and among those the highest index.
+    /// Index and term of the node's last log entry. Restore from the survivor with the highest term, breaking ties by
+    /// the highest index.
     pub last: Base,
-    /// The other voters that survive. Each must be retired before the new cluster starts.
+    /// The other surviving voters. Each must be retired before the new cluster starts.
     pub survivors: Vec<NodeId>,
 }
 
 impl Daemon {
-    /// Formats the data folder of a node that has never run.
+    /// Formats the data directory of a new node.
     ///
     /// # Errors
-    /// The folder holds a store or cannot be written, or the node has to begin from a backup.
+    /// Fails if the directory already contains a store or is not writable, or if the node must be restored from a
+    /// backup.
     pub fn init(config: &NodeConfig) -> Result<(), DaemonError> {
         let joins = config.cluster.with_role(Role::Joining).contains(&config.node.id);
         if config.cluster.backup.is_some() && !joins {
@@ -61,14 +63,15 @@ impl Daemon {
         }
     }
 
-    /// Formats the data folder of a new cluster's node with the state and the sessions of a backup.
+    /// Formats the data directory of a node in a new cluster, seeding it with a backup's state and sessions.
     ///
     /// # Errors
-    /// The backup is unreadable or not the one that the configuration names, or the folder cannot be formatted.
+    /// Fails if the backup is unreadable or is not the one named in the configuration, or if the directory cannot be
+    /// formatted.
     pub fn restore(config: &NodeConfig, backup: &[u8]) -> Result<(), DaemonError> {
         backup::check_sort(backup, config.cluster.sort()).map_err(DaemonError::input)?;
-        // The name also proves that a signed backup is the one whose signatures were verified.
-        // Nodes that began from different states, or under the old cluster's id, would disagree without noticing.
+        // A matching name also proves that a signed backup is the one whose signatures were verified. Nodes that
+        // started from different states, or under the old cluster's ID, would silently diverge.
         if config.cluster.backup != Some(backup::name(backup).map_err(DaemonError::input)?) {
             let advice = "this cluster was not generated for this backup; make a new one with `keys generate --backup`";
             return Err(DaemonError::input(advice));
@@ -100,10 +103,11 @@ impl Daemon {
         }
     }
 
-    /// Retires a survivor of a Raft cluster that has lost its majority for good. The node never starts again.
+    /// Retires a surviving node of a Raft cluster that has permanently lost its majority, and returns its state as a
+    /// backup. A retired node can never start again.
     ///
     /// # Errors
-    /// Without the `lost` nodes a majority remains, or the store cannot be read.
+    /// Fails if a majority remains without the `lost` nodes, or if the store cannot be read.
     pub fn retire(config: &NodeConfig, lost: &[NodeId]) -> Result<Retired, DaemonError> {
         if config.cluster.agents.is_some() || config.cluster.shards.is_some() {
             let sort = config.cluster.sort();
@@ -146,7 +150,8 @@ fn last_members(config: &NodeConfig, image: &DiskImage<raft::HardState>) -> Memb
     logged.or_else(earlier).unwrap_or_else(|| settings::first_members(config))
 }
 
-/// No tool can tell a dead majority from one that is cut off. The operator's list has to account for it.
+/// Checks that no majority remains without the `lost` nodes. A dead majority is indistinguishable from a partitioned
+/// one, so the operator must name the lost nodes.
 fn check_lost(members: &Membership, node: NodeId, lost: &[NodeId]) -> Result<(), DaemonError> {
     if let Some(wrong) = lost.iter().find(|other| **other == node || !members.contains(**other)) {
         return Err(DaemonError::Input(format!("{wrong} is not another member of this cluster; check the lost nodes")));
@@ -158,7 +163,7 @@ fn check_lost(members: &Membership, node: NodeId, lost: &[NodeId]) -> Result<(),
     Ok(())
 }
 
-/// The survivor may hold committed entries without knowing it, so all its entries count.
+/// Applies the entire log, because the survivor may hold entries that were committed without its knowledge.
 fn apply_all(image: &DiskImage<raft::HardState>, membership: Membership) -> Result<Snapshot, DaemonError> {
     let mut machine = Sessions::<KeyValue>::default();
     let mut last = (Base::NONE, Default::default());

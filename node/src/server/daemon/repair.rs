@@ -1,6 +1,7 @@
-//! How a Raft node with a damaged store fetches a peer's image.
+//! Repairs a Raft node's corrupt store from a peer's disk image.
 //!
-//! The node stays silent meanwhile: it neither votes nor acknowledges. The store decides whether an image is safe to take.
+//! The node neither votes nor acknowledges entries during the repair. The store decides whether an image is safe to
+//! install.
 
 use std::time::Duration;
 
@@ -17,12 +18,13 @@ use crate::setup::config::NodeConfig;
 use crate::storage::disk::{Damage, DiskStore};
 use crate::storage::store::StoreError;
 
-/// The pause between two rounds over all peers. It doubles, because each image costs a peer time.
+/// Initial and maximum delay between rounds of requests to all peers. The delay doubles each round, because producing
+/// an image is expensive for a peer.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
 
 const PART_WITHIN: Duration = Duration::from_secs(10);
 
-/// Returns once the store is repaired.
+/// Requests images from peers until one repairs the store.
 pub(super) async fn from_a_peer(config: &NodeConfig, damage: &Damage) -> Result<(), DaemonError> {
     if config.cluster.members.len() == 1 {
         return Err(StoreError::Unusable(format!("{}, and the node has no peer", damage.what)).into());
@@ -40,7 +42,7 @@ pub(super) async fn from_a_peer(config: &NodeConfig, damage: &Damage) -> Result<
                 Ok(()) => {
                     tracing::warn!(%peer, "repaired the store");
                     drop(peers);
-                    // The links end, and release the address.
+                    // Wait for the peer connections to close and release the listen address.
                     while packets.recv().await.is_some() {}
                     return Ok(());
                 }

@@ -1,7 +1,8 @@
-//! Commands on a live cluster.
+//! Executes controller commands on a live cluster.
 //!
-//! A crash kills the node's task. A restart recovers the node from its store. The relay cuts links, and the client
-//! submits proposals. The host refuses, with a reason, commands that need a simulation or do not fit the node's state.
+//! A crash kills the node's task, and a restart recovers the node from its store. Links are cut by the relay, and
+//! proposals go through the host's client. Commands that require a simulation or are invalid in the node's current
+//! state are rejected with a reason.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -162,7 +163,7 @@ impl Owner {
         taken(from, "hand over", answer)
     }
 
-    /// Whether the client can take one more operation for this node.
+    /// Checks that the node `to` exists and that the client has capacity for another request.
     fn may_ask(&self, to: Option<NodeId>) -> Result<(), Problem> {
         if let Some(node) = to {
             self.known(Endpoint::Node(node))?;
@@ -181,7 +182,7 @@ impl Owner {
         if known { Ok(()) } else { Err(Code::UnknownNode.with(format!("there is no {end} in this cluster"))) }
     }
 
-    /// Only nodes of one group hear each other; those that are not named form a group of their own.
+    /// Partitions the network so that nodes can reach only their own group. Unlisted nodes form one additional group.
     fn partition(&mut self, groups: &[Vec<NodeId>]) -> Result<(), Problem> {
         for node in groups.iter().flatten() {
             self.known(Endpoint::Node(*node))?;
@@ -201,13 +202,13 @@ impl Owner {
     }
 }
 
-/// Whether a command is carried out already.
+/// Whether a command has completed, or will complete asynchronously.
 pub(super) enum Progress {
     Done,
     Later,
 }
 
-/// Whether a node does what an operator asked it for; else why not.
+/// Converts a node's response to an operator request into a result. `deed` names the action for the error message.
 fn taken(node: NodeId, deed: &str, answer: Option<OperatorAnswer>) -> Result<(), Problem> {
     let refusal = match answer {
         Some(OperatorAnswer::ChangeRefused(reason)) => format!("{node} changes nothing: {}", why(reason)),
@@ -223,7 +224,7 @@ fn taken(node: NodeId, deed: &str, answer: Option<OperatorAnswer>) -> Result<(),
     Err(Code::WrongState.with(refusal))
 }
 
-/// Why leadership is not handed over, for people.
+/// Describes why a leadership transfer was rejected.
 fn why_not_over(refusal: TransferRefusal) -> String {
     match refusal {
         TransferRefusal::NotLeader => "it does not lead; ask the leader".into(),
@@ -233,7 +234,7 @@ fn why_not_over(refusal: TransferRefusal) -> String {
     }
 }
 
-/// Why a change of members is refused, for people.
+/// Describes why a membership change was rejected.
 fn why(refusal: ChangeRefusal) -> String {
     match refusal {
         ChangeRefusal::NotLeader { leader: Some(leader) } => format!("it does not lead; ask {leader}"),

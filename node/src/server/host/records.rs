@@ -1,7 +1,7 @@
-//! The records that the host publishes.
+//! Records published by the host.
 //!
-//! They cover crashes, cut links, client operations and the state of crashed nodes. The host sends a record before the
-//! frames that it causes. It buffers a bounded number while disconnected.
+//! They cover crashes, cut links, client operations and the state of crashed nodes. A record is sent before any frames
+//! that it causes. A bounded number of records is buffered while the relay is disconnected.
 
 use quorumscope_core::record::{Body, Endpoint, NodeState, NodeStatus, Record};
 use quorumscope_core::types::{NodeId, RecordId};
@@ -18,15 +18,15 @@ impl Owner {
         self.link.send(&Frame::Links { cut });
     }
 
-    /// The cut links without those of the tabs that the live view does not draw.
+    /// Returns the cut links, excluding those of tabs that the live view does not show.
     pub(super) fn shown_cuts(&self) -> Vec<(Endpoint, Endpoint)> {
         let is_shown = |end: &Endpoint| !matches!(end, Endpoint::Node(node) if !self.cluster.nodes.contains(node));
         self.cut.iter().filter(|(from, to)| is_shown(from) && is_shown(to)).copied().collect()
     }
 
-    /// What the host knows and no node says.
+    /// Records the state that running nodes cannot report: cut links and crashed nodes. Also resynchronizes the tabs.
     pub(super) fn record_state(&mut self) {
-        // The cause tells readers that the links changed earlier, and not now.
+        // Setting a cause tells readers that this repeats an earlier change rather than being a new one.
         if self.last_cut.is_some() {
             self.record(None, self.last_cut, Body::LinksCut { cut: self.shown_cuts() });
         }
@@ -38,7 +38,7 @@ impl Owner {
         }
     }
 
-    /// What is left of a node that is down.
+    /// Records the persistent state of a node that is down.
     pub(super) fn record_down(&mut self, node: NodeId, cause: Option<RecordId>) {
         let Some(image) = self.nodes.get(&node).map(|owned| owned.store.memory.image()) else { return };
         let state = NodeState {
@@ -62,7 +62,7 @@ impl Owner {
         id
     }
 
-    /// Publishes what has been recorded, or keeps it while there is no connection.
+    /// Publishes pending records, or buffers them while the relay is disconnected.
     pub(super) fn publish(&mut self) {
         self.link.publish(&mut self.unpublished, self.clock.global(self.clock.now().mono));
     }

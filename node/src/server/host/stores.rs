@@ -1,7 +1,7 @@
-//! The stores of the host's nodes.
+//! Storage for the host's nodes.
 //!
-//! A node's store lives in memory, so that the page can show what a crashed node has kept. With a data folder, every
-//! write reaches the disk first, and the cluster outlives the process.
+//! Each store is held in memory, so that the web page can show the persistent state of a crashed node. If a data
+//! directory is configured, every write goes to disk first, and the cluster survives a process restart.
 
 use std::path::Path;
 use std::time::Duration;
@@ -16,28 +16,29 @@ use crate::os::entropy::random_seed;
 use crate::storage::disk::{Disk, DiskFaults, DiskSettings, DiskStore, Identity};
 use crate::storage::store::{MemoryStore, Store, StoreError};
 
-/// The page's cluster holds a few megabytes.
+/// Log segment size. It is small because the web page's cluster stores only a few megabytes.
 const SEGMENT_BYTES: u64 = 4 << 20;
 
-/// The file that names a data folder's cluster, its voters and its spare nodes. It is written after their stores.
+/// File in the data directory with the cluster ID and the numbers of voters and spares. It is written after the stores
+/// are formatted.
 const CLUSTER_FILE: &str = "cluster";
 
-/// What one node keeps between its starts.
+/// A node's storage, which persists across its restarts.
 pub(super) struct Kept {
     pub(super) memory: MemoryStore<HardState>,
     folder: Option<DiskSettings>,
-    /// The disk of the running node, and how long each of its writes waits.
+    /// The running node's disk. `delay` is the latency injected into each write.
     disk: Disk,
     delay: Duration,
 }
 
-/// The store of one start, whose incarnation is counted already.
+/// A store opened for one run of a node. The incarnation has already been incremented.
 pub(super) struct Opened {
     memory: MemoryStore<HardState>,
     disk: Option<DiskStore<HardState>>,
 }
 
-/// Finds or makes the cluster's id and its nodes' stores.
+/// Loads or creates the cluster ID and the nodes' stores.
 pub(super) fn prepare(data: Option<&Path>, nodes: &[NodeId], voters: &[NodeId]) -> Result<(u64, Vec<Kept>), HostError> {
     let shape = format!("--nodes {} --spares {}", voters.len(), nodes.len() - voters.len());
     let file = data.map(|data| data.join(CLUSTER_FILE));
@@ -75,7 +76,7 @@ pub(super) fn prepare(data: Option<&Path>, nodes: &[NodeId], voters: &[NodeId]) 
 }
 
 impl Kept {
-    /// Opens the store for a start, and reads the disk if there is one.
+    /// Opens the store for a node start, loading it from disk if there is a data directory.
     pub(super) fn open(&mut self) -> Result<Opened, StoreError> {
         let mut disk = self.folder.clone().map(DiskStore::new);
         match &mut disk {
@@ -88,14 +89,14 @@ impl Kept {
         Ok(opened)
     }
 
-    /// Delays each write, in this start and later ones. A delay of an hour or more is a disk that hangs.
+    /// Injects a delay into each write; the setting survives node restarts. A delay of an hour or more hangs the disk.
     pub(super) fn slow(&mut self, delay: Duration) {
         self.delay = delay;
         let hangs = delay >= Duration::from_secs(3_600);
         self.disk.set_faults(DiskFaults { delay: if hangs { Duration::ZERO } else { delay }, hangs, full: false });
     }
 
-    /// Lets the write under way finish, so that the node can end.
+    /// Clears injected disk faults, so that a blocked write completes and the node can shut down.
     pub(super) fn release(&self) {
         self.disk.set_faults(DiskFaults::default());
     }

@@ -1,7 +1,8 @@
-//! Browser tabs beside the host's nodes.
+//! Lets browser tabs join the host's cluster as nodes.
 //!
-//! `quorumscope_live::host` decides who is admitted and who votes. This file gives it the socket, the clock and its file,
-//! and passes the tabs' records to the live view. `desk` serves the presenter, and `commands` the live view's commands.
+//! `quorumscope_live::host` decides which tabs are admitted and which of them vote. This module supplies its I/O
+//! (socket, clock and state file) and forwards the tabs' records to the live view. `desk` serves the presenter, and
+//! `commands` handles commands from the live view.
 
 mod commands;
 mod desk;
@@ -29,33 +30,33 @@ use super::{HostError, Lifecycle, Owner};
 use crate::net::socket::{self, Socket};
 use crate::os::entropy::{NoEntropy, random_secret, random_seed};
 
-/// The host looks at its clock this often.
+/// Interval between periodic updates of the tab host.
 const TICK: Duration = Duration::from_millis(100);
 
-/// Tabs beside daemons count from here, which leaves ids for daemons that are added later.
+/// First node ID for tabs in a cluster of daemons. Lower IDs are left for daemons added later.
 const FIRST_TAB_OF_DAEMONS: NodeId = NodeId(101);
 
-/// The frames that the host takes at once before it applies its policy.
+/// Maximum number of queued frames processed in a batch before the host applies its policy.
 const FRAMES_PER_TURN: usize = 256;
 
-/// How a host admits tabs.
+/// Settings for admitting browser tabs.
 #[derive(Clone, Debug)]
 pub struct TabSettings {
-    /// Who holds the votes.
+    /// Determines which nodes are voters.
     pub mode: Mode,
-    /// The most tabs.
+    /// Maximum number of tabs.
     pub places: usize,
-    /// How long an invitation admits tabs.
+    /// How long an invitation remains valid.
     pub invitation_lasts: Span,
     /// The relay's address for the host and the native nodes, such as `http://127.0.0.1:8080`.
     pub relay: String,
     /// The relay's address for browsers.
     pub public_relay: String,
-    /// The file that keeps the host's key and its tabs. Without one they end with the process.
+    /// State file that persists the host's key and the admitted tabs. If `None`, they are lost when the process exits.
     pub file: Option<PathBuf>,
 }
 
-/// A host of tabs before it starts.
+/// Settings and persistent state for hosting tabs, loaded before the host starts.
 #[derive(Debug)]
 pub struct Tabs {
     settings: TabSettings,
@@ -64,10 +65,11 @@ pub struct Tabs {
 }
 
 impl Tabs {
-    /// Reads the host's file, or makes a new key. `token` is that of a relay outside this process.
+    /// Loads the host's state file, or generates a new key if there is none. `token` is the access token of an external
+    /// relay, if one is used.
     ///
     /// # Errors
-    /// The file is unreadable or is no host's file, or there is no randomness.
+    /// Fails if the file is unreadable or is not a host state file, or if the OS provides no randomness.
     pub fn open(settings: TabSettings, token: Option<String>) -> Result<Self, HostError> {
         let unusable = |file: &Path, problem: String| HostError::Data(file.into(), problem);
         let kept = match settings.file.as_deref().map(|file| (file, std::fs::read(file))) {
@@ -85,13 +87,13 @@ impl Tabs {
         Ok(Self { settings, kept, token })
     }
 
-    /// The token that the relay needs.
+    /// Returns the token with which the host opens a room on the relay.
     #[must_use]
     pub fn token(&self) -> String {
         self.token.clone().unwrap_or_else(|| self.kept.own_token())
     }
 
-    /// The host's public key. A daemon takes tabs if its configuration names it.
+    /// Returns the host's public key. A daemon accepts tabs only if its configuration contains this key.
     #[must_use]
     pub fn key(&self) -> PublicKey {
         self.kept.key()
@@ -102,13 +104,13 @@ pub(super) struct Hosted {
     host: Host,
     settings: TabSettings,
     socket: Socket<Option<Bytes>>,
-    /// The keys of the host's own nodes.
+    /// Keys of the nodes that run in this process.
     keys: BTreeMap<NodeId, Key>,
-    /// The native nodes that the live view draws.
+    /// The native nodes shown in the live view.
     natives: Vec<NodeId>,
-    /// What the file lacks. No frame leaves until it is written.
+    /// State not yet written to the state file. No frames are sent until it has been written.
     unwritten: Option<Kept>,
-    /// Why tabs cannot join.
+    /// The error that currently prevents tabs from joining, if any.
     trouble: Option<String>,
     ticks: Interval,
     desk: desk::Desk,
@@ -120,7 +122,7 @@ pub(super) enum Event {
     Tick,
 }
 
-/// Waits for ever if there are no tabs.
+/// Waits for the next tab event. Never completes if `hosted` is `None`.
 pub(super) async fn next(hosted: Option<&mut Hosted>) -> Event {
     let Some(hosted) = hosted else { return std::future::pending().await };
     tokio::select! {
@@ -131,7 +133,7 @@ pub(super) async fn next(hosted: Option<&mut Hosted>) -> Event {
 }
 
 impl Hosted {
-    /// The way of one of the host's own nodes to the tabs.
+    /// Connects one of the host's own nodes to the tabs through the relay.
     pub(super) fn connect(&self, node: NodeId) -> Result<crate::node::tabs::Tabs, NoEntropy> {
         let key = self.keys.get(&node).cloned().map_or_else(|| random_secret().map(Key::new), Ok)?;
         crate::node::tabs::Tabs::connect(&self.settings.relay, self.host.room(), key)
@@ -147,7 +149,7 @@ impl Hosted {
 }
 
 impl Owner {
-    /// `daemons` are the native nodes, unless those are the host's own.
+    /// Starts admitting tabs. `daemons` lists the native nodes if they run in other processes.
     pub(super) fn open_to(
         &mut self,
         tabs: Tabs,
@@ -204,7 +206,7 @@ impl Owner {
         }
     }
 
-    /// Carries out what the host of tabs has decided.
+    /// Processes the tab host's pending output: persists its state, sends frames and queues records.
     pub(super) fn flush_tabs(&mut self) {
         self.set_tab_time();
         let Some(hosted) = &mut self.tabs else { return };
@@ -227,12 +229,13 @@ impl Owner {
         output.answers.into_iter().filter(|it| it.client == super::CLIENT).for_each(|answer| self.on_answer(answer));
     }
 
-    /// The host of this node, if it is a tab.
+    /// Returns the tab host if `node` is a tab.
     pub(super) fn host_of(&mut self, node: NodeId) -> Option<&mut Host> {
         self.tabs.as_mut().map(|hosted| &mut hosted.host).filter(|host| host.has_tab(node))
     }
 
-    /// The relay cannot cut sealed channels for each of its clients, so their ends do.
+    /// Passes the cut links to the tab host. Tab channels are end-to-end encrypted, so their endpoints enforce cuts
+    /// instead of the relay.
     pub(super) fn cut_tabs(&mut self) {
         let between_nodes = |link: &(Endpoint, Endpoint)| match *link {
             (Endpoint::Node(from), Endpoint::Node(to)) => Some((from, to)),
@@ -252,7 +255,8 @@ impl Owner {
         self.tabs.iter_mut().for_each(|hosted| hosted.host.set_time(now, self.clock.global(now.mono)));
     }
 
-    /// Ends a class's native node once a tab leads without it. Until then the tabs may need its log.
+    /// In class mode, stops the native bootstrap node once a tab leads a membership that excludes it. Until then, the
+    /// tabs may still need its log.
     async fn dismiss_founder(&mut self) {
         let Some(hosted) = self.tabs.as_mut().filter(|it| it.settings.mode != Mode::Natives && !it.natives.is_empty())
         else {
@@ -266,7 +270,7 @@ impl Owner {
         }
     }
 
-    /// Replaces the cluster of a class with a new one.
+    /// Starts a new round in class mode by replacing the cluster with a fresh one.
     async fn begin_round(&mut self) -> Result<(), HostError> {
         self.kill_all().await;
         let voters = self.cluster.voters.clone();
@@ -296,7 +300,8 @@ fn public(keys: &BTreeMap<NodeId, Key>) -> Vec<(NodeId, PublicKey)> {
     keys.iter().map(|(node, key)| (*node, key.public())).collect()
 }
 
-/// Replaces the file atomically and durably. Only its owner may read it, because it holds the host's key.
+/// Replaces the state file atomically and durably. The file is readable only by its owner, because it contains the
+/// host's secret key.
 fn replace(file: &Path, kept: &Kept) -> io::Result<()> {
     let draft = file.with_added_extension("new");
     let mut options = std::fs::File::options();

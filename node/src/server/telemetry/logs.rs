@@ -1,4 +1,4 @@
-//! Structured logs: one JSON object a line, on standard error.
+//! Structured logging to standard error, one JSON object per line.
 //!
 //! Each line has `time` (RFC 3339, UTC), `level`, `target`, `message` and the event's fields, in this order.
 
@@ -14,8 +14,8 @@ use tracing_subscriber::fmt::{FmtContext, FormatEvent, MakeWriter};
 
 const VARIABLE: &str = "QUORUMSCOPE_LOG";
 
-/// Sends this process's logs to standard error. `QUORUMSCOPE_LOG` sets the level: `off`, `error`, `warn`, `info` (the
-/// default), `debug` or `trace`. A second call changes nothing.
+/// Initializes logging to standard error. `QUORUMSCOPE_LOG` sets the log level: `off`, `error`, `warn`, `info` (the
+/// default), `debug` or `trace`. Subsequent calls have no effect.
 pub fn init_logs() {
     let asked = std::env::var(VARIABLE).ok().filter(|level| !level.is_empty()).map(|level| level.parse());
     let level = if let Some(Ok(level)) = asked { level } else { LevelFilter::INFO };
@@ -25,13 +25,15 @@ pub fn init_logs() {
     }
 }
 
-/// Writes each event up to `level`. It ignores a failed write, so a closed standard error does not stop the node.
+/// Returns a subscriber that writes events up to `level` as JSON lines. Write errors are ignored, so a closed standard
+/// error does not stop the node.
 fn json_lines(level: LevelFilter, to: impl for<'a> MakeWriter<'a> + Send + Sync + 'static) -> impl Subscriber {
     let builder = tracing_subscriber::fmt().log_internal_errors(false);
     builder.with_max_level(level).with_writer(to).event_format(JsonLine).finish()
 }
 
-/// The library's own JSON has other names and another order. `quorumscope open` reads this layout.
+/// Formats events in the layout that `quorumscope open` parses. The JSON formatter of `tracing_subscriber` uses
+/// different field names and order.
 struct JsonLine;
 
 impl FormatEvent<Registry, DefaultFields> for JsonLine {
@@ -44,7 +46,7 @@ impl FormatEvent<Registry, DefaultFields> for JsonLine {
     }
 }
 
-/// A subscriber that writes to this file.
+/// Returns a subscriber that writes to `file`.
 #[cfg(test)]
 pub(crate) fn to_file(level: LevelFilter, file: &tempfile::NamedTempFile) -> impl Subscriber + use<> {
     json_lines(level, file.reopen().unwrap())
@@ -56,6 +58,7 @@ mod tests {
 
     use super::*;
 
+    /// An event becomes one JSON line with typed fields and a UTC timestamp.
     #[test]
     fn an_event_is_one_line_of_json_with_typed_fields_and_its_time_in_utc() {
         let file = tempfile::NamedTempFile::new().unwrap();

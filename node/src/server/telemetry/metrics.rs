@@ -1,8 +1,8 @@
-//! The table of metrics, and its Prometheus text.
+//! Metric definitions and their Prometheus text encoding.
 //!
-//! A metric's name is its OpenTelemetry name. The Prometheus name follows OpenTelemetry's translation: underscores for
-//! dots, then the unit, then `_total` for a counter. A node with several groups reports each replica's rows with the
-//! label `group`.
+//! Metrics are defined by their OpenTelemetry names. Prometheus names follow OpenTelemetry's translation rules: dots
+//! become underscores, the unit is appended, and counters get a `_total` suffix. A multi-group node labels each
+//! replica's metrics with `group`.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
@@ -17,7 +17,7 @@ use crate::node::observed::{Counters, LATENCY_BOUNDS_US, Observed, Reading};
 use crate::node::signatures;
 use crate::os::lock;
 
-/// The gauges for latency and throughput cover at least this long.
+/// Minimum time window covered by the latency and throughput gauges.
 const WINDOW: Duration = Duration::from_secs(10);
 
 const ROLES: [Role; 6] =
@@ -25,38 +25,38 @@ const ROLES: [Role; 6] =
 
 pub(crate) struct Metric {
     pub(crate) name: &'static str,
-    /// In UCUM: `s`, `By`, or empty.
+    /// UCUM unit: `s`, `By`, or empty.
     pub(crate) unit: &'static str,
     pub(crate) help: &'static str,
     pub(crate) value: Value,
     pub(crate) group: Option<String>,
 }
 
-/// A label's values need no escapes: they are numbers, or names from the code.
+/// A metric's value. Label values need no escaping, because they are numbers or names defined in the code.
 pub(crate) enum Value {
     Counter(f64),
     Gauge(f64),
-    /// A label's name, and a counter for each of its values.
+    /// A label name, and one counter per label value.
     Counters(&'static str, Vec<(String, f64)>),
-    /// A label's name, and a gauge for each of its values.
+    /// A label name, and one gauge per label value.
     Gauges(&'static str, Vec<(String, f64)>),
-    /// Counts by [`LATENCY_BOUNDS_US`], not cumulative, and the sum in seconds.
+    /// A histogram: non-cumulative counts for the buckets in [`LATENCY_BOUNDS_US`], and the sum in seconds.
     Latency([u64; LATENCY_BOUNDS_US.len() + 1], f64),
 }
 
 /// A metric's name, unit, help and value.
 pub(crate) type Row = (&'static str, &'static str, &'static str, Value);
 
-/// Two earlier readings of a replica's counters.
+/// The two most recent timestamped samples of a replica's counters, older first.
 type Earlier = [(Instant, Counters); 2];
 
-/// Reads metrics. It remembers two earlier readings of each group, for the gauges that cover a recent window.
+/// Collects metrics. Keeps two earlier counter samples per group to compute the sliding-window gauges.
 pub(crate) struct Meter {
     started: Instant,
     earlier: Mutex<BTreeMap<Option<String>, Earlier>>,
 }
 
-/// What happened within the window.
+/// Commit latency and throughput over the recent window.
 #[derive(Debug, PartialEq)]
 struct Recent {
     mean_s: f64,
@@ -76,7 +76,7 @@ impl Meter {
         metrics
     }
 
-    /// The metrics that every kind of node has.
+    /// Returns the metrics common to all kinds of node.
     pub(crate) fn replicas(&self, peers: &Peers, readings: &[Reading]) -> Vec<Metric> {
         let clocks = Metric::all(None, clocks(&peers.clock_report()));
         let peers = peers.list().into_iter().map(|peer| (peer.node.to_string(), f64::from(peer.connected)));
@@ -178,7 +178,8 @@ fn byzantine(now: &Observed) -> Vec<Row> {
     ]
 }
 
-/// The text format of Prometheus, version 0.0.4. It wants all series of a name together, after one head.
+/// Encodes metrics in the Prometheus text format 0.0.4, which requires all series of a metric to be grouped under one
+/// `HELP` and `TYPE` header.
 pub(crate) fn prometheus(mut metrics: Vec<Metric>) -> String {
     metrics.sort_by_key(|metric| (metric.name, metric.unit));
     let (mut text, mut last) = (String::new(), None);
@@ -190,7 +191,7 @@ pub(crate) fn prometheus(mut metrics: Vec<Metric>) -> String {
 }
 
 impl Metric {
-    /// The metrics of one group, or of the whole node.
+    /// Converts rows to metrics labelled with `group`, or to node-wide metrics if `group` is `None`.
     pub(crate) fn all(group: Option<&str>, rows: impl IntoIterator<Item = Row>) -> Vec<Self> {
         let metric = |(name, unit, help, value)| Self { name, unit, help, value, group: group.map(str::to_owned) };
         rows.into_iter().map(metric).collect()

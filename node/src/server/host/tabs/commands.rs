@@ -1,6 +1,6 @@
-//! The live view's commands that concern a tab.
+//! Handles live view commands that target a browser tab.
 //!
-//! A tab's vote goes through the host's policy. Only its own browser can crash it.
+//! Promoting or demoting a tab goes through the host's policy. A tab can be crashed only from its own browser.
 
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::record::Command;
@@ -13,7 +13,7 @@ use quorumscope_live::policy::{Mode, votes_beside};
 use crate::server::host::Owner;
 
 impl Owner {
-    /// Returns `None` for a command that the native nodes carry out.
+    /// Executes `command` if it concerns a tab. Returns `None` if the native nodes should handle it.
     pub(in crate::server::host) fn carry_out_on_tab(&mut self, command: &Command) -> Option<Result<(), Problem>> {
         let hosted = self.tabs.as_mut()?;
         let (host, is_class) = (&mut hosted.host, hosted.settings.mode != Mode::Natives);

@@ -1,4 +1,4 @@
-//! The presenter's wishes and the overview, as JSON.
+//! JSON interface for the presenter: receives commands and publishes the room overview.
 
 use qrcodegen::{QrCode, QrCodeEcc};
 use quorumscope_live::host::Wish;
@@ -8,19 +8,20 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::server::host::Owner;
 
-/// People click no faster.
+/// Capacity of the presenter's command queue. Commands come from mouse clicks, so a small queue is enough.
 const WISH_QUEUE: usize = 16;
 
-/// The ends of a host that a presenter talks to.
+/// Channels through which the presenter's page controls a host.
 #[derive(Debug)]
 pub struct Presenter {
-    /// The first invitation.
+    /// The initial invitation link.
     pub link: String,
-    /// `quorumscope_live::host::Overview`, with `link`, `code`, `round` and `trouble`.
+    /// The latest `quorumscope_live::host::Overview` as JSON, extended with `link`, `code`, `round` and `trouble`.
     pub overview: watch::Receiver<String>,
-    /// Each takes a `quorumscope_live::host::Wish`. A refusal comes back as `{"refused": SENTENCE}`.
+    /// Accepts a `quorumscope_live::host::Wish` as JSON, with a reply channel. If the command is rejected, the reply is
+    /// `{"refused": REASON}`.
     pub wishes: mpsc::Sender<(String, oneshot::Sender<String>)>,
-    /// Why tabs cannot join, if they cannot.
+    /// The error that currently prevents tabs from joining, if any.
     pub trouble: watch::Receiver<Option<String>>,
 }
 
@@ -28,7 +29,7 @@ pub(super) struct Desk {
     pub(super) wishes: mpsc::Receiver<(String, oneshot::Sender<String>)>,
     overview: watch::Sender<String>,
     trouble: watch::Sender<Option<String>>,
-    /// The last link and its code.
+    /// The most recent invitation link and its cached QR code.
     code: (String, Vec<String>),
 }
 
@@ -45,7 +46,8 @@ pub(super) fn open(link: String) -> (Desk, Presenter) {
     (desk, presenter)
 }
 
-/// The rows of a link's QR code, with `1` for a dark module. Empty if the link is too long for any code.
+/// Encodes `link` as a QR code, one string per row, with `1` for a dark module and `0` for a light one. Returns no rows
+/// if the link is too long to encode.
 #[must_use]
 pub fn qr_code(link: &str) -> Vec<String> {
     let Ok(code) = QrCode::encode_text(link, QrCodeEcc::Low) else { return Vec::new() };
@@ -60,7 +62,7 @@ impl Owner {
             Err(_) => Err("The host does not know this wish. Load the page again.".into()),
         };
         if let Err(refusal) = done {
-            // The presenter may be gone.
+            // The presenter may have disconnected.
             let _ = refuse.send(json!({ "refused": refusal }).to_string());
         }
         self.show_overview();
