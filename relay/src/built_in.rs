@@ -1,6 +1,6 @@
-//! Lets `ServeDir` serve files that are inside the program.
+//! A `ServeDir` backend for files embedded in the binary.
 //!
-//! Content types, compression, ranges and revalidation are then the same as for a folder.
+//! Content types, compression, range requests and cache revalidation work as they do for a directory on disk.
 
 use std::borrow::Cow;
 use std::future::{Ready, ready};
@@ -13,10 +13,10 @@ use std::time::SystemTime;
 use tokio::io::{AsyncRead, AsyncSeek, ReadBuf};
 use tower_http::services::fs;
 
-/// The bytes of a file, and the time of its last change.
+/// A file's contents and modification time.
 pub type Content = (Cow<'static, [u8]>, SystemTime);
 
-/// Finds a file by its relative path, such as `docs/index.html`.
+/// A set of embedded files. The function looks up a file by its relative path, such as `docs/index.html`.
 #[derive(Clone, Copy, Debug)]
 pub struct BuiltIn(pub fn(&str) -> Option<Content>);
 
@@ -26,7 +26,7 @@ pub struct File {
     metadata: Metadata,
 }
 
-/// The metadata of a file or a folder.
+/// Metadata of an embedded file or directory.
 #[derive(Clone, Copy)]
 pub struct Metadata {
     is_dir: bool,
@@ -53,7 +53,7 @@ impl fs::Backend for BuiltIn {
         ready(self.file(&path))
     }
 
-    /// A folder exists if it has an index.
+    /// A directory is considered to exist if it contains `index.html`.
     fn metadata(&self, path: PathBuf) -> Self::MetadataFuture {
         let folder = |_| Ok(Metadata { is_dir: true, ..self.file(&path.join("index.html"))?.metadata });
         ready(self.file(&path).map(|file| file.metadata).or_else(folder))

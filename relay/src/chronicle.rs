@@ -1,11 +1,12 @@
-//! The past that a room keeps after its ring has forgotten it.
+//! Archive of old records that have been evicted from a room's ring buffer.
 //!
-//! A *turn* is a fault, or a change of term or leader. The chronicle keeps every record near a turn, so a late observer
-//! can ask why it happened. Of the other records it keeps those that a correct view needs at that time.
+//! A *key event* (`Kind::Turn`) is a fault or a change of term or leader. The archive keeps every record close in time
+//! to a key event, so an observer who joins late can still trace its cause. Of the other records, it keeps only those
+//! needed to reconstruct the cluster's state at that time.
 //!
-//! The stream hands over one *chapter* at a time: the records from one request for the nodes' states to the next. A
-//! chapter begins with those states, so it can be read without the one before. The chronicle skips a chapter that is
-//! far from all turns, and forgets its oldest chapter when it is full.
+//! Records are archived one *segment* (`chapter`) at a time. A segment runs from one resync round to the next and
+//! starts with the state of every node, so it can be read on its own. Segments with no record near a key event are
+//! dropped, and the oldest segment is evicted when the archive is full.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -14,32 +15,32 @@ use quorumscope_core::record::{Body, Record, Role};
 use quorumscope_core::types::{NodeId, Span, Term, Time};
 use quorumscope_core::wire::{Batch, MAX_MEMBERS};
 
-/// Records that a chronicle holds: some thirty turns of three idle nodes.
+/// Maximum number of archived records: about thirty key events in an idle three-node cluster.
 const MAX_RECORDS: usize = 32_768;
 
-/// Bytes that a chronicle holds.
+/// Maximum total size of the archived records.
 const MAX_BYTES: usize = 16 << 20;
 
-/// How long before a turn all records are kept: the last heartbeats fit.
+/// All records are kept for this long before a key event, which covers the last heartbeats.
 const BEFORE: Span = Span::from_secs(1);
 
-/// How long after a turn: the first commit of a new leader fits.
+/// All records are kept for this long after a key event, which covers a new leader's first commit.
 const AFTER: Span = Span(500_000);
 
-/// What a record means for the chronicle.
+/// Retention class of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// A fault, or a change of term or leader.
+    /// A key event: a fault, or a change of term or leader.
     Turn,
-    /// It changes the view for good.
+    /// A lasting state change, needed to reconstruct later state.
     Lasting,
-    /// The next status of this node replaces it.
+    /// A node's status, superseded by the next status of the same node.
     Status(NodeId),
-    /// A message, a timer or a note.
+    /// A transient record, such as a message, timer or note.
     Passing,
 }
 
-/// An encoded record of the stream.
+/// An encoded record with its position in the stream.
 #[derive(Clone, Debug)]
 pub(crate) struct Entry {
     pub(crate) position: u64,
@@ -48,33 +49,34 @@ pub(crate) struct Entry {
     pub(crate) bytes: Bytes,
 }
 
-/// What an observer reads at once: a gap, the lasting records within it, and the records near the next turns.
+/// One read from the archive: a gap, the state-changing records retained within it, and the contiguous records around
+/// the following key events.
 #[derive(Debug)]
 pub(crate) struct Part {
-    /// When the gap begins.
+    /// Start time of the gap.
     pub(crate) at: Time,
-    /// The number of records that the gap lacks.
+    /// Number of records omitted in the gap.
     pub(crate) missing: u64,
     pub(crate) records: Vec<Entry>,
-    /// The position after the part.
+    /// Stream position at which the next read starts.
     pub(crate) next: u64,
 }
 
-/// The kept chapters.
+/// The archive: a bounded sequence of retained segments.
 #[derive(Debug, Default)]
 pub(crate) struct Chronicle {
-    /// Each record, and whether it is near a turn.
+    /// The records, each with a flag that is set if it is near a key event.
     records: VecDeque<(Entry, bool)>,
-    /// The number of records in each chapter.
+    /// Number of records in each segment.
     chapters: VecDeque<usize>,
     bytes: usize,
     last_turn: Option<Time>,
-    /// Each node's term, and whether it leads.
+    /// Each node's last reported term, and whether it was the leader.
     standings: BTreeMap<NodeId, (Term, bool)>,
 }
 
 impl Chronicle {
-    /// The kind of the stream's next record.
+    /// Classifies a record. Must be called in stream order, because it tracks each node's term and role.
     pub(crate) fn kind_of(&mut self, record: &Record) -> Kind {
         match (&record.body, record.node) {
             (Body::Status(status), Some(node)) => {
@@ -84,7 +86,7 @@ impl Chronicle {
                 let standing = (status.term, status.role == Role::Leader);
                 if self.standings.insert(node, standing) == Some(standing) { Kind::Status(node) } else { Kind::Turn }
             }
-            // With a cause, these only repeat a condition among the states that begin a chapter.
+            // If these have a cause, they only restate an existing condition at the start of a segment.
             (Body::LinksCut { .. } | Body::Paused, _) if record.cause.is_some() => Kind::Lasting,
             (
                 Body::LinksCut { .. }
@@ -111,7 +113,7 @@ impl Chronicle {
         }
     }
 
-    /// Takes a chapter. `turns` are the times of its own turns and of later ones, in order.
+    /// Archives a segment. `turns` holds the sorted times of the key events in this segment and after it.
     pub(crate) fn add<'a>(&mut self, chapter: impl Iterator<Item = &'a Entry>, turns: &[Time]) {
         let mut marked = Vec::new();
         for entry in chapter {
@@ -125,7 +127,7 @@ impl Chronicle {
         if !marked.iter().any(|(_, is_near)| *is_near) {
             return;
         }
-        // Backwards, so that a node's last status before a turn is the one that stays.
+        // Iterate in reverse, so that only each node's last status before a key event is kept.
         let mut has_status = BTreeSet::new();
         let stays = |(entry, is_near): &(&Entry, bool)| match entry.kind {
             _ if *is_near => {
@@ -147,7 +149,8 @@ impl Chronicle {
         }
     }
 
-    /// The part that begins at the position `from`. The ring goes on at the position `end`, at the time `ends_at`.
+    /// Reads the part that starts at position `from`. `end` and `ends_at` are the position and time at which the ring
+    /// buffer takes over.
     pub(crate) fn read(&self, from: u64, end: u64, ends_at: Time) -> Part {
         let first = self.records.partition_point(|(entry, _)| entry.position < from);
         let mut rest = self.records.range(first..).peekable();
@@ -167,7 +170,7 @@ impl Chronicle {
 }
 
 impl Part {
-    /// Its records as frames.
+    /// Packs the records into frames.
     pub(crate) fn frames(&self) -> Vec<Bytes> {
         let (mut frames, mut batch, mut at) = (Vec::new(), Batch::default(), self.at);
         for entry in &self.records {
@@ -191,7 +194,7 @@ mod tests {
 
     const N1: NodeId = NodeId(1);
 
-    /// Records of these kinds from a position on, a second apart.
+    /// Builds records of the given kinds, one second apart, starting at position `first`.
     fn chapter(first: u64, kinds: &[Kind], bytes: &Bytes) -> Vec<Entry> {
         let entry = |(position, kind): (u64, &Kind)| Entry {
             position,
@@ -220,6 +223,7 @@ mod tests {
         assert_eq!([kind(2, Role::Candidate), kind(2, Role::Leader), kind(2, Role::Follower)], [Kind::Turn; 3]);
     }
 
+    /// The state leading up to a key event is kept, and a segment without one becomes a gap.
     #[test]
     fn a_turn_keeps_the_state_before_it_and_a_calm_chapter_becomes_a_gap() {
         use Kind::{Lasting, Passing, Status, Turn};
@@ -233,6 +237,7 @@ mod tests {
         assert_eq!((rest.at, rest.missing, rest.records.len(), rest.next), (Time(8_000_000), 1, 0, 10));
     }
 
+    /// Evicted records are reported as missing.
     #[test]
     fn a_full_chronicle_forgets_whole_chapters_and_counts_them_as_missing() {
         let (mut chronicle, large) = (Chronicle::default(), Bytes::from(vec![0; MAX_BYTES / 5]));

@@ -1,8 +1,8 @@
-//! One WebSocket connection.
+//! Handles one WebSocket connection to a room.
 //!
-//! The peer must send a hello within a few seconds. Then two loops run concurrently. One validates incoming frames and
-//! passes them to the room. The other writes queued frames, and batches of records at most 20 times a second. The last
-//! frame says why the connection ends.
+//! The peer must send a hello within a few seconds. After that, two loops run concurrently: one validates incoming
+//! frames and passes them to the room, and the other writes queued frames and up to 20 record batches per second. If
+//! the relay closes the connection, the last frame gives the reason.
 
 use std::ops::ControlFlow;
 use std::sync::Mutex;
@@ -26,12 +26,13 @@ use crate::stream::Cursor;
 type Sink = SplitSink<WebSocket, Message>;
 type Source = SplitStream<WebSocket>;
 
-/// Why a connection ends: a problem that the other side is told, or `None` where it left by itself.
+/// Why a connection ended: an error to send to the peer, or `None` if the peer disconnected.
 type Ending = Option<Problem>;
 
 static CONNECTIONS: AtomicU64 = AtomicU64::new(1);
 
-/// Serves one connection until it ends. `may_be_node` tells the two doors apart: only one takes large frames.
+/// Serves a connection until it ends. `may_be_node` is true on the endpoint for nodes and hosts, the only one that
+/// accepts large frames.
 pub(crate) async fn serve(socket: WebSocket, rooms: Rooms, may_be_node: bool, mut stop: watch::Receiver<bool>) {
     let (mut sink, mut source) = socket.split();
     let ending = tokio::select! {
@@ -82,7 +83,7 @@ async fn converse(sink: &mut Sink, source: &mut Source, rooms: &Rooms, may_be_no
     }
 }
 
-/// Leaves the room however the connection ends, also where its task is dropped.
+/// Guard that leaves the room on drop, including when the connection's task is cancelled.
 struct Membership<'a> {
     room: &'a Room,
     role: Role,
@@ -102,7 +103,7 @@ async fn told_to_end(mut ended: watch::Receiver<Ending>) -> Ending {
     }
 }
 
-/// Waits for the hello and checks it.
+/// Waits for the hello frame and authenticates it.
 async fn admit<'a>(source: &mut Source, rooms: &'a Rooms, may_be_node: bool) -> Result<(Hello, &'a Room), Ending> {
     let late = || Some(Code::HelloExpected.with("the first frame must be a hello, and must come within 5 seconds"));
     let bytes = match timeout(HELLO_WITHIN, next_frame(source)).await {
@@ -116,7 +117,7 @@ async fn admit<'a>(source: &mut Source, rooms: &'a Rooms, may_be_node: bool) -> 
                 Role::Node(_) | Role::Host => may_be_node,
                 Role::Observer | Role::Controller => true,
             };
-            // An unknown room and a wrong token get the same answer, so that callers cannot discover rooms.
+            // An unknown room and a wrong token produce the same error, so that clients cannot enumerate rooms.
             let room = rooms.get(&hello.room).filter(|room| right_door && room.admits(&hello));
             let refused =
                 || {
@@ -131,7 +132,7 @@ async fn admit<'a>(source: &mut Source, rooms: &'a Rooms, may_be_node: bool) -> 
     }
 }
 
-/// The next binary message; `None` for one that only shows that the other side is there.
+/// Returns the next binary message, or `None` for a ping or pong.
 async fn next_frame(source: &mut Source) -> ControlFlow<Ending, Option<Bytes>> {
     match source.next().await {
         Some(Ok(Message::Binary(bytes))) => ControlFlow::Continue(Some(bytes)),
@@ -140,7 +141,7 @@ async fn next_frame(source: &mut Source) -> ControlFlow<Ending, Option<Bytes>> {
             ControlFlow::Break(Some(Code::Malformed.with("frames are binary messages, and this one is text")))
         }
         Some(Ok(Message::Close(_))) | None => ControlFlow::Break(None),
-        // Too large for this door, or not a WebSocket any more.
+        // The message exceeds this endpoint's size limit, or the WebSocket has failed.
         Some(Err(error)) => {
             ControlFlow::Break(Some(Code::TooLarge.with(format!("the connection was given up: {error}"))))
         }
@@ -196,7 +197,7 @@ async fn write(
     }
 }
 
-/// Sends these and what else is queued by now, then flushes once.
+/// Sends `frames` and any queued frames, then flushes once.
 async fn send_all(
     sink: &mut Sink,
     frames: impl IntoIterator<Item = Bytes>,

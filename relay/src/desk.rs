@@ -1,7 +1,7 @@
-//! The presenter's connection to the host of tabs.
+//! WebSocket connection between the presenter's page and the host of the browser tabs.
 //!
-//! It carries JSON as text. The first message is the controller's token. The relay then sends each new overview, and
-//! passes each wish to the host. It reads neither.
+//! The first message is the controller token; all later ones are JSON text. The relay sends each overview update to the
+//! page and forwards each command to the host, without parsing either.
 
 use axum::Router;
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
@@ -13,16 +13,17 @@ use tokio::time::timeout;
 use crate::limits::{HELLO_WITHIN, WRITE_WITHIN};
 use crate::tokens::Tokens;
 
-/// The ends of the host that a presenter's page talks to.
+/// Channels that connect the presenter's page to the host.
 #[derive(Clone, Debug)]
 pub struct Desk {
-    /// The room's state.
+    /// The latest overview of the room, as JSON.
     pub overview: watch::Receiver<String>,
-    /// Wishes, each with the way back for a refusal.
+    /// Presenter commands as JSON, each with a channel for the error response if it is rejected.
     pub wishes: mpsc::Sender<(String, oneshot::Sender<String>)>,
 }
 
-/// The desk of a server without tabs. It closes each connection. A missing one would be an error in the browser.
+/// A stub for servers that do not host tabs. It accepts and then closes each connection, because a missing endpoint
+/// would cause an error in the browser.
 impl Default for Desk {
     fn default() -> Self {
         Self { overview: watch::channel("{}".into()).1, wishes: mpsc::channel(1).0 }
@@ -34,7 +35,7 @@ pub(crate) fn route(desk: Desk, tokens: Tokens) -> Router {
         let upgrade = upgrade.max_message_size(MAX_REQUEST_BYTES).max_frame_size(MAX_REQUEST_BYTES);
         upgrade.on_upgrade(async move |mut socket| {
             converse(&mut socket, desk, &tokens).await;
-            // The presenter may be gone.
+            // The presenter may have disconnected.
             let _ = timeout(WRITE_WITHIN, socket.send(Message::Close(None))).await;
         })
     };

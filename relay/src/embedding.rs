@@ -1,16 +1,17 @@
-//! Lets other sites put `embed.html` in a frame.
+//! Allows other sites to embed `embed.html` in an iframe.
 //!
-//! A figure only simulates: it reaches no live cluster. Every other page stays closed to them.
+//! This is safe because that page only runs simulations and cannot reach a live cluster. All other pages forbid
+//! framing.
 
 use axum::http::header::CONTENT_SECURITY_POLICY;
 use axum::http::{HeaderValue, Uri};
 use axum::response::Response;
 
-/// The policy of `embed.html`. It has no `frame-ancestors`.
+/// Content Security Policy for `embed.html`. It omits `frame-ancestors`.
 const POLICY: &str = "default-src 'self'; script-src 'self' 'wasm-unsafe-eval'; img-src 'self' data:; \
                       base-uri 'none'; form-action 'none'";
 
-/// Replaces the policy of `embed.html`.
+/// Middleware that overrides the Content Security Policy on responses for `embed.html`.
 pub(crate) async fn allow(uri: Uri, mut response: Response) -> Response {
     if uri.path() == "/embed.html" {
         response.headers_mut().insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));

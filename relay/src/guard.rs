@@ -1,11 +1,11 @@
-//! Checks of the `Origin` and `Host` headers.
+//! Validates the `Origin` and `Host` headers.
 //!
 //! Another site must not reach the relay through a visitor's browser:
 //! - `Origin` must match the requested host.
 //! - `Host` must be an IP address, `localhost` or an allowed name. This prevents DNS rebinding.
 //!
-//! Programs send no origin. Their token decides whether they may join. A tab may come from any site, because it must
-//! sign a challenge with a key that no browser adds by itself.
+//! Non-browser clients send no `Origin` and are authenticated by their token. Tabs that join the switch may come from
+//! any origin, because they must sign a challenge with a key that browsers do not attach automatically.
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
@@ -17,10 +17,10 @@ use axum::http::{HeaderMap, StatusCode, Version};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
-/// Names beside IP addresses and `localhost` by which the relay may be called.
+/// Host names under which the relay may be accessed, in addition to IP addresses and `localhost`.
 pub(crate) type AllowedHosts = Arc<[String]>;
 
-/// Lets a request through, or says why not.
+/// Middleware that responds with 403 and a reason if the header checks fail.
 pub(crate) async fn guard(State(allowed): State<AllowedHosts>, request: Request, next: Next) -> Response {
     match check(request.headers(), request.version(), request.uri().authority(), &allowed) {
         Ok(()) => next.run(request).await,
@@ -31,16 +31,16 @@ pub(crate) async fn guard(State(allowed): State<AllowedHosts>, request: Request,
     }
 }
 
-/// Why a request is refused.
+/// Reason for rejecting a request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refusal {
-    /// No host, or more than one.
+    /// The `Host` header is missing, malformed or repeated.
     #[error("refused: the request must name one host")]
     NoHost,
-    /// A host name that is not allowed.
+    /// The host name is not allowed.
     #[error("refused: the host \"{0}\" is not served here; open the page by IP address or as localhost")]
     ForeignHost(String),
-    /// Another site's page.
+    /// The request comes from a different origin.
     #[error("refused: a page of {0} may not use this relay; open the page that the relay itself serves")]
     ForeignOrigin(String),
 }

@@ -1,18 +1,19 @@
 //! The WebSocket relay between browsers and native nodes.
 //!
-//! The relay keeps *rooms*. Nodes exchange the protocol's messages through their room and publish records; observers
-//! and controllers receive the stream of records; a host executes the controllers' commands. The relay does not parse
-//! protocol messages. It can drop or delay them, and tells the sender when it does. It also serves the built
+//! The relay groups connections into *rooms*. Within a room, nodes exchange protocol messages and publish records,
+//! observers and controllers receive the record stream, and a host executes the controllers' commands. The relay does
+//! not parse protocol messages. It may drop or delay them, and notifies the sender of a drop. It also serves the web
 //! page.
 //!
-//! One connection cannot harm the others:
-//! - Every queue is bounded. The relay disconnects a node or host that stops reading. A slow observer loses its backlog
-//!   and resumes after a gap (`stream`). The past that a late observer gets is bounded too (`chronicle`).
+//! Connections are isolated from each other:
+//! - Every queue is bounded. A node or host that stops reading is disconnected. A slow observer loses its backlog
+//!   and resumes after a gap (`stream`). The history sent to a late observer is also bounded (`chronicle`).
 //! - Each role has a maximum frame size and rate (`limits`).
 //! - An invalid frame gets an error code and closes only its own connection (`connection`).
-//! - The relay refuses foreign origins and host names (`guard`).
+//! - Cross-origin requests and unknown host names are rejected (`guard`).
 //!
-//! Browser tabs do not trust a relay, so they use the `switch`, which carries only sealed packets. Read `room` next.
+//! Browser tabs do not trust the relay, so they use the `switch`, which forwards only end-to-end encrypted packets.
+//! Read `room` next.
 
 mod built_in;
 mod chronicle;

@@ -1,4 +1,4 @@
-//! Limits for each connection.
+//! Connection limits, timeouts and rate limiting.
 //!
 //! A frame that exceeds a limit gets an error code and closes its connection.
 
@@ -6,40 +6,40 @@ use std::time::{Duration, Instant};
 
 use quorumscope_core::wire::{MAX_FRAME_BYTES, MAX_REQUEST_BYTES, Role};
 
-/// Frames that wait for one connection to read them: a second of a busy cluster's messages.
+/// Capacity of a connection's outgoing queue: about one second of a busy cluster's messages.
 pub(crate) const QUEUE_FRAMES: usize = 4_096;
 
-/// Connections of one relay: each costs two buffers and a queue.
+/// Maximum number of connections per relay. Each uses two buffers and a queue.
 pub(crate) const MAX_CONNECTIONS: usize = 512;
 
-/// Observers and controllers of one room: each takes a share of every record.
+/// Maximum number of observers and controllers per room. Every record is sent to each of them.
 pub(crate) const MAX_OBSERVERS: usize = 128;
 
-/// Commands of controllers that the host has not answered yet.
+/// Maximum number of controller commands awaiting a response from the host.
 pub(crate) const MAX_ORDERS: usize = 256;
 
-/// Messages on their way to one node that the relay remembers, so that it can report them lost when the node goes.
+/// Maximum number of in-flight messages tracked per node. They are reported as lost if the node disconnects.
 pub(crate) const MAX_IN_FLIGHT: usize = 4_096;
 
-/// A hello holds two names and a few numbers.
+/// Maximum size of a hello frame, which holds only two strings and a few numbers.
 pub(crate) const MAX_HELLO_BYTES: usize = 1_024;
 
-/// A connection says who it is within this time.
+/// Time allowed for a new connection to send its hello.
 pub(crate) const HELLO_WITHIN: Duration = Duration::from_secs(5);
 
-/// A frame is taken by the peer's machine within this time, or the connection is given up.
+/// Write timeout. The connection is closed if the peer does not accept a frame within this time.
 pub(crate) const WRITE_WITHIN: Duration = Duration::from_secs(10);
 
-/// How often a quiet connection is asked whether it is still there.
+/// Interval between keep-alive pings.
 pub(crate) const PING_EVERY: Duration = Duration::from_secs(10);
 
-/// A connection that says nothing at all, not even that it is there, is given up after this time.
+/// Idle timeout. The connection is closed if nothing is received for this long, not even a keep-alive.
 pub(crate) const SILENT_FOR: Duration = Duration::from_secs(30);
 
-/// How long the relay waits for the state of a node that does not answer.
+/// How long a resync round waits for an unresponsive node to send its state.
 pub(crate) const ROUND_WITHIN: Duration = Duration::from_secs(2);
 
-/// How long open connections have for their farewell.
+/// Grace period for open connections to close on shutdown.
 pub(crate) const STOP_WITHIN: Duration = Duration::from_secs(3);
 
 /// Largest frame that a role may send.
@@ -50,22 +50,22 @@ pub(crate) fn largest_frame(role: Role) -> usize {
     }
 }
 
-/// Frames that may come at a stretch, and each second.
+/// Returns the rate limiter for frames sent by `role`.
 pub(crate) fn frame_rate(role: Role) -> Rate {
     match role {
-        // A node sends one frame of records and a few messages a step.
+        // A node sends one frame of records and a few messages per step.
         Role::Node(_) | Role::Host => Rate::new(20_000, 10_000),
-        // People click.
+        // These frames are triggered by user input.
         Role::Observer | Role::Controller => Rate::new(100, 50),
     }
 }
 
-/// A bucket that fills at a steady rate; each frame takes one drop.
+/// Token bucket rate limiter. Each frame consumes one token.
 #[derive(Clone, Debug)]
 pub(crate) struct Rate {
     burst: u32,
     per_second: u32,
-    /// Millionths of a frame, so that a slow rate fills without rounding to nothing.
+    /// Remaining tokens in millionths, so that small refills do not round to zero.
     left: u64,
     filled: Option<Instant>,
 }
@@ -75,7 +75,7 @@ impl Rate {
         Self { burst, per_second, left: u64::from(burst) * 1_000_000, filled: None }
     }
 
-    /// Takes one frame; false where the rate is exceeded.
+    /// Consumes one token. Returns `false` if the rate limit is exceeded.
     pub(crate) fn allows(&mut self, now: Instant) -> bool {
         let passed = self.filled.map_or(Duration::ZERO, |before| now.saturating_duration_since(before));
         let gained = u64::try_from(passed.as_micros()).unwrap_or(u64::MAX).saturating_mul(u64::from(self.per_second));

@@ -1,7 +1,8 @@
-//! The order of records from nodes that talk to each other directly.
+//! Restores the causal order of records from nodes that communicate directly.
 //!
-//! The relay does not carry their messages, so an arrival can reach it before its departure, and it sees no loss. It
-//! holds a node's records back until the departure has come, and reports a message as lost if no arrival follows.
+//! The relay does not carry these nodes' messages, so it may get a message's `Delivered` record before the `Departed`
+//! record, and it cannot observe message loss. It therefore buffers the receiver's records until the `Departed` record
+//! arrives, and reports a message as lost if no `Delivered` record follows.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -9,20 +10,20 @@ use std::time::{Duration, Instant};
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{NodeId, RecordId};
 
-/// An arrival waits this long for its departure. The sender may have no connection to the relay.
+/// Maximum time a `Delivered` record waits for its `Departed` record. The sender may not be connected to the relay.
 const HELD_FOR: Duration = Duration::from_millis(200);
 
-/// A message counts as lost after this time.
+/// A message is reported as lost if it has not been delivered within this time.
 const LOST_AFTER: Duration = Duration::from_secs(1);
 
-/// The most records that wait for one node, and the most messages on their way.
+/// Maximum number of buffered records per node, and of tracked in-flight messages.
 const MAX_KEPT: usize = 16_384;
 
-/// A part of a node's stream.
+/// An item in a node's record stream.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Item {
     Record(Box<Record>),
-    /// The node has answered this round.
+    /// The node has responded to this resync round.
     Round(u64),
     /// No node received this message.
     Lost(RecordId),
@@ -35,7 +36,7 @@ pub(crate) struct Order {
 }
 
 impl Order {
-    /// Takes a node's next items, and returns those of all nodes that may enter the stream now.
+    /// Buffers a node's next items. Returns the items, from any node, that can now be appended to the stream.
     pub(crate) fn take(
         &mut self,
         node: NodeId,
@@ -43,7 +44,7 @@ impl Order {
         now: Instant,
     ) -> Vec<(NodeId, Item)> {
         for item in items {
-            // The host publishes for itself and for each tab, and one must not hold up another.
+            // Queue by origin: the host also publishes for each tab, and one origin must not block another.
             let origin = if let Item::Record(record) = &item { record.id.origin } else { node };
             self.held.entry(origin).or_default().push_back((now, item));
         }
@@ -70,7 +71,7 @@ impl Order {
         ready
     }
 
-    /// The items of a node that has left.
+    /// Releases all buffered items of a node that has disconnected.
     pub(crate) fn release(&mut self, node: NodeId, now: Instant) -> Vec<(NodeId, Item)> {
         let items = self.held.remove(&node).unwrap_or_default().into_iter().map(|(_, item)| item);
         items.inspect(|item| track(item, &mut self.on_their_way, now)).map(|item| (node, item)).collect()
@@ -112,6 +113,7 @@ mod tests {
         order.take(node, [item].into_iter(), now)
     }
 
+    /// A `Delivered` record and the node's later records are held until the `Departed` record arrives.
     #[test]
     fn an_arrival_and_all_after_it_wait_for_the_departure() {
         let (mut order, now) = (Order::default(), Instant::now());

@@ -1,7 +1,8 @@
-//! Routing within a room.
+//! Routes frames between the members of a room.
 //!
-//! Envelopes go from node to node, requests and answers between host and nodes, commands from controllers to the host,
-//! records into the stream. The relay returns an undeliverable message to its sender, which records the loss.
+//! Envelopes go from node to node, client requests and responses between the host and the nodes, commands from
+//! controllers to the host, and records into the stream. If a message is undeliverable, the relay notifies its sender,
+//! which records the loss.
 //!
 //! One lock protects the state. It is held only for short, synchronous steps.
 
@@ -23,26 +24,26 @@ use crate::order::Order;
 use crate::stream::{Cursor, Next, Stream};
 use crate::tokens::RoomSettings;
 
-/// One room.
+/// A group of connections that belong to one cluster.
 #[derive(Debug)]
 pub(crate) struct Room {
     settings: RoomSettings,
     state: Mutex<State>,
 }
 
-/// The way to one connection.
+/// Handle for sending frames to a connection or closing it.
 #[derive(Clone, Debug)]
 pub(crate) struct Peer {
-    /// Tells connections apart.
+    /// Unique connection ID.
     pub(crate) id: u64,
-    /// Frames that wait for it.
+    /// Queue of outgoing frames.
     pub(crate) queue: mpsc::Sender<Bytes>,
-    /// Ends it with a problem.
+    /// Closes the connection with an error.
     pub(crate) end: watch::Sender<Option<Problem>>,
 }
 
 impl Peer {
-    /// Queues a frame; a connection whose queue is full does not read, and is ended.
+    /// Queues a frame. If the queue is full, closes the connection as too slow and returns `false`.
     fn send(&self, frame: &Frame) -> bool {
         let sent = self.queue.try_send(frame.encode()).is_ok();
         if !sent {
@@ -63,28 +64,28 @@ struct State {
     watchers: BTreeMap<u64, Peer>,
     cut: BTreeSet<(Endpoint, Endpoint)>,
     stream: Stream,
-    /// Commands that the host has not answered: who asked, and by which number.
+    /// Commands awaiting the host's response. Maps the relay's command number to the controller's connection ID and its
+    /// own command number.
     orders: BTreeMap<u64, (u64, u64)>,
     next_order: u64,
-    /// Records of the relay's own: gaps and beginnings.
+    /// Sequence counter for records that the relay itself creates, such as `Gap` and `Began`.
     own_records: u64,
-    /// `Some` if messages bypass the room: its nodes have direct links, or a tab is among them.
+    /// Reorder buffer. `Some` if messages bypass the room, because the nodes connect directly or include a tab.
     order: Option<Order>,
-    /// Whether the host does not own the nodes.
+    /// Whether the nodes run outside the host, so that the room only observes them.
     only_watches: bool,
-    /// Whether a tab has come or gone.
+    /// Whether the node list has changed because a tab joined or left.
     has_changed: bool,
 }
 
 #[derive(Debug)]
 struct Member {
     peer: Peer,
-    /// Messages that were sent to it and have not arrived, and who sent them.
+    /// Messages forwarded to this node but not yet delivered, with their senders.
     in_flight: BTreeMap<RecordId, Role>,
 }
 
 impl Room {
-    /// An empty room.
     pub(crate) fn new(settings: RoomSettings) -> Self {
         let state = State {
             cluster: None,
@@ -104,24 +105,24 @@ impl Room {
         Self { settings, state: Mutex::new(state) }
     }
 
-    /// No step panics half way, so a poisoned lock still guards a whole state.
+    /// Ignores lock poisoning: no update panics midway, so the state is always consistent.
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes it a room that watches nodes with direct links. It needs no host.
+    /// Makes this room observe a cluster whose nodes connect directly. Such a room needs no host.
     pub(crate) fn watch(&self, cluster: Cluster) {
         let mut state = self.state();
         state.clock = RoomClock::since_epoch(cluster.epoch_unix_us);
         (state.cluster, state.order, state.only_watches) = (Some(cluster), Some(Order::default()), true);
     }
 
-    /// Whether the hello's token is that of its role.
+    /// Returns whether the hello carries the correct token for its role.
     pub(crate) fn admits(&self, hello: &Hello) -> bool {
         self.settings.tokens.admit(hello.role, &hello.token)
     }
 
-    /// Lets a connection in.
+    /// Adds an authenticated connection to the room.
     pub(crate) fn join(&self, hello: &Hello, peer: Peer) -> Result<(), Problem> {
         let mut state = self.state();
         if let (Some(own), Some(theirs)) = (state.cluster.as_ref().map(|cluster| cluster.id), hello.cluster)
@@ -170,7 +171,7 @@ impl Room {
         Ok(())
     }
 
-    /// A connection is over.
+    /// Removes a closed connection from the room.
     pub(crate) fn leave(&self, role: Role, id: u64) {
         let mut state = self.state();
         match role {
@@ -197,7 +198,7 @@ impl Room {
         state.stream.left(role, Instant::now());
     }
 
-    /// Handles one frame of a member. An error ends that member's connection.
+    /// Handles a frame from a member. An error closes that member's connection.
     pub(crate) fn handle(&self, role: Role, id: u64, frame: Frame, cursor: &Mutex<Cursor>) -> Result<(), Problem> {
         let mut state = self.state();
         match (role, frame) {
@@ -229,11 +230,11 @@ impl Room {
         Ok(())
     }
 
-    /// What an observer gets now, as frames; empty where there is nothing new.
+    /// Returns the next frames for an observer, or none if there are no new records.
     pub(crate) fn next(&self, cursor: &Mutex<Cursor>) -> Vec<Bytes> {
         let mut state = self.state();
         if state.cluster.is_none() {
-            return Vec::new(); // nobody could say what the records are about
+            return Vec::new(); // Records cannot be interpreted without the cluster description.
         }
         let mut cursor = cursor.lock().unwrap_or_else(PoisonError::into_inner);
         let new = *cursor == Cursor::New;
@@ -274,7 +275,8 @@ impl State {
         }
     }
 
-    /// The host names the cluster again when a tab comes or goes, and another cluster for a new round.
+    /// Updates the cluster description. The host resends it when a tab joins or leaves, and sends a new cluster ID when
+    /// it replaces the cluster.
     fn set_cluster(&mut self, cluster: Cluster) {
         if self.cluster.as_ref().is_none_or(|last| last.epoch_unix_us != cluster.epoch_unix_us) {
             self.clock = RoomClock::since_epoch(cluster.epoch_unix_us);
@@ -305,7 +307,7 @@ impl State {
         }
     }
 
-    /// Tells the sender of a message that it is lost; where the sender is gone, the host.
+    /// Notifies the sender that a message was dropped, or the host if the sender has disconnected.
     fn give_back(&self, sender: Role, message: RecordId, reason: DropReason) {
         let frame = Frame::Returned { message, reason };
         match sender {
@@ -318,7 +320,7 @@ impl State {
         }
     }
 
-    /// Sends a message to a node, or gives it back.
+    /// Forwards a message to a node, or reports it to the sender as dropped.
     fn forward(&mut self, sender: Role, link: (Endpoint, NodeId), message: RecordId, frame: &Frame) {
         let (from, to) = link;
         if self.cut.contains(&(from, Endpoint::Node(to))) {
@@ -364,7 +366,7 @@ impl State {
         }
     }
 
-    /// Passes a command on to the host under a number of the relay's own.
+    /// Forwards a controller's command to the host under a relay-assigned number.
     fn order(&mut self, watcher: u64, number: u64, command: quorumscope_core::record::Command) -> Result<(), Problem> {
         let Some(host) = &self.host else {
             return Err(Code::NoHost.with("nobody in this room can carry commands out"));

@@ -1,4 +1,4 @@
-//! Serves one story beside the page, for `quorumscope open --page` and `watch --page`.
+//! Serves a log analysis as JSON alongside the web page, for `quorumscope open --page` and `watch --page`.
 
 use axum::Router;
 use axum::http::HeaderName;
@@ -7,15 +7,15 @@ use axum::routing::get;
 use bytes::Bytes;
 use tokio::sync::watch;
 
-/// The page asks again for as long as this header is `1`.
+/// The page keeps polling while this response header is `1`.
 const LIVE: HeaderName = HeaderName::from_static("x-story-live");
 
-/// The story that the relay serves at `/story.json`.
+/// The analysis that the relay serves at `/story.json`.
 #[derive(Clone, Debug)]
 pub struct Published {
-    /// Its JSON.
+    /// The analysis, serialized as JSON.
     pub json: Bytes,
-    /// Whether it still grows.
+    /// Whether the analysis is still being updated.
     pub is_live: bool,
 }
 

@@ -3,11 +3,10 @@
 //! All observers share one ring buffer of encoded records, and each has a cursor. Memory is therefore bounded for any
 //! number of observers. An observer that lags too far loses its backlog and resumes after a gap.
 //!
-//! A record means little without what went before. The relay therefore asks all
-//! nodes for their state in *rounds*; the position where a round was asked for
-//! is a *point* from which the stream can be read once all have answered. A
-//! late joiner reads the `chronicle` and then the ring from its oldest point. A
-//! slow observer starts over at the newest.
+//! Records are only meaningful relative to earlier state, so the relay requests the full state of all nodes in *resync
+//! rounds*. Once all have responded, the position at which the round began becomes a *sync point*, from which the
+//! stream can be read. An observer that joins late reads the archive (`chronicle`) and then the ring buffer from its
+//! oldest sync point. A slow observer skips to the newest sync point.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Instant;
@@ -19,13 +18,13 @@ use quorumscope_core::wire::{Batch, Role};
 use crate::chronicle::{Chronicle, Entry, Kind};
 use crate::limits::ROUND_WITHIN;
 
-/// Records that a room remembers: about a minute of three idle nodes.
+/// Ring buffer capacity in records: about a minute for an idle three-node cluster.
 const MAX_RECORDS: usize = 32_768;
 
-/// Bytes that a room remembers: several states of nodes with full logs fit.
+/// Ring buffer capacity in bytes: enough for several state dumps of nodes with full logs.
 const MAX_BYTES: usize = 48 << 20;
 
-/// An observer that lags further than this starts over: it could not catch up soon.
+/// An observer that lags by more than this many records skips ahead, since it is unlikely to catch up.
 const MAX_LAG: u64 = 8_192;
 
 /// The records of a room.
@@ -33,9 +32,9 @@ const MAX_LAG: u64 = 8_192;
 pub(crate) struct Stream {
     records: VecDeque<Entry>,
     bytes: usize,
-    /// Position of the first remembered record.
+    /// Position of the oldest record in the ring buffer.
     first: u64,
-    /// Positions that the stream can be read from, oldest first. Position 0 is one: nothing went before.
+    /// Sync points, oldest first. Position 0 is a sync point, because nothing precedes it.
     points: VecDeque<u64>,
     round: Option<Round>,
     rounds: u64,
@@ -44,7 +43,7 @@ pub(crate) struct Stream {
     chronicle: Chronicle,
 }
 
-/// A request for the state of all.
+/// A resync round in progress: a request for every member's state.
 #[derive(Debug)]
 struct Round {
     number: u64,
@@ -53,48 +52,47 @@ struct Round {
     missing: BTreeSet<Role>,
 }
 
-/// Where one observer reads.
+/// An observer's read position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cursor {
-    /// Has just joined.
+    /// The observer has just joined.
     New,
-    /// Next reads the chronicle from this position.
+    /// Reading the archive from this position.
     Recalls(u64),
-    /// Next reads this position, and may lag for as long as the ring holds it.
+    /// Catching up from this position. `MAX_LAG` does not apply while the ring buffer still holds the position.
     CatchesUp(u64),
-    /// Next reads this position.
+    /// Following the live stream from this position.
     At(u64),
-    /// Waits for a point after this position, to start over there.
+    /// Waiting for a recent sync point to skip to.
     StartsOver {
-        /// Where it stopped reading.
+        /// Position at which the observer stopped reading.
         from: u64,
-        /// Points before this one do not help.
+        /// Lowest acceptable sync point.
         after: u64,
     },
 }
 
-/// What an observer gets next.
+/// Result of reading the stream for an observer.
 #[derive(Debug)]
 pub(crate) enum Next {
-    /// Nothing new.
+    /// There are no new records.
     Nothing,
-    /// The state of all is needed first.
+    /// A resync round must complete before the observer can continue.
     NeedsRound,
-    /// From here on; where records are missing before that, how many.
+    /// The observer has skipped ahead to a sync point.
     Start {
         /// Global time of the first record.
         at: Time,
-        /// Records that the observer does not get.
+        /// Number of records skipped.
         missing: u64,
     },
-    /// A part of the chronicle, after a gap if records are missing.
+    /// Records from the archive, preceded by a gap if any were omitted.
     Past(crate::chronicle::Part),
-    /// These.
+    /// The next batch of records.
     Records(Batch),
 }
 
 impl Stream {
-    /// The stream of a new room.
     pub(crate) fn new() -> Self {
         Self {
             records: VecDeque::new(),
@@ -113,7 +111,7 @@ impl Stream {
         self.records.back().map_or(Time(0), |last| last.at)
     }
 
-    /// Appends a record; the oldest go where the ring is full.
+    /// Appends a record, evicting the oldest records if the ring buffer is full.
     pub(crate) fn push(&mut self, record: &Record) {
         let (bytes, kind) = (Batch::encode(record), self.chronicle.kind_of(record));
         self.bytes += bytes.len();
@@ -128,7 +126,7 @@ impl Stream {
         }
     }
 
-    /// Gives the chronicle the records from the oldest point to the next, before the ring forgets the first of them.
+    /// Archives the records between the oldest sync point and the next one, before the first of them is evicted.
     fn close_chapter(&mut self) {
         self.points.retain(|point| *point > self.first);
         let pending = self.round.as_ref().map(|round| round.position).filter(|position| *position > self.first);
@@ -142,14 +140,14 @@ impl Stream {
         self.first + self.records.len() as u64
     }
 
-    /// Whether the newest point gets old, and no round is under way.
+    /// Returns whether a resync round is due: the newest sync point is getting old and no round is in progress.
     pub(crate) fn wants_round(&self) -> bool {
         let half = MAX_RECORDS as u64 / 2;
         let heavy = self.bytes > MAX_BYTES / 2 && self.points.back().is_none_or(|point| *point <= self.first);
         self.round.is_none() && (self.end() - self.last_round > half || (heavy && self.end() > self.last_round))
     }
 
-    /// Begins a round among these, where none is under way. Returns its number.
+    /// Starts a resync round with `members` and returns its number, or `None` if one is already in progress.
     pub(crate) fn begin_round(&mut self, members: BTreeSet<Role>, now: Instant) -> Option<u64> {
         if self.round.is_some() {
             return None;
@@ -161,7 +159,7 @@ impl Stream {
         Some(self.rounds)
     }
 
-    /// A member has answered this round: its state is in the stream.
+    /// Records that `member` has responded to round `number`, so its state is in the stream.
     pub(crate) fn answered(&mut self, member: Role, number: u64, now: Instant) {
         if let Some(round) = &mut self.round
             && round.number == number
@@ -171,7 +169,7 @@ impl Stream {
         self.settle_round(now);
     }
 
-    /// A member is gone and will not answer.
+    /// Stops waiting for a member that has disconnected.
     pub(crate) fn left(&mut self, member: Role, now: Instant) {
         if let Some(round) = &mut self.round {
             round.missing.remove(&member);
@@ -179,7 +177,7 @@ impl Stream {
         self.settle_round(now);
     }
 
-    /// Ends the round once all have answered, or have had their time.
+    /// Completes the round if all members have responded or the round has timed out.
     fn settle_round(&mut self, now: Instant) {
         if let Some(round) = &self.round
             && (round.missing.is_empty() || now.saturating_duration_since(round.since) > ROUND_WITHIN)
@@ -191,7 +189,7 @@ impl Stream {
         }
     }
 
-    /// What an observer gets next; moves its cursor.
+    /// Returns the next output for an observer and advances its cursor.
     pub(crate) fn next(&mut self, cursor: &mut Cursor, now: Instant) -> Next {
         self.settle_round(now);
         match *cursor {
@@ -216,7 +214,7 @@ impl Stream {
                 Some(_) | None => Next::NeedsRound,
             },
             Cursor::At(position) if position < self.first || self.end() - position > MAX_LAG => {
-                // A point that is itself far behind would only lead here again.
+                // Require a recent sync point, or the observer would exceed `MAX_LAG` again right away.
                 let after = self.end().saturating_sub(MAX_LAG / 2).max(position + 1);
                 *cursor = Cursor::StartsOver { from: position, after };
                 self.next(cursor, now)
@@ -229,7 +227,7 @@ impl Stream {
         }
     }
 
-    /// Makes the observer start over at a state that is asked for now.
+    /// Makes the observer skip ahead to the next sync point at or after the current end of the stream.
     pub(crate) fn start_over(&self, cursor: &mut Cursor) {
         if let Cursor::At(from) | Cursor::CatchesUp(from) | Cursor::Recalls(from) = *cursor {
             *cursor = Cursor::StartsOver { from, after: self.end() };
@@ -249,14 +247,14 @@ impl Stream {
         self.records.get(usize::try_from(position.checked_sub(self.first)?).ok()?)
     }
 
-    /// The records from a position that fit into one frame, and the position after them.
+    /// Returns the records from position `from` that fit in one frame, and the position after them.
     fn read(&self, from: u64) -> (Next, u64) {
         let mut batch = Batch::default();
         let mut position = from;
         while let Some(entry) = self.record_at(position) {
             if !batch.push(&entry.bytes) {
                 if batch.is_empty() {
-                    // Larger than any frame: it came in a frame of that size beside other fields.
+                    // Skip a record that is too large to fit in any batch.
                     position += 1;
                 }
                 break;
@@ -326,6 +324,7 @@ mod tests {
         assert_eq!(sequences(stream.next(&mut late, now)).len(), MAX_RECORDS - 1, "it lags, and loses nothing");
     }
 
+    /// The fault keeps its timestamp, and every other record is either delivered or counted as missing.
     #[test]
     fn a_late_joiner_gets_an_old_fault_at_its_time_and_every_other_record_or_its_count() {
         let (mut stream, now) = (Stream::new(), Instant::now());

@@ -1,4 +1,4 @@
-//! A listener that speaks TLS. Handshakes run side by side, so a silent client delays no other.
+//! A TLS listener. Handshakes run concurrently, so a stalled client does not block others.
 
 use std::io;
 use std::net::SocketAddr;
@@ -12,7 +12,7 @@ use tokio_rustls::server::TlsStream;
 
 use crate::limits::HELLO_WITHIN;
 
-/// The handshakes under way. Further clients wait in the system's backlog.
+/// Maximum number of concurrent handshakes. Further clients wait in the kernel's accept backlog.
 const MAX_HANDSHAKES: usize = 512;
 
 pub(crate) struct Tls<L> {

@@ -1,31 +1,31 @@
-//! The names and secrets of rooms.
+//! Room names and access tokens.
 
 use quorumscope_core::wire::Role;
 use subtle::ConstantTimeEq as _;
 
-/// What a room is called and who may join it.
+/// A room's name and access tokens.
 #[derive(Clone, Debug)]
 pub struct RoomSettings {
     /// The room's name in the page's URL.
     pub name: String,
-    /// The secrets of its roles.
+    /// The access token for each role.
     pub tokens: Tokens,
 }
 
-/// The secret of each role. Long and random: nothing else keeps strangers out.
+/// Access tokens, one per role. They are a room's only access control, so they must be long and random.
 #[derive(Clone)]
 pub struct Tokens {
-    /// For nodes.
+    /// Token for nodes.
     pub node: String,
-    /// For those who only look.
+    /// Token for observers, which have read-only access.
     pub observer: String,
-    /// For those who may command.
+    /// Token for controllers, which may also send commands.
     pub controller: String,
-    /// For the one that owns the cluster.
+    /// Token for the host, which runs the cluster.
     pub host: String,
 }
 
-/// Says nothing: secrets do not belong in logs.
+/// Omits all fields, to keep the tokens out of logs.
 impl core::fmt::Debug for Tokens {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         f.write_str("Tokens(…)")
@@ -33,7 +33,7 @@ impl core::fmt::Debug for Tokens {
 }
 
 impl Tokens {
-    /// Whether `token` is the secret of `role`, in a time that does not depend on where they differ.
+    /// Returns whether `token` is the token for `role`, using a constant-time comparison.
     pub(crate) fn admit(&self, role: Role, token: &str) -> bool {
         let secret = match role {
             Role::Node(_) => &self.node,

@@ -1,6 +1,7 @@
-//! How do records enter a room's stream?
+//! Appends records to a room's stream.
 //!
-//! Members publish their own, and the host also those of tabs. The relay adds beginnings, gaps and lost messages.
+//! Members publish their own records, and the host also publishes those of tabs. The relay adds `Began` and `Gap`
+//! records and reports lost messages.
 
 use std::time::Instant;
 
@@ -17,7 +18,7 @@ use crate::order::Item;
 const HOST: NodeId = NodeId(0);
 
 impl State {
-    /// Takes a member's records into the stream.
+    /// Validates a member's records and appends them to the stream.
     pub(super) fn publish(&mut self, role: Role, records: Records) -> Result<(), Problem> {
         let is_own = |record: &Record| match role {
             Role::Node(node) => record.id.origin == node && record.node == Some(node),
@@ -55,7 +56,8 @@ impl State {
         }
     }
 
-    /// The relay cannot tell a watched node that crashed from one that lost only this connection.
+    /// Handles a node's disconnect. An observed node is shown as crashed, because the relay cannot distinguish a crash
+    /// from a lost connection.
     pub(super) fn lose_sight_of(&mut self, node: NodeId) {
         let Some(order) = &mut self.order else { return };
         order.release(node, Instant::now()).into_iter().for_each(|(_, item)| self.append(Role::Node(node), item));
@@ -72,7 +74,7 @@ impl State {
         self.stream.push(&record);
     }
 
-    /// A message that has arrived, or is lost, is not on its way any more.
+    /// Stops tracking a message as in flight once it is delivered or dropped.
     fn settle_message(&mut self, record: &Record) {
         if let Body::Delivered { message } | Body::Dropped { message, .. } = &record.body
             && let Some(member) = record.node.and_then(|node| self.nodes.get_mut(&node))
@@ -81,7 +83,7 @@ impl State {
         }
     }
 
-    /// Asks nodes and host for their state.
+    /// Starts a resync round, which requests the current state from all nodes and the host.
     pub(super) fn begin_round(&mut self) {
         let members = self.nodes.keys().map(|node| Role::Node(*node)).chain(self.host.iter().map(|_| Role::Host));
         if let Some(round) = self.stream.begin_round(members.collect(), Instant::now()) {
@@ -94,14 +96,15 @@ impl State {
         }
     }
 
-    /// A reader that begins here must know which tabs are there.
+    /// Records the node list if it has changed, so that an observer starting here knows which tabs exist.
     pub(super) fn name_nodes(&mut self) {
         if let Some(began) = self.cluster.as_ref().filter(|_| self.has_changed).map(began) {
             self.append_own(None, Body::Began(began));
         }
     }
 
-    /// The marks that precede a stretch of records: a beginning for a new reader, and a gap if records are missing.
+    /// Returns the marker records that precede a run of records: `Began` for a new observer, and `Gap` if records were
+    /// skipped.
     pub(super) fn start_marks(&mut self, at: Time, new: bool, missing: u64) -> Option<Bytes> {
         let mut marks = Batch::default();
         if new && let Some(cluster) = &self.cluster {

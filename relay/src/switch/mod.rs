@@ -1,9 +1,11 @@
-//! The switch: it carries sealed packets between the host, the tabs and the native nodes of a room.
+//! The switch forwards end-to-end encrypted packets between the host, tabs and native nodes of a room.
 //!
-//! A room exists while a party is in it. The switch keeps nothing else, so it can restart at any time, and several
-//! relays can act as one (`nats`). It admits a party by the host's signature, and cannot read what it carries.
+//! A room exists only while a party is connected to it. The switch has no other state, so it can restart at any time,
+//! and several relays can act as one (see `nats`). Parties are authenticated by the host's signature. The switch cannot
+//! read the packets it forwards.
 //!
-//! A full queue drops the frame, so a party that stops reading delays no other. Read `party` next.
+//! Frames are dropped if the recipient's queue is full, so a party that stops reading cannot block others. Read `party`
+//! next.
 
 #[cfg(feature = "nats")]
 pub(crate) mod nats;
@@ -19,35 +21,35 @@ use quorumscope_live::frame::{self, Down, Lane, Refusal};
 use quorumscope_live::trust::{Address, Room};
 use tokio::sync::{Semaphore, mpsc, watch};
 
-/// What a switch is started with.
+/// Configuration for a `Switch`.
 #[derive(Clone)]
 pub struct SwitchSettings {
-    /// A host must know it to open a room. Tabs never learn it.
+    /// Secret that a host needs to open a room. It is never revealed to tabs.
     pub token: String,
-    /// The most connections.
+    /// Maximum number of concurrent connections.
     pub max_connections: usize,
 }
 
-/// Says nothing: secrets do not belong in logs.
+/// Omits all fields, to keep the token out of logs.
 impl core::fmt::Debug for SwitchSettings {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         f.write_str("SwitchSettings(…)")
     }
 }
 
-/// The rooms of one relay.
+/// Forwards encrypted packets between the parties of each room on this relay.
 #[derive(Debug)]
 pub struct Switch {
     settings: SwitchSettings,
     places: Semaphore,
-    /// By the room's name, which is part of a NATS subject.
+    /// Connections by room name and address. The room name is a string because it is part of the NATS subject.
     rooms: RwLock<BTreeMap<String, BTreeMap<Address, Seat>>>,
     counters: Counters,
     #[cfg(feature = "nats")]
     nats: Option<nats::Nats>,
 }
 
-/// The way to the connection that holds an address.
+/// Handle to the connection that currently holds an address.
 #[derive(Clone, Debug)]
 struct Seat {
     start: u64,
@@ -64,7 +66,7 @@ struct Counters {
 }
 
 impl Switch {
-    /// A switch of its own.
+    /// Creates a standalone switch that is not connected to other relays.
     #[must_use]
     pub fn new(settings: SwitchSettings) -> Self {
         Self {
@@ -77,7 +79,7 @@ impl Switch {
         }
     }
 
-    /// Whether it can reach the other relays, if there are any.
+    /// Returns `false` if NATS is configured but disconnected.
     pub(crate) fn is_linked(&self) -> bool {
         #[cfg(feature = "nats")]
         return self.nats.as_ref().is_none_or(nats::Nats::is_connected);
@@ -85,7 +87,7 @@ impl Switch {
         true
     }
 
-    /// Its metrics in the text format of Prometheus.
+    /// Returns the switch's metrics in the Prometheus text format.
     pub(crate) fn metrics(&self) -> String {
         let Counters { frames, bytes, dropped, refused } = &self.counters;
         let connections = self.settings.max_connections - self.places.available_permits();
@@ -106,12 +108,13 @@ impl Switch {
         })
     }
 
-    /// No step panics half way, so a poisoned lock still guards a whole state.
+    /// Ignores lock poisoning: no update panics midway, so the state is always consistent.
     fn rooms(&self) -> RwLockReadGuard<'_, BTreeMap<String, BTreeMap<Address, Seat>>> {
         self.rooms.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Gives an address to a connection. The page of a frozen tab may still hold it, and must not lock out the next.
+    /// Assigns an address to a connection, replacing an older holder. A frozen tab may still hold the address and must
+    /// not lock out its successor.
     fn take(&self, room: &Room, address: Address, seat: Seat) -> Result<(), Refusal> {
         let mut rooms = self.rooms.write().unwrap_or_else(PoisonError::into_inner);
         let seats = rooms.entry(room.to_string()).or_default();
@@ -122,7 +125,7 @@ impl Switch {
         Ok(())
     }
 
-    /// Returns `false` if another connection has taken the address.
+    /// Releases an address. Returns `false` if another connection has taken it over.
     fn release(&self, room: &str, address: Address, seat: &Seat) -> bool {
         let mut rooms = self.rooms.write().unwrap_or_else(PoisonError::into_inner);
         let Some(seats) = rooms.get_mut(room) else { return false };
@@ -133,7 +136,8 @@ impl Switch {
         holds
     }
 
-    /// Sends to one party, or to all. Other relays get the frame too, because the party may have moved to one of them.
+    /// Sends a frame to one party, or to all if `to` is `None`. The frame is also published to the other relays,
+    /// because the party may have reconnected to one of them.
     fn route(&self, room: &str, to: Option<Address>, lane: Lane, frame: &Down) {
         let bytes = frame::encode(frame);
         self.deliver(room, to, &bytes);

@@ -1,10 +1,10 @@
-//! Several relays as one, over core NATS.
+//! Connects several relays over core NATS so that they act as one.
 //!
-//! Each address has a subject for each lane: `quorumscope.relay.ROOM.ADDRESS.LANE`. The relays share no state, because
-//! the sealed channels detect repeats and the protocols repair loss.
+//! Each address has one subject per lane: `quorumscope.relay.ROOM.ADDRESS.LANE`. The relays share no state, because the
+//! encrypted channels detect duplicates and the consensus protocols tolerate loss.
 //!
-//! - Each lane has a connection of its own. On one connection, large frames for a slow subscriber delay heartbeats.
-//! - A relay drops frames while it is disconnected. The client would hold them and deliver them seconds late.
+//! - Each lane has its own connection. On a shared one, large frames for a slow subscriber would delay heartbeats.
+//! - Frames are dropped while NATS is disconnected. The client would otherwise deliver them seconds late.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -22,22 +22,22 @@ use super::{Switch, SwitchSettings};
 
 const PREFIX: &str = "quorumscope.relay";
 
-/// The frames that wait for one connection to NATS, and for one subscription.
+/// Queue capacity in frames, for each NATS connection and each subscription.
 const QUEUE_FRAMES: usize = 4_096;
 
-/// The client's default would notice a dead server only after minutes.
+/// NATS ping interval. With the client's default, detecting a dead server would take minutes.
 const PING_EVERY: Duration = Duration::from_secs(1);
 
-/// Why a NATS server cannot be used.
+/// Error returned when connecting to NATS fails.
 #[derive(Debug, thiserror::Error)]
 pub enum NatsError {
-    /// It does not answer, or refuses the credentials.
+    /// The server is unreachable or rejected the credentials.
     #[error(transparent)]
     Connect(#[from] ConnectError),
-    /// The connection has ended at once.
+    /// Subscribing failed because the connection closed immediately.
     #[error(transparent)]
     Subscribe(#[from] SubscribeError),
-    /// A frame does not fit into one of its messages.
+    /// The server's `max_payload`, given in bytes, is too small for a frame.
     #[error("its max_payload is {0} bytes; raise that to 128KB or more")]
     Payload(usize),
 }
@@ -47,17 +47,18 @@ pub enum NatsError {
 pub(super) struct Nats([(Client, mpsc::Sender<(String, Bytes)>); 2]);
 
 impl Switch {
-    /// A switch that acts as one with all others on this NATS server. They need the same token.
+    /// Creates a switch that shares its rooms with all other switches on this NATS server. All of them must use the
+    /// same token.
     ///
     /// # Errors
-    /// The server does not answer, or its `max_payload` is too small.
+    /// Fails if the server is unreachable or its `max_payload` is too small.
     pub async fn over_nats(
         settings: SwitchSettings,
         server: &ServerAddr,
         options: impl Fn() -> ConnectOptions,
     ) -> Result<Arc<Self>, NatsError> {
         let nats = Nats([connect(server, options()).await?, connect(server, options()).await?]);
-        // One subscription serves all followers, so NATS sends each bulletin once.
+        // All local parties share one broadcast subscription, so NATS sends each broadcast to this relay only once.
         let bulletins = nats.0[0].0.subscribe(subject("*", None, Lane::Control)).await?;
         let switch = Arc::new(Self { nats: Some(nats), ..Self::new(settings) });
         tokio::spawn(forward(bulletins, Arc::downgrade(&switch), None));
@@ -80,7 +81,7 @@ async fn connect(
     tokio::spawn(async move {
         while let Some((subject, frame)) = queued.recv().await {
             if publisher.connection_state() == State::Connected {
-                // A frame may be lost.
+                // Frame loss is tolerated, so errors are ignored.
                 let _ = publisher.publish(subject, frame).await;
             }
         }
@@ -93,16 +94,17 @@ impl Nats {
         self.0.iter().all(|(client, _)| client.connection_state() == State::Connected)
     }
 
-    /// Returns `false` if the frame is lost already.
+    /// Queues a frame for publishing. Returns `false` if it was dropped because NATS is down or the queue is full.
     pub(super) fn publish(&self, room: &str, to: Option<Address>, lane: Lane, frame: Bytes) -> bool {
         let (client, queue) = &self.0[lane as usize];
         client.connection_state() == State::Connected && queue.try_send((subject(room, to, lane), frame)).is_ok()
     }
 }
 
-/// Brings in what other relays send to an address, until the result is dropped.
+/// Forwards frames that other relays send to `address`, until the returned `JoinSet` is dropped.
 ///
-/// The subscription precedes the party's first frame on the same connection, so a server has it before any reply.
+/// The subscription is sent before the party's first frame on the same NATS connection, so the server registers it
+/// before any response can arrive.
 pub(super) async fn subscribe(switch: &Arc<Switch>, room: &str, address: Address) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     let Some(nats) = &switch.nats else { return tasks };

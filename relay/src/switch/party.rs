@@ -1,7 +1,7 @@
-//! One connection of the switch.
+//! Handles one WebSocket connection to the switch.
 //!
-//! The party answers a challenge within a few seconds. Then its frames are routed, and its queue is written. A guest
-//! reaches only the host, and only the host reaches all.
+//! The party must respond to an authentication challenge within a few seconds. After that, its frames are routed and
+//! its outgoing queue is drained. A guest can send only to the host, and only the host can broadcast.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -23,16 +23,18 @@ use crate::limits::{HELLO_WITHIN, Rate, SILENT_FOR, WRITE_WITHIN};
 type Sink = SplitSink<WebSocket, Message>;
 type Source = SplitStream<WebSocket>;
 
-/// Why a connection ends. `None` if the party has left.
+/// Why a connection ended: an error to send to the party, or `None` if the party disconnected.
 type Ending = Option<Refusal>;
 
-/// The frames that wait for a guest, for a node and for the host.
+/// Outgoing queue capacity in frames for a guest, a node and the host, respectively.
 const QUEUE_FRAMES: (usize, usize, usize) = (32, 1_024, 8_192);
 
-/// The frames that each of them may send in a second, and twice as many at a stretch. A leader writes to every learner.
+/// Rate limit for a guest, a node and the host, respectively. Bursts may be twice as large. The limit for nodes is high
+/// because a leader replicates to every learner.
 const FRAMES_PER_SECOND: (u32, u32, u32) = (20, 5_000, 20_000);
 
-/// Most frames are small, and the default buffers would take 256 KiB for each of thousands of followers.
+/// WebSocket buffer size. Most frames are small, and the default buffers would use 256 KiB for each of thousands of
+/// connections.
 const BUFFER_BYTES: usize = 4 << 10;
 
 /// Serves a WebSocket until it ends or the relay stops.
@@ -40,7 +42,7 @@ pub(crate) fn open(switch: Arc<Switch>, upgrade: WebSocketUpgrade, mut stop: wat
     let upgrade = upgrade.max_message_size(MAX_FRAME_BYTES).max_frame_size(MAX_FRAME_BYTES);
     upgrade.read_buffer_size(BUFFER_BYTES).write_buffer_size(BUFFER_BYTES).on_upgrade(move |socket| async move {
         let (mut sink, mut source) = socket.split();
-        // A browser's script cannot read an HTTP status, so a full relay refuses with a frame.
+        // Browser scripts cannot read the HTTP status of a failed upgrade, so a full relay sends an error frame.
         let place = switch.places.try_acquire();
         let ending = tokio::select! {
             ending = converse(&switch, &mut sink, &mut source), if place.is_ok() => ending,
@@ -68,7 +70,7 @@ async fn converse(switch: &Arc<Switch>, sink: &mut Sink, source: &mut Source) ->
         Ok(Err(ending)) => return ending,
         Err(_) => return Some(Refusal::TooSlow),
     };
-    // Each entrance costs two signature checks, so entrances have the rate of a guest.
+    // Each `Entrance` costs two signature checks, so they are strictly rate-limited.
     let mut entrances = Rate::new(2 * FRAMES_PER_SECOND.0, 1);
     loop {
         if !entrances.allows(Instant::now()) {
@@ -84,7 +86,7 @@ async fn converse(switch: &Arc<Switch>, sink: &mut Sink, source: &mut Source) ->
     }
 }
 
-/// Frames that were meant for the party's last connection may come first.
+/// Waits for the first `Entrance`, skipping any frames left over from the party's previous connection.
 async fn first_entrance(source: &mut Source) -> Result<Box<Entrance>, Ending> {
     loop {
         if let Up::Enter(entrance) = next_frame(source).await? {
@@ -93,7 +95,7 @@ async fn first_entrance(source: &mut Source) -> Result<Box<Entrance>, Ending> {
     }
 }
 
-/// Holds an address. Returns the party's next entrance.
+/// Serves the party under the address in `entrance` until it sends another `Entrance`, which is returned.
 async fn stay(
     switch: &Arc<Switch>,
     entrance: &Entrance,
@@ -103,7 +105,7 @@ async fn stay(
     let address = entrance.credential.address();
     let (queue, mut queued) = mpsc::channel(of_role(address, QUEUE_FRAMES));
     let (replaced, mut is_replaced) = watch::channel(false);
-    // A new queue has room.
+    // This cannot fail, because the queue is empty.
     let _ = queue.try_send(frame::encode(&Down::Entered(address)));
     let seat = Seat { start: entrance.start, queue, replaced };
     switch.take(&entrance.room, address, seat.clone())?;
@@ -119,13 +121,13 @@ async fn stay(
     next
 }
 
-/// Releases its address however the connection ends.
+/// A party that holds an address. The address is released on drop.
 struct Party<'a> {
     switch: &'a Switch,
     room: String,
     address: Address,
     seat: Seat,
-    /// Whether the host must hear of its end. A node that enters again with a new grant has not left.
+    /// Whether to notify the host on drop. False if the node is only re-authenticating with a new grant.
     has_left: bool,
 }
 
@@ -156,7 +158,7 @@ impl Party<'_> {
                 Up::Broadcast(bytes) if from == Address::Host => {
                     self.switch.route(&self.room, None, Lane::Control, &Down::Broadcast(bytes));
                 }
-                // A tab that has just lost its id may still answer its former peers.
+                // Not an error: a tab whose node ID was just revoked may still be responding to its former peers.
                 Up::Send { .. } => {}
                 Up::Broadcast(_) => return Err(Some(Refusal::Malformed)),
             }
@@ -176,7 +178,8 @@ fn of_role<T>(address: Address, (guest, node, host): (T, T, T)) -> T {
     }
 }
 
-/// Skips the WebSocket's own pings and pongs. They do not show that a script runs.
+/// Returns the next frame. WebSocket pings and pongs are skipped, because they do not prove that the tab's script is
+/// still running.
 async fn next_frame(source: &mut Source) -> Result<Up, Ending> {
     loop {
         match source.next().await {
