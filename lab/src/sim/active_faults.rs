@@ -1,7 +1,7 @@
-//! The faults that have not ended yet.
+//! A summary of the faults that are still active.
 //!
-//! Liveness assumes that messages arrive in time and that crashed nodes have restarted. A shrunken run shows a liveness
-//! failure only if it leaves no more faults active than the original run.
+//! Liveness assumes that messages arrive in time and that crashed nodes have restarted. A shrunk run therefore only
+//! demonstrates a liveness failure if it leaves no more faults active than the original run.
 
 use quorumscope_core::types::Span;
 
@@ -12,22 +12,22 @@ use crate::view::Liveness;
 /// The faults that are active at one moment of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ActiveFaults {
-    /// Directions of links that are cut.
+    /// The number of cut links. Each direction counts separately.
     pub cut: u64,
-    /// Crashed or paused nodes, excluding those that a broken invariant stopped.
+    /// The number of crashed or paused nodes, excluding those halted by an invariant violation.
     pub away: u64,
-    /// Loss on all links, in parts per million.
+    /// The message loss rate on all links, in parts per million.
     pub drop_ppm: u32,
-    /// Duplication on all links, in parts per million.
+    /// The message duplication rate on all links, in parts per million.
     pub duplicate_ppm: u32,
-    /// The longest latency of any link.
+    /// The maximum latency of any link.
     pub latency: Span,
-    /// The longest sync of any disk.
+    /// The maximum sync latency of any disk.
     pub disk: Span,
 }
 
 impl ActiveFaults {
-    /// Whether `other` includes all these faults.
+    /// Returns whether each fault is at most as severe as in `other`.
     #[must_use]
     pub fn is_within(&self, other: &Self) -> bool {
         let Self { cut, away, drop_ppm, duplicate_ppm, latency, disk } = *self;

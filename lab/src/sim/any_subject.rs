@@ -1,8 +1,8 @@
-//! One world for every protocol.
+//! Enum dispatch over all protocols.
 //!
-//! [`AnyProtocol`] dispatches to the protocols of the registry, so the simulator is compiled once for all of them. Each
-//! step pays a few moves of messages. Messages and hard states hash as the protocol's own, so the dispatch does not
-//! change a run's digest.
+//! [`AnyProtocol`] dispatches to the protocols of the registry, so the simulator is compiled once for all of them. The
+//! cost is a few extra message moves per step. Wrapped messages and hard states hash like the inner values, so the
+//! dispatch does not change a run's digest.
 
 use std::marker::PhantomData;
 
@@ -24,7 +24,7 @@ use super::subject::{Routing, Subject};
 use crate::adversary::{Attacker, Deceive, Memory, Trick};
 use crate::check::Checks;
 
-/// A protocol of the registry.
+/// A registered protocol, with conversions from the type-erased message and hard state enums.
 trait Listed: Subject {
     /// Unwraps a message; `None` if it belongs to another protocol, which no node of the cluster sends.
     fn own(message: AnyMessage) -> Option<Self::Message>;
@@ -71,7 +71,7 @@ fn any_write<H: Hard + Into<AnyHard>>(write: Write<H>) -> Write<AnyHard> {
     Write { ticket, hard: hard.map(Into::into), truncate, append, snapshot, compact }
 }
 
-/// A liar's memory, with the message type of its protocol.
+/// Adapts a Byzantine node's message history to the message type of protocol `P`.
 struct TypedMemory<'a, P>(&'a dyn Memory<AnyMessage>, PhantomData<P>);
 
 impl<P: Listed> Memory<P::Message> for TypedMemory<'_, P> {
@@ -90,16 +90,17 @@ fn with_own<P: Listed, T>(
     make(&mut Attacker { config, plan: attacker.plan, me: attacker.me, rng: attacker.rng, memory })
 }
 
-/// Defines the enums over the protocols. Each is given by its variant (also in messages and hard states) and its type.
+/// Defines `AnyProtocol` and `AnyConfig`. Each argument pairs a variant name, which must match the variants of
+/// `AnyMessage` and `AnyHard`, with the protocol's type.
 macro_rules! one_of {
     ($($name:ident: $protocol:ty),+ $(,)?) => {
-        /// Any protocol.
+        /// An instance of any registered protocol.
         #[derive(Clone)]
         pub(crate) enum AnyProtocol {
             $($name(Box<$protocol>),)+
         }
 
-        /// The protocol's configuration; all nodes of a run have the same.
+        /// The configuration of any registered protocol. All nodes of a run use the same variant.
         #[derive(Clone, Debug)]
         pub(crate) enum AnyConfig {
             $($name(<$protocol as Protocol>::Config),)+

@@ -1,9 +1,9 @@
 //! The state of a simulated client.
 //!
-//! A client opens a session, then sends one operation at a time (workload) or as many as the user requests (by hand).
-//! It retries with the same request number until it knows the outcome. It reports *failed* only if every attempt was
-//! refused before anything was appended. An unanswered or duplicated attempt may have taken effect. If its session is
-//! gone, it opens a new one, and the outcomes of pending operations stay unknown.
+//! A client opens a session. It then sends one operation at a time if it runs a workload, or any number of manually
+//! submitted operations. It retries with the same request number until it knows the outcome. It reports *failed* only
+//! if every attempt was rejected before anything was appended, because a timed-out or duplicated attempt may have taken
+//! effect. If its session expires, it opens a new one, and the outcomes of pending operations remain unknown.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -25,104 +25,99 @@ use super::setup::ClientSetup;
 use crate::text::Recorded;
 use crate::view::{ClientView, Heard, OperationView};
 
-/// How many operations of a client stay visible.
+/// The maximum number of operations per client that are kept for display.
 pub(crate) const VISIBLE_OPERATIONS: usize = 1_024;
 
-/// How many requests that were answered early a client remembers.
+/// The maximum number of requests that a client tracks after an early acknowledgement.
 const MAX_EARLY: usize = 256;
 
-/// The event that a request waits for.
+/// The wait state of a pending request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Waits {
-    /// An answer.
+    /// Waiting for a response.
     Answer,
-    /// The pause after a refusal.
+    /// Backing off before a retry.
     Pause,
-    /// The result, which may never come: one node has it, and the client does not ask again.
+    /// Acknowledged early and waiting for the result, which may never arrive. The client does not retry.
     Result,
 }
 
-/// A request without a known outcome.
+/// A request whose outcome is not yet known.
 #[derive(Clone, Debug)]
 pub(crate) struct Outstanding {
-    /// Its number.
     pub(crate) number: RequestNumber,
-    /// The operation; `None` opens the session.
+    /// The operation, or `None` for a request that opens a session.
     pub(crate) operation: Option<AnyCommand>,
-    /// The read mode; `None` if it goes through the log.
+    /// The read consistency level; `None` if the request goes through the log.
     pub(crate) how: Option<ReadHow>,
-    /// Whether it may be answered before a quorum has it.
+    /// Determines whether the request may be acknowledged before a quorum has it.
     pub(crate) class: Class,
     /// The encoded log payload, or the encoded query if the read bypasses the log.
     pub(crate) payload: Bytes,
     /// The operation as text.
     pub(crate) text: Arc<str>,
-    /// How often it was sent.
+    /// The number of attempts so far.
     pub(crate) attempt: u32,
-    /// The node it was last sent to.
+    /// The target node of the latest attempt.
     pub(crate) to: NodeId,
-    /// Whether every attempt before the current one was definitely refused.
+    /// Whether every attempt before the current one was definitely rejected.
     pub(crate) refused_so_far: bool,
-    /// The replicas' signed replies so far.
+    /// The signed replies received from replicas so far.
     pub(crate) replies: Replies,
-    /// The event that it waits for.
     pub(crate) waits: Waits,
-    /// The stamp of its timer event.
+    /// The queue stamp of the request's timer event.
     pub(crate) stamp: u64,
-    /// Whether the workload waits for it.
+    /// Whether the workload is blocked on this request.
     pub(crate) of_workload: bool,
 }
 
-/// An operation that waits for the session.
+/// An operation to submit. It is queued until the client's session is open.
 #[derive(Clone, Debug)]
 pub(crate) struct Wish {
-    /// The operation.
     pub(crate) operation: AnyCommand,
-    /// The read mode; `None` if it goes through the log.
+    /// The read consistency level; `None` if the operation goes through the log.
     pub(crate) how: Option<ReadHow>,
     /// The node to try first.
     pub(crate) to: Option<NodeId>,
-    /// Whether it may be answered before a quorum has it; `None` for the client's default.
+    /// Determines whether the operation may be acknowledged before a quorum has it; `None` uses the client's default.
     pub(crate) class: Option<Class>,
-    /// Whether the workload waits for it.
+    /// Whether the workload is blocked on this operation.
     pub(crate) of_workload: bool,
 }
 
-/// One client.
+/// A simulated client.
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
-    /// Its settings.
     pub(crate) setup: ClientSetup,
-    /// Its random generator.
     pub(crate) rng: Rng,
     /// The presumed leader, which gets the next request.
     pub(crate) believed: NodeId,
-    /// Whether its session is open.
+    /// Whether the session is open.
     pub(crate) open: bool,
-    /// The request that opens or opened its session. Lower numbers belong to earlier sessions.
+    /// The number of the request that opens the current session. Lower numbers belong to earlier sessions.
     pub(crate) session: RequestNumber,
     /// The index of the entry that opened the session, which is the session's id.
     pub(crate) opened: LogIndex,
-    /// The number of its last request.
+    /// The most recently assigned request number.
     pub(crate) last: RequestNumber,
-    /// The record of its last action, which is the cause of its next timeout or operation.
+    /// The record of the client's last action. It is recorded as the cause of the next timeout or operation.
     pub(crate) acted: Option<RecordId>,
-    /// Requests without a known outcome, oldest first.
+    /// Requests whose outcome is not yet known, oldest first.
     pub(crate) outstanding: Vec<Outstanding>,
-    /// Operations that wait for the session.
+    /// Operations queued until the session is open.
     pub(crate) wishes: VecDeque<Wish>,
-    /// Operations of the workload that are still to come.
+    /// The number of workload operations that remain to be issued.
     pub(crate) left: u32,
-    /// The event that starts the next operation of the workload.
+    /// The queue stamp of the event that starts the next workload operation; 0 if none is scheduled.
     pub(crate) think: u64,
-    /// Its operations, for display.
+    /// Recent operations, for display.
     pub(crate) view: ClientView,
-    /// The versions that it learned from answers, by name.
+    /// The latest version or revision of each key, as learned from responses.
     pub(crate) versions: LiteMap<String, u64>,
 }
 
 impl Client {
-    /// A client that has done nothing yet.
+    /// Creates a client without a session. `believed` is its initial guess of the leader.
     pub(crate) fn new(setup: ClientSetup, seed: u64, believed: NodeId) -> Self {
         Self {
             rng: Rng::new(seed, CLIENT_CONCERN + setup.id.0),
@@ -142,7 +137,7 @@ impl Client {
         }
     }
 
-    /// All numbers up to this one are answered.
+    /// Returns the request number up to which all requests have completed.
     fn acknowledged(&self) -> RequestNumber {
         let oldest = self.outstanding.first().map_or(self.last.0, |oldest| oldest.number.0);
         RequestNumber(oldest.saturating_sub(1))
@@ -188,19 +183,20 @@ impl Client {
         number
     }
 
-    /// The request of this number, while its outcome is not known.
+    /// Returns the outstanding request with this number, if any.
     pub(crate) fn request(&mut self, number: RequestNumber) -> Option<&mut Outstanding> {
         self.outstanding.iter_mut().find(|request| request.number == number)
     }
 
-    /// Discards the replies so far after the voters changed: replies of different epochs do not add up.
+    /// Discards the collected replies after a membership change, because replies from different epochs cannot be
+    /// counted together.
     pub(crate) fn forget_replies(&mut self) {
         for open in &mut self.outstanding {
             open.replies = Replies::default();
         }
     }
 
-    /// Drops the oldest early-answered requests beyond `MAX_EARLY`, because their results may never come.
+    /// Drops the oldest early-acknowledged requests beyond `MAX_EARLY`, because their results may never arrive.
     pub(crate) fn forget_early(&mut self) {
         let early = |request: &Outstanding| request.waits == Waits::Result;
         let mut surplus = self.outstanding.iter().filter(|request| early(request)).count();
@@ -211,14 +207,14 @@ impl Client {
         });
     }
 
-    /// The node to try after `node`.
+    /// Returns the node after `node` in round-robin order.
     pub(crate) fn node_after(nodes: &[NodeId], node: NodeId) -> NodeId {
         let next = nodes.iter().position(|candidate| *candidate == node).map_or(0, |position| position + 1);
         nodes.get(next).or(nodes.first()).copied().unwrap_or(node)
     }
 }
 
-/// The text of a read that bypasses the log.
+/// Formats a read that bypasses the log, including its consistency level.
 fn read_text(operation: &AnyCommand, how: ReadHow) -> String {
     match how {
         ReadHow::Index => format!("{operation} (read index)"),
@@ -227,10 +223,10 @@ fn read_text(operation: &AnyCommand, how: ReadHow) -> String {
     }
 }
 
-/// Generators of clients are numbered from here, so that no other concern shares one.
+/// The first RNG stream id for clients. The offset keeps their streams distinct from all others.
 const CLIENT_CONCERN: u64 = 1 << 32;
 
-/// Decodes a state machine's answer into the client's verdict and its text.
+/// Decodes a state machine response into the client's verdict, its display text and the decoded value.
 pub(crate) fn read_result(bytes: &[u8]) -> (Verdict, String, Option<Answer>) {
     match SessionAnswer::decode(bytes) {
         Some(SessionAnswer::Opened(_) | SessionAnswer::Closed) => (Verdict::Ok, Recorded::Done.to_string(), None),

@@ -1,4 +1,4 @@
-//! Counts the coverage of events, messages and entries.
+//! Updates the coverage counters from events and applied entries.
 //!
 //! Counting does not affect the run. `coverage` lists the counters.
 
@@ -17,7 +17,7 @@ use super::world::World;
 use crate::protocols;
 
 impl Coverage {
-    /// Counts an event that a node noted.
+    /// Counts an event that a node emitted.
     pub(crate) fn noted(&mut self, event: &Event) {
         macro_rules! dispatch {
             ($($variant:ident $module:ident,)+) => {
@@ -41,7 +41,7 @@ impl Coverage {
 }
 
 impl<P: Subject> World<P> {
-    /// Whether this node is the first to apply an entry. An edge never is, because its state is partial.
+    /// Returns whether node `index` is the first to apply `entry`. Edge nodes never count, as their state is partial.
     pub(crate) fn is_first_applied(&self, index: usize, entry: &Entry) -> bool {
         let whole = self.nodes.get(index).is_some_and(|node| node.machine.subscription().is_none());
         whole && entry.index > self.counted
@@ -59,7 +59,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// Counts an entry that was applied for the first time. `answer` is its result, if it is a command.
+    /// Counts an entry that was applied for the first time. `answer` is the result if the entry is a command.
     pub(crate) fn count_entry(&mut self, entry: &Entry, answer: Option<&SessionAnswer>) {
         self.counted = entry.index;
         match entry.kind {

@@ -1,18 +1,18 @@
-//! The coverage of a run.
+//! Coverage counters for simulation runs.
 //!
-//! Named counters. A sweep of runs whose counter stays at zero has not tested
-//! what it claims to test.
+//! The counters show which situations a run exercised. If a counter stays at zero over all seeds of a test, the test
+//! never reached that situation.
 
 use crate::adversary::Trick;
 
-/// Defines the counters once, with their names in print.
+/// Defines `Coverage` from a list of counter fields and their display names.
 macro_rules! counters {
     ($($(#[$doc:meta])* $field:ident = $name:literal,)*) => {
-        /// How often each thing happened in a run.
+        /// Counts of the notable events in a run.
         #[derive(Clone, Debug, Default, PartialEq, Eq)]
         pub struct Coverage {
             $($(#[$doc])* pub $field: u64,)*
-            /// Lies, indexed by [`Trick`].
+            /// The number of uses of each Byzantine attack, indexed by [`Trick`].
             pub lies: [u64; Trick::ALL.len()],
         }
 
@@ -42,169 +42,169 @@ macro_rules! counters {
 }
 
 counters! {
-    /// Nodes crashed.
+    /// Node crashes.
     crashes = "crashes",
-    /// Crashed nodes started again.
+    /// Restarts of crashed nodes.
     restarts = "restarts",
-    /// Nodes paused.
+    /// Node pauses.
     pauses = "pauses",
-    /// Writes that a crash lost.
+    /// Unsynced writes lost in a crash.
     lost_writes = "lost unsynced writes",
-    /// Stores lost.
+    /// Disks lost with all their data.
     lost_disks = "lost disks",
     /// Messages lost for any reason.
     dropped = "messages dropped",
-    /// Second copies of messages.
+    /// Duplicate copies of messages.
     duplicated = "messages duplicated",
-    /// Messages overtaken on their link.
+    /// Messages delivered out of order on their link.
     reordered = "messages reordered",
-    /// Messages that arrived.
+    /// Messages delivered.
     delivered = "messages delivered",
-    /// Partitions.
+    /// Network partitions.
     partitions = "partitions",
-    /// Links that were cut in one direction only, when the cut was made.
+    /// Link cuts made while the reverse direction was still up.
     one_way_cuts = "one-way cuts",
-    /// Clocks moved or set to another rate.
+    /// Clock jumps and clock rate changes.
     clock_faults = "clock faults",
-    /// Disks set to another latency.
+    /// Changes of a disk's latency.
     disk_faults = "disk faults",
     /// Disk faults that made a disk hang.
     hung_disks = "disks hung",
-    /// Times that a node left leadership to others because its disk hung.
+    /// Times that a node gave up or declined leadership because its disk hung.
     left_to_others = "leadership left for a hung disk",
-    /// Completed syncs.
+    /// Completed disk syncs.
     syncs = "syncs",
-    /// Pre-vote campaigns.
+    /// PreVote rounds started.
     pre_votes = "pre-votes",
-    /// Nodes that became candidates for a term.
+    /// Transitions to the candidate role.
     elections = "elections",
-    /// Nodes that became leaders.
+    /// Transitions to the leader role.
     leaders = "leaders elected",
-    /// Entries that the oracle counts as committed.
+    /// Entries that the commit oracle considers committed.
     commits = "commits",
-    /// Evidence that nodes found in other nodes' statements.
+    /// Evidence of misbehaviour that nodes found in other nodes' signed statements.
     evidence_found = "evidence found",
-    /// Evidence that nodes got from others.
+    /// Evidence of misbehaviour that nodes received from peers.
     evidence_heard = "evidence heard",
-    /// Evidence that nodes received and that convicts no node.
+    /// Received evidence that proves no misbehaviour.
     evidence_unfounded = "evidence unfounded",
     /// Convictions that honest nodes applied.
     convictions = "convictions applied",
-    /// Commits that a leader knew of before its own disk had the entry.
+    /// Times that a leader's commit index advanced past the end of its own durable log.
     ahead_of_disk = "commits ahead of the leader's disk",
-    /// Entries sent in one message with others.
+    /// Entries sent in a batch of more than one.
     batched = "entries sent in batches",
-    /// Appends that reached the entry limit while more entries waited.
+    /// AppendEntries messages that hit the entry limit while more entries were pending.
     full_by_count = "appends full by count",
-    /// Messages that could not hold the next entry's bytes.
+    /// AppendEntries messages that hit the byte limit while more entries were pending.
     full_by_bytes = "appends full by bytes",
-    /// Next indexes that a refusal moved back.
+    /// Times that a leader decreased a follower's `nextIndex` after a rejection.
     back_ups = "next indexes moved back",
-    /// Logs that lost entries which conflict with the leader's.
+    /// Log truncations caused by a conflict with the leader's log.
     truncations = "logs truncated",
     /// Entries that nodes applied.
     applied = "entries applied",
-    /// Ticks, each counted once.
+    /// Tick entries applied, counted once per log index.
     ticks = "ticks",
-    /// Entries whose log time expired values.
+    /// Entries whose log time caused at least one value to expire.
     values_expired = "values expired",
-    /// Sessions that were idle for too long.
+    /// Sessions that expired after their idle timeout.
     sessions_expired = "sessions expired",
-    /// Clients that opened another session because theirs was gone.
+    /// Sessions that clients opened to replace an expired one.
     sessions_reopened = "sessions opened again",
-    /// Repeated commands that the session answered.
+    /// Duplicate commands served from the session's response cache.
     duplicates = "duplicates suppressed",
-    /// Commands of the workflow.
+    /// Commands applied to the workflow state machine.
     workflow_commands = "workflow commands",
-    /// Commands of the cluster state.
+    /// Commands applied to the cluster state machine.
     cluster_commands = "cluster commands",
-    /// Operations that clients believe done.
+    /// Client operations that completed.
     operations_ok = "client operations ok",
-    /// Operations that clients know refused.
+    /// Client operations that definitely failed.
     operations_failed = "client operations failed",
-    /// Operations that clients gave up with an unknown outcome.
+    /// Client operations that ended with an unknown outcome.
     operations_unknown = "client operations unknown",
-    /// Requests sent again.
+    /// Client request retries.
     retries = "client retries",
     /// Learners promoted to voters.
     promoted = "learners promoted",
-    /// Leaders that a configuration removed from the voters.
+    /// Leaders removed from the voters by a membership change.
     leaders_removed = "leaders removed",
-    /// Joint configurations.
+    /// Joint consensus configurations applied.
     joint = "joint configurations",
-    /// Spare nodes that became voters after a node lost its store.
+    /// Spare nodes that became voters after a node lost its disk.
     replaced = "nodes replaced",
-    /// Snapshots that nodes made of their own state.
+    /// Snapshots that nodes took of their own state.
     snapshots_taken = "snapshots taken",
     /// Snapshots triggered by the number of applied entries.
     snapshots_by_entries = "snapshots by entries",
-    /// Snapshots asked for because the log had grown.
+    /// Snapshots triggered by the size of the log.
     snapshots_by_bytes = "snapshots by bytes",
-    /// Snapshots asked for because the last one was old.
+    /// Snapshots triggered by the time since the last snapshot.
     snapshots_by_interval = "snapshots by interval",
-    /// Parts of snapshots sent to followers.
+    /// Snapshot chunks sent to followers.
     snapshot_parts = "snapshot parts sent",
-    /// States restored from a leader's snapshot.
+    /// Snapshots received from a peer and installed.
     snapshots_installed = "snapshots installed",
-    /// Snapshot transfers resumed after a loss.
+    /// Snapshot transfers resumed after message loss.
     transfers_resumed = "snapshot transfers resumed",
-    /// Snapshot transfers that another snapshot replaced.
+    /// Snapshot transfers superseded by another snapshot.
     transfers_superseded = "snapshot transfers superseded",
-    /// Snapshot transfers that ended because the follower got the entries another way.
+    /// Snapshot transfers abandoned because the follower caught up another way.
     transfers_not_needed = "snapshot transfers not needed",
-    /// Leaders that stepped down because they heard from no quorum.
+    /// Leaders that stepped down without a term change, for example because of CheckQuorum.
     quorums_lost = "check-quorum step-downs",
-    /// Reads that a round confirmed.
+    /// Reads served with ReadIndex.
     index_reads = "index reads",
-    /// Reads that a lease covered.
+    /// Reads served under a leader lease.
     lease_reads = "lease reads",
-    /// Reads that promise nothing.
+    /// Stale reads, which have no consistency guarantee.
     stale_reads = "stale reads",
-    /// Campaigns that the leader asked for.
+    /// Elections started by a leadership transfer.
     transfers = "transfers",
-    /// Leaders that began to hand over to a node of a preferred zone.
+    /// Leadership transfers started towards a node in a preferred zone.
     preferred = "hand-overs to preferred zones",
     /// Entries that observers applied.
     observer_entries = "entries at observers",
-    /// Reads by the leader's read index that observers answered.
+    /// ReadIndex reads served by observers.
     observer_reads = "index reads at observers",
-    /// Entries that edges applied.
+    /// Entries that edge nodes applied.
     edge_entries = "entries at edges",
-    /// Entries that edges applied without a body.
+    /// Entries that edge nodes applied with the payload elided.
     bodies_left_out = "bodies left out",
-    /// Appends that feeders sent for their leaders.
+    /// AppendEntries messages relayed on behalf of a leader.
     relayed = "appends by feeders",
-    /// Parts of the state that leaders made for edges.
+    /// Partial snapshots (projections) built for edge nodes.
     projections = "projections made",
-    /// Requests that a node refused because too much was waiting.
+    /// Requests rejected because the node was overloaded.
     overloaded = "requests refused as overloaded",
-    /// Times that a follower's window was full.
+    /// Times that a follower's replication window was full.
     windows_full = "windows full",
-    /// Requests answered before a quorum had them.
+    /// Requests acknowledged before a quorum had them.
     answered_early = "answered early",
-    /// Early answers whose request counted as lost at that time.
+    /// Early-acknowledged requests that were judged lost. A late duplicate may still commit afterwards.
     early_lost = "early answers lost",
     /// Batches that primaries proposed.
     proposals = "batches proposed",
     /// Batches of more than one request.
     shared_batches = "batches of several requests",
-    /// Times that a replica left its view.
+    /// View changes started by replicas.
     view_changes = "view changes",
-    /// Views that a primary began.
+    /// New views announced by a primary.
     new_views = "views begun",
-    /// Sequence numbers that a new view ordered again.
+    /// Sequence numbers re-proposed in a new view.
     reordered_again = "batches ordered again in a new view",
     /// Checkpoints that became stable at a replica.
     stable_checkpoints = "checkpoints stable",
-    /// Certificates that leaders formed.
+    /// Quorum certificates (QCs) formed by leaders.
     certificates = "certificates formed",
-    /// Votes that counted because a timeout carried them.
+    /// Votes that were counted from a timeout message.
     late_votes = "votes counted out of timeouts",
-    /// Views that replicas gave up.
+    /// Views in which a replica timed out.
     views_given_up = "views given up",
-    /// Quorums of timeouts for one view.
+    /// Timeout certificates formed from a quorum of timeouts for one view.
     timeout_certificates = "timeout certificates formed",
-    /// Three certified blocks whose views do not follow each other.
+    /// Commits withheld because three certified blocks did not have consecutive views.
     commits_held = "commits held for a missing view",
     /// Blocks fetched by hash.
     blocks_fetched = "blocks fetched",
@@ -222,32 +222,32 @@ counters! {
     alarms = "alarms",
     /// Replicas that stopped the two-round protocol.
     stops = "stops",
-    /// Replicas that learned PBFT's initial state.
+    /// Times that a replica learned PBFT's initial state.
     openings = "openings decided",
-    /// Replicas that switched to PBFT.
+    /// Times that a replica switched to PBFT.
     switches = "switches to PBFT",
-    /// Switches that waited for a later state, because PBFT's initial state was gone.
+    /// Switches that had to wait for a later state because PBFT's initial state was no longer available.
     rescues = "switches by a later state",
-    /// Replicas that went back from PBFT to two rounds.
+    /// Times that a replica switched from PBFT back to the two-round protocol.
     returns = "returns to two rounds",
-    /// Batches that a replica got with a proof, because it had missed the votes.
+    /// Batches that a replica fetched with a proof after it missed the votes.
     caught_up = "batches caught up by proof",
-    /// Epochs that honest nodes began: changes of voters in Byzantine protocols.
+    /// Epochs started by honest nodes. Each is a membership change in a Byzantine protocol.
     epochs = "changes of voters",
-    /// Voters that began an epoch without its state.
+    /// Voters that entered an epoch before they had its initial state.
     epochs_without_state = "epochs begun without the state",
-    /// Nodes that lost their vote.
+    /// Nodes removed from the voters by an epoch change.
     retired = "voters retired",
     /// Messages, requests and replies with invalid signatures.
     forged = "forged signatures refused",
     /// Results that clients accepted after f+1 matching replies.
     replies_believed = "results believed by equal replies",
-    /// Nodes that began to lie.
+    /// Nodes that became Byzantine.
     liars = "liars",
 }
 
 impl Coverage {
-    /// Counts one lie.
+    /// Counts one use of a Byzantine attack.
     pub(crate) fn lied(&mut self, trick: Trick) {
         self.lies[trick as usize] += 1;
     }

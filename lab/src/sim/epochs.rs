@@ -1,4 +1,4 @@
-//! The current voters of a Byzantine protocol.
+//! Tracks the current voters of a Byzantine protocol across epochs.
 //!
 //! Clients read the voters from a trusted directory. It changes when the first honest node starts an epoch. A client
 //! then discards earlier replies, because only f+1 voters of *one* epoch are sure to include an honest one.
@@ -14,17 +14,17 @@ use super::subject::Subject;
 use super::world::World;
 
 impl<P: Subject> World<P> {
-    /// The voters in the directory.
+    /// Returns the current voters, as known to clients.
     pub(crate) fn voters(&self) -> &[NodeId] {
         if self.epoch > 0 { &self.members.voters } else { P::voters(&self.config) }
     }
 
-    /// How many matching replies a client needs.
+    /// Returns the number of matching replies that a client needs (f+1).
     pub(crate) fn believes(&self) -> u32 {
         Byzantine::of(self.voters(), false).one_honest()
     }
 
-    /// Updates the directory after a step, if the node is the first honest one in a new epoch.
+    /// Updates the current voters after a step, if node `index` is the first honest node in a new epoch.
     pub(crate) fn watch_epoch(&mut self, index: usize) {
         let Some(node) = self.nodes.get(index).filter(|node| node.liar.is_none()) else { return };
         let Some(protocol) = &node.protocol else { return };
@@ -41,7 +41,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// Signs the operator's request for the node's epoch and hands it to the node.
+    /// Signs the operator's membership change for `epoch` and submits it to node `index`.
     pub(crate) fn change_voters(&mut self, index: usize, first: RecordId, epoch: u64, change: MembershipChange) {
         let Some(trust) = &self.trust else { return };
         self.changes += 1;
@@ -61,7 +61,7 @@ pub(crate) fn is_of_voters(change: &MembershipChange) -> Result<(), String> {
     if is { Ok(()) } else { Err(InvalidChange::VotersOnly.to_string()) }
 }
 
-/// Whether this client is the operator, which observes the results of its changes directly.
+/// Returns whether `client` is the operator. The operator is not simulated and receives no responses.
 pub(crate) fn is_operator(client: quorumscope_core::types::ClientId) -> bool {
     client == OPERATOR
 }

@@ -1,8 +1,8 @@
 //! The simulator's executor.
 //!
-//! The executor's part of the contract in `core::protocol`: sends wait for
-//! their write, writes complete in order, entries are applied from the node's
-//! own disk, and a node whose invariant broke is not stepped again.
+//! Implements the executor side of the contract in `core::protocol`: a message is sent only after the write it depends
+//! on is durable, writes complete in order, entries are applied from the node's own disk, and a node is not stepped
+//! again after an invariant violation.
 
 use std::hash::{Hash, Hasher as _};
 use std::sync::Arc;
@@ -22,10 +22,10 @@ use super::subject::Subject;
 use super::world::{PendingSnapshot, Waiting, World, number};
 use crate::view::Liveness;
 
-/// How long a background snapshot takes.
+/// The virtual time that a background snapshot takes.
 const SNAPSHOT_TIME: Span = Span::from_millis(10);
 
-/// The prefix of each kind of item in the run's digest.
+/// Tags that distinguish the kinds of item hashed into the run's digest.
 pub(crate) mod tag {
     pub(crate) const DEADLINE: u8 = 1;
     pub(crate) const ARRIVED: u8 = 2;
@@ -46,7 +46,7 @@ pub(crate) mod tag {
 }
 
 impl<P: Subject> World<P> {
-    /// The node's clock has reached its deadline.
+    /// Handles the expiry of the node's timer.
     pub(crate) fn on_deadline(&mut self, index: usize) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         node.armed = None;
@@ -57,7 +57,7 @@ impl<P: Subject> World<P> {
         self.wake_second(index, first);
     }
 
-    /// The node's disk has synced.
+    /// Handles the completion of a disk sync.
     pub(crate) fn on_synced(&mut self, index: usize) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let Some(completed) = node.disk.complete(self.now) else { return };
@@ -77,7 +77,7 @@ impl<P: Subject> World<P> {
         self.step_node(index, first, Input::Written(ticket));
     }
 
-    /// Sends the messages that waited for this write.
+    /// Sends the messages that were waiting for writes up to `durable`.
     fn release(&mut self, index: usize, durable: Ticket, cause: RecordId) {
         while let Some(node) = self.nodes.get_mut(index)
             && let Some(position) = node.waiting.iter().position(|waiting| waiting.after <= durable)
@@ -87,7 +87,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// Sends a message, and reports a violation if the write that it waits for is not durable.
+    /// Sends a message. Reports a violation if the write that it depends on is not durable.
     fn leave(
         &mut self,
         index: usize,
@@ -108,7 +108,7 @@ impl<P: Subject> World<P> {
         self.depart(id, from, Endpoint::Node(to), Packet::Peer(message), cause);
     }
 
-    /// Gives a node one input, then every input that results from it, and executes the effects.
+    /// Steps a node with `input` and with any follow-up inputs, and executes the effects.
     pub(crate) fn step_node(&mut self, index: usize, first: RecordId, input: Input<P::Message>) {
         let mut effects = self.effects.take().unwrap_or_else(|| Box::new(Effects::listening()));
         self.review_time(index);
@@ -120,7 +120,7 @@ impl<P: Subject> World<P> {
         self.after_step(index, first);
     }
 
-    /// Gives a node one input and executes the effects. Returns the resulting input, if any.
+    /// Steps a node once and executes the effects. Returns the follow-up input, if any.
     fn react(
         &mut self,
         index: usize,
@@ -217,7 +217,7 @@ impl<P: Subject> World<P> {
         self.depart(id, Endpoint::Node(node.id), Endpoint::Client(client), packet, first);
     }
 
-    /// An early answer promises that the entry is on the leader's own disk.
+    /// Checks that an early-acknowledged entry is durable on the leader's own disk.
     fn watch_promise(&mut self, index: usize, first: RecordId, place: LogIndex, term: Term) {
         let held = self
             .nodes
@@ -358,7 +358,7 @@ impl<P: Subject> World<P> {
         self.queue.push(self.now + SNAPSHOT_TIME, event);
     }
 
-    /// The node's snapshot is made.
+    /// Completes a background snapshot and passes it to the protocol.
     pub(crate) fn on_snapshot_made(&mut self, index: usize) {
         let Some(PendingSnapshot { index: through, machine, cause }) =
             self.nodes.get_mut(index).and_then(|node| node.making.take())
@@ -375,7 +375,7 @@ impl<P: Subject> World<P> {
         self.step_node(index, first, Input::snapshot_taken(through, digest, data));
     }
 
-    /// Starts a background projection of the current state for an edge.
+    /// Starts building a partial snapshot (projection) for an edge node in the background.
     fn begin_projection(&mut self, index: usize, first: RecordId, edge: Arc<Edge>) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let making = PendingSnapshot { index: node.applied, machine: Arc::clone(&node.machine), cause: first };
@@ -384,7 +384,7 @@ impl<P: Subject> World<P> {
         self.queue.push(self.now + SNAPSHOT_TIME, event);
     }
 
-    /// The node's projection for an edge is ready.
+    /// Completes a background projection and passes it to the protocol.
     pub(crate) fn on_projection_made(&mut self, index: usize) {
         let made = self.nodes.get_mut(index).and_then(|node| node.projecting.take());
         let Some((PendingSnapshot { index: through, machine, cause }, edge)) = made else { return };
@@ -421,7 +421,7 @@ impl<P: Subject> World<P> {
         true
     }
 
-    /// Stops a node whose invariant does not hold.
+    /// Halts a node after an invariant violation. A Byzantine node only goes silent.
     #[cold]
     fn halt(&mut self, index: usize, cause: RecordId, fact: &str) {
         if self.silence(index) {
@@ -437,7 +437,7 @@ impl<P: Subject> World<P> {
         self.violate(Some(index), Some(broke), "broken invariant", fact.into());
     }
 
-    /// Ends a step: starts a sync, sets the deadline, collects the checkers' findings and records the status.
+    /// Finishes a step: starts a disk sync, arms the timer, collects the checkers' findings and records the status.
     pub(crate) fn after_step(&mut self, index: usize, first: RecordId) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         if node.liveness == Liveness::Up {

@@ -1,8 +1,8 @@
 //! The initial logs, terms and votes of a Raft cluster.
 //!
 //! The initial state must be reachable in correct Raft. Each entry is given by its term, and the logs must satisfy Log
-//! Matching (Raft paper, Figure 3). The checkers take this state as true. Entries are no-ops. Nodes have just started
-//! and know of no commit.
+//! Matching (Raft paper, Figure 3). The checkers assume that this state is valid. All entries are no-ops, and every
+//! node starts with commit index 0.
 
 use std::hash::Hash;
 use std::sync::Arc;
@@ -19,20 +19,20 @@ use super::setup::NodeSetup;
 use super::subject::Subject;
 use super::world::World;
 
-/// The longest initial log. A longer one must be written by a run.
+/// The maximum number of entries in an initial log.
 pub const MAX_GIVEN: usize = 1_000;
 
-/// Logs, terms or votes that no cluster can have.
+/// An error for initial logs, terms or votes that correct Raft cannot reach.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{why}")]
 pub struct InvalidStart {
-    /// The node at fault; `None` if the error is about the committed index.
+    /// The node whose state is invalid; `None` if the error is about the commit index.
     pub node: Option<NodeId>,
-    /// The reason.
+    /// A description of the problem.
     pub why: String,
 }
 
-/// Whether any node has an initial state.
+/// Returns whether any node has an explicit initial state.
 fn is_given(own: &[NodeSetup]) -> bool {
     own.iter().any(|node| !node.log.is_empty() || node.term.is_some() || node.voted_for.is_some())
 }
@@ -74,14 +74,14 @@ fn check_node(NodeSetup { node, log, term, voted_for, .. }: &NodeSetup) -> Resul
     }
 }
 
-/// The start of each term in a log: the term, its first index, and the term before it.
+/// Yields, for each term in `log`, the term, its first index and the preceding term.
 fn beginnings(log: &[Term]) -> impl Iterator<Item = (Term, u64, Term)> {
     let before = [Term(0)].into_iter().chain(log.iter().copied());
     let places = log.iter().copied().zip(before).zip(1..);
     places.filter(|((term, before), _)| term != before).map(|((term, before), index)| (term, index, before))
 }
 
-/// Two logs must agree on the start of each term.
+/// Checks that two logs agree on where each term starts and on the term before it (Log Matching).
 fn check_pair(one: &NodeSetup, other: &NodeSetup) -> Result<(), String> {
     for (term, here, before) in beginnings(&one.log) {
         let Some((_, there, earlier)) = beginnings(&other.log).find(|(same, ..)| *same == term) else { continue };
@@ -103,7 +103,7 @@ fn check_pair(one: &NodeSetup, other: &NodeSetup) -> Result<(), String> {
     Ok(())
 }
 
-/// No term in which there are entries may get a second leader.
+/// Checks that no second leader can be elected in a term that already has entries (Election Safety).
 fn check_elections(own: &[NodeSetup], voters: &[NodeId]) -> Result<(), InvalidStart> {
     let highest = highest(own);
     let standing = |voter: &NodeId| {
@@ -129,7 +129,7 @@ fn check_elections(own: &[NodeSetup], voters: &[NodeId]) -> Result<(), InvalidSt
     Ok(())
 }
 
-/// The first node whose entry at this index is on a quorum.
+/// Returns the first node whose entry at `index` is stored on a quorum.
 fn holder<'a>(own: &'a [NodeSetup], voters: &[NodeId], index: LogIndex) -> Option<&'a NodeSetup> {
     let quorum = Majority::of(&Membership::of(voters.to_vec()), false);
     let same = |node: &NodeSetup, voter: NodeId| {
@@ -167,7 +167,7 @@ fn check_committed(own: &[NodeSetup], voters: &[NodeId], index: LogIndex) -> Res
     }
 }
 
-/// An entry by index and term.
+/// Creates a no-op entry with the given index and term.
 fn entry(index: u64, term: Term) -> Arc<Entry> {
     Arc::new(Entry {
         index: LogIndex(index),
@@ -183,7 +183,7 @@ fn entry(index: u64, term: Term) -> Arc<Entry> {
 }
 
 impl<P: Subject> World<P> {
-    /// Writes the initial state to a node's disk. Returns its record, or `before` if none is given.
+    /// Writes the initial state to a node's disk. Returns the emitted record, or `before` if there is no such state.
     pub(super) fn give(&mut self, index: usize, before: RecordId) -> RecordId {
         if !is_given(&self.setup.own) {
             return before;
@@ -216,7 +216,7 @@ impl<P: Subject> World<P> {
         })
     }
 
-    /// Gives the initial state to the checkers, which take it as true.
+    /// Passes the initial state to the checkers, which assume that it is valid.
     pub(super) fn watch_given(&mut self, began: RecordId) {
         if !self.checking || !is_given(&self.setup.own) {
             return;

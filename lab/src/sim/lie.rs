@@ -1,8 +1,8 @@
-//! The simulation of a Byzantine node.
+//! Message handling for simulated Byzantine nodes.
 //!
-//! Its messages pass through its tricks and do not wait for the disk. Incoming messages may go to a twin's second copy.
-//! The checkers ignore its state. If an invariant breaks, it falls silent. `adversary` implements the tricks, and
-//! `fault` turns a node into a liar.
+//! A Byzantine node's outgoing messages pass through its attacks and do not wait for disk writes. Incoming messages may
+//! go to a twin's second copy. The checkers ignore the node's state, and it goes silent if it violates an invariant.
+//! `adversary` implements the attacks, and `fault` makes a node Byzantine.
 
 use std::hash::Hash;
 
@@ -30,19 +30,19 @@ impl<P: Subject> Node<P> {
         own.into_iter().chain(second).min()
     }
 
-    /// Whether it is a liar that broke an invariant and is no longer stepped.
+    /// Returns whether this is a Byzantine node that violated an invariant and is no longer stepped.
     pub(super) fn is_broken_liar(&self) -> bool {
         self.liar.as_ref().is_some_and(|liar| liar.broken)
     }
 }
 
 impl<P: Subject> World<P> {
-    /// Whether a node lies.
+    /// Returns whether node `index` is Byzantine.
     pub(crate) fn lies(&self, index: usize) -> bool {
         self.nodes.get(index).is_some_and(|node| node.liar.is_some())
     }
 
-    /// Calls `ask` on the node's liar, if any, and counts the tricks that it uses.
+    /// Calls `ask` with the node's adversary, if it has one, and counts the attacks used.
     fn liar<T>(
         &mut self,
         index: usize,
@@ -53,7 +53,8 @@ impl<P: Subject> World<P> {
         Some(ask(liar, config, &mut |trick| coverage.lied(trick)))
     }
 
-    /// Resets a liar when its node starts or turns Byzantine. A twin's second copy starts from the first one's disk.
+    /// Resets the adversary when a node starts or turns Byzantine. A twin's second copy recovers from the first copy's
+    /// disk.
     pub(crate) fn start_liar(&mut self, index: usize) {
         let blank = P::machine(&self.config, self.setup.machine);
         let Some(node) = self.nodes.get_mut(index) else { return };
@@ -68,13 +69,13 @@ impl<P: Subject> World<P> {
             .then(|| Copy::recover(self.config.as_ref(), node.id, &node.disk.image, blank, seed, now));
     }
 
-    /// Silences a liar whose protocol broke an invariant, which is expected. Returns false for an honest node.
+    /// Silences a Byzantine node after an invariant violation, which is not an error. Returns false for an honest node.
     pub(crate) fn silence(&mut self, index: usize) -> bool {
         let liar = self.nodes.get_mut(index).and_then(|node| node.liar.as_mut());
         liar.map(|liar| liar.broken = true).is_some()
     }
 
-    /// Passes a message from one of a liar's copies through its tricks, and sends the result.
+    /// Applies a Byzantine node's attacks to an outgoing message and sends the resulting messages.
     #[cold]
     pub(super) fn say_as_liar(&mut self, index: usize, first: RecordId, to: NodeId, message: P::Message, second: bool) {
         let said = Outgoing { to, message, late: Span(0), second };
@@ -82,7 +83,7 @@ impl<P: Subject> World<P> {
         self.utter(index, first, saying.unwrap_or_default());
     }
 
-    /// Sends a liar's messages.
+    /// Sends a Byzantine node's messages without waiting for its disk.
     fn utter(&mut self, index: usize, first: RecordId, saying: Vec<Outgoing<P::Message>>) {
         let Some(from) = self.nodes.get(index).map(|node| Endpoint::Node(node.id)) else { return };
         for Outgoing { to, message, late, second } in saying {
@@ -132,7 +133,7 @@ impl<P: Subject> World<P> {
         self.step_second(index, first, input);
     }
 
-    /// Gives an input to the node's second copy, if it has one.
+    /// Steps a twin's second copy with `input`. Does nothing if the node is not a twin.
     pub(super) fn step_second(&mut self, index: usize, first: RecordId, input: Input<P::Message>) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let now = node.agreed_time(self.now);
@@ -163,7 +164,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// The outcome to send to a client. A liar may falsify it.
+    /// Returns the outcome to send to a client. A Byzantine node may falsify it.
     pub(super) fn told(&mut self, index: usize, outcome: Outcome) -> Outcome {
         let (Some(cluster), Outcome::Replied(reply)) = (self.trust.as_ref().map(|trust| trust.cluster()), &outcome)
         else {
@@ -179,7 +180,7 @@ impl<P: Subject> World<P> {
         lie.map_or(outcome, |lie| Outcome::Replied(Box::new(lie)))
     }
 
-    /// Delivers a client's request. A twin's second copy receives it too. A node that censors the client ignores it.
+    /// Returns whether the node accepts a request from `client`. A Byzantine node may censor it.
     pub(super) fn request_of(&mut self, index: usize, client: ClientId) -> bool {
         let takes = |liar: &mut Liar<P>, _: &P::Config, done: &mut dyn FnMut(Trick)| {
             let takes = liar.takes(client);

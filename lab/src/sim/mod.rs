@@ -1,9 +1,9 @@
 //! The deterministic simulator.
 //!
-//! A [`Simulation`] is a cluster with its clients in virtual time: one queue of events, a network and disks with
-//! faults, a clock for each node, and one seed that decides every random choice. The same setup and the same commands
-//! give the same run, recorded or not, natively and in wasm. Cloning one forks it. No I/O, no threads, no clocks. Read
-//! `world` next.
+//! A [`Simulation`] runs a cluster and its clients in virtual time. It has one event queue, a faulty network, faulty
+//! disks and a clock for each node. One seed determines every random choice. The same setup and commands always give
+//! the same run, with or without recording, natively and in wasm. Cloning a simulation forks it. The simulator uses no
+//! I/O, threads or real clocks. See `world` for the event loop.
 
 mod active_faults;
 mod any_subject;
@@ -65,11 +65,12 @@ use world::World;
 use crate::check::linearizable::History;
 use crate::view::{Liveness, OperationView, View, Violation};
 
-/// One run. Cloning it forks it; what did not change is shared.
+/// A simulation run. Cloning forks the run; unchanged state is shared between the forks.
 #[derive(Clone)]
 pub struct Simulation(Inner);
 
-/// One world runs all protocols. Raft's steps are so cheap that the dispatch shows, so it also has a world of its own.
+/// `Any` runs every protocol through enum dispatch. Raft's steps are so cheap that the dispatch overhead is measurable,
+/// so Raft also has a monomorphized variant.
 #[derive(Clone)]
 enum Inner {
     #[cfg(not(feature = "one-world"))]
@@ -77,43 +78,43 @@ enum Inner {
     Any(Box<World<AnyProtocol>>),
 }
 
-/// One node, for expectations and checkers.
+/// A read-only view of one node, for scenario expectations and checkers.
 #[derive(Clone, Debug)]
 pub struct NodeFace<'a> {
-    /// Whether it reacts.
+    /// The node's lifecycle state.
     pub liveness: Liveness,
-    /// Whether it is Byzantine.
+    /// Whether the node is Byzantine.
     pub lies: bool,
-    /// How often it has started.
+    /// The number of times the node has started.
     pub incarnation: Incarnation,
-    /// Whether it lost its store, and with it its promises.
+    /// Whether the node lost its disk, including its persisted votes and entries.
     pub new_disk: bool,
-    /// Its status; the default while it is down.
+    /// The protocol status, or the default value while the node is down.
     pub status: NodeStatus,
-    /// Its log in memory; `None` while it is down.
+    /// The in-memory log; `None` while the node is down.
     pub log: Option<&'a Log>,
-    /// Its active configuration; `None` while it is down.
+    /// The active membership configuration; `None` while the node is down.
     pub members: Option<&'a Membership>,
-    /// Highest index that it believes committed; 0 while it is down.
+    /// The node's commit index; 0 while it is down.
     pub commit: LogIndex,
-    /// Last index that it applied since it started.
+    /// The last index applied since the node started.
     pub applied: LogIndex,
-    /// Its state machine.
+    /// The node's state machine.
     pub machine: &'a Sessions<AnyMachine>,
-    /// Its durable log.
+    /// The log entries on disk.
     pub stored: &'a [Arc<Entry>],
-    /// The last index in its newest durable snapshot; 0 if it has none.
+    /// The last index covered by the newest durable snapshot; 0 if there is none.
     pub snapshot: LogIndex,
 }
 
-/// Validates a setup. Returns the protocol's configuration, and the keys if its nodes sign.
+/// Validates a setup. Returns the protocol's configuration, and the keys if the protocol uses signatures.
 fn configure(setup: &Setup) -> Result<(AnyConfig, Option<Trust>), SetupError> {
     setup.validate()?;
     let trust = setup.protocol.signs().then(|| Trust::new(setup, CLUSTER));
     Ok((setup.settings.of(setup.protocol).configure(setup), trust))
 }
 
-/// Evaluates an expression on the world, whatever its type.
+/// Evaluates an expression on the `World` of either `Inner` variant.
 macro_rules! world {
     ($self:ident, $world:ident => $do:expr) => {
         match &$self.0 {
@@ -135,7 +136,7 @@ impl Simulation {
     /// Creates a run at time 0, with recording on.
     ///
     /// # Errors
-    /// The first thing in the setup that cannot run.
+    /// Returns the first error found by `Setup::validate`.
     pub fn new(setup: Setup) -> Result<Self, SetupError> {
         let (config, trust) = configure(&setup)?;
         #[cfg(not(feature = "one-world"))]
@@ -145,14 +146,14 @@ impl Simulation {
         Ok(Self(Inner::Any(Box::new(World::new(config, setup, trust)))))
     }
 
-    /// The same run in the world of all protocols.
+    /// Like `new`, but always uses the `Inner::Any` variant, even for Raft.
     #[cfg(all(test, not(feature = "one-world")))]
     pub(crate) fn in_one_world(setup: Setup) -> Result<Self, SetupError> {
         let (config, trust) = configure(&setup)?;
         Ok(Self(Inner::Any(Box::new(World::new(config, setup, trust)))))
     }
 
-    /// Makes nodes and clients use this verifier, for tests of a deceived cluster.
+    /// Replaces the signature verifier of nodes and clients, so that tests can make them accept forgeries.
     #[cfg(test)]
     pub(crate) fn believe(&mut self, verifier: Arc<dyn quorumscope_core::crypto::Verifier>) {
         if let Some(trust) = world!(mut self, world => world.trust.as_mut()) {
@@ -160,30 +161,30 @@ impl Simulation {
         }
     }
 
-    /// Switches recording on or off. This changes neither the run nor its digest. Switching off drops pending records.
+    /// Enables or disables recording. This affects neither the run nor its digest. Disabling drops pending records.
     pub fn set_recording(&mut self, on: bool) {
         world!(mut self, world => world.recorder.set(on));
     }
 
-    /// Switches the checkers on (the default) or off. Call this before the first step, because checkers must see every
-    /// event.
+    /// Enables (the default) or disables the checkers. Call this before the first step, because the checkers must see
+    /// every event.
     pub fn set_checking(&mut self, on: bool) {
         world!(mut self, world => world.checking = on);
     }
 
-    /// The global time.
+    /// Returns the current global virtual time.
     #[must_use]
     pub fn now(&self) -> Time {
         world!(self, world => world.now)
     }
 
-    /// The run's setup.
+    /// Returns the setup that the run was created from.
     #[must_use]
     pub fn setup(&self) -> &Setup {
         world!(self, world => &world.setup)
     }
 
-    /// When the next event is due.
+    /// Returns the time of the next event, or `None` if the queue is empty.
     #[must_use]
     pub fn next_event_at(&self) -> Option<Time> {
         world!(self, world => world.next_event_at())
@@ -194,12 +195,12 @@ impl Simulation {
         world!(mut self, world => world.step())
     }
 
-    /// Processes all events before `limit`; time stays at the last one.
+    /// Processes all events before `limit` (exclusive). The clock stays at the time of the last event.
     pub(crate) fn run_events(&mut self, limit: Time) {
         world!(mut self, world => world.run_events(limit));
     }
 
-    /// Processes all events up to `until` and advances the time to it.
+    /// Processes all events up to and including `until`, then advances the clock to `until`.
     pub fn run_until(&mut self, until: Time) {
         world!(mut self, world => world.run_until(until));
     }
@@ -209,25 +210,25 @@ impl Simulation {
         world!(mut self, world => world.now = world.now.max(at));
     }
 
-    /// Starts collecting the messages that are sent and that arrive.
+    /// Starts collecting message send and delivery events.
     pub(crate) fn watch_messages(&mut self) {
         world!(mut self, world => world.passing = Some(Vec::new()));
     }
 
-    /// The messages that were sent or arrived since the last call; empty unless they are being collected.
+    /// Takes the message events collected since the last call. Empty unless `watch_messages` was called.
     pub(crate) fn take_passing(&mut self) -> Vec<MessageEvent> {
         world!(mut self, world => world.passing.as_mut().map(std::mem::take).unwrap_or_default())
     }
 
-    /// Carries out a fault or a proposal, now. It is recorded and part of the digest.
+    /// Injects a fault or a request at the current time. The command is recorded and included in the digest.
     ///
     /// # Errors
-    /// A command that cannot be carried out changes nothing and says why.
+    /// Returns an error if the command is invalid in the current state. The simulation is then unchanged.
     pub fn command(&mut self, command: &Command) -> Result<(), CommandError> {
         world!(mut self, world => world.command(command))
     }
 
-    /// The records since the last call.
+    /// Takes the records emitted since the last call.
     pub fn take_records(&mut self) -> Vec<Record> {
         world!(mut self, world => world.recorder.take())
     }
@@ -238,7 +239,7 @@ impl Simulation {
         world!(self, world => world.digest())
     }
 
-    /// How many events have happened.
+    /// Returns the number of events processed so far.
     #[must_use]
     pub fn events(&self) -> u64 {
         world!(self, world => world.events)
@@ -250,13 +251,13 @@ impl Simulation {
         world!(self, world => world.view())
     }
 
-    /// Properties that were broken so far.
+    /// Returns the property violations found so far.
     #[must_use]
     pub fn violations(&self) -> &[Violation] {
         world!(self, world => &world.violations)
     }
 
-    /// The run's coverage so far.
+    /// Returns the run's coverage counters.
     #[must_use]
     pub fn coverage(&self) -> &Coverage {
         world!(self, world => &world.coverage)
@@ -268,7 +269,7 @@ impl Simulation {
         world!(self, world => &world.history)
     }
 
-    /// How many requests wait for an answer, including those that open a session.
+    /// Returns the number of client requests that await a response, including requests to open a session.
     #[must_use]
     pub fn waiting(&self) -> usize {
         let clients = world!(self, world => world.clients.as_slice());
@@ -280,38 +281,38 @@ impl Simulation {
         world!(self, world => world.clients.as_slice()).iter().flat_map(|client| &client.view.operations)
     }
 
-    /// The oracle's commits: index to term.
+    /// Returns the term of each entry that the commit oracle considers committed, by index.
     #[must_use]
     pub fn decided(&self) -> &litemap::LiteMap<LogIndex, Term> {
         world!(self, world => &world.decided)
     }
 
-    /// The entry that the oracle counts as committed at `index`, even if no node still holds it.
+    /// Returns the entry that the commit oracle considers committed at `index`, even if no node still holds it.
     #[must_use]
     pub fn decided_entry(&self, index: LogIndex) -> Option<&Entry> {
         world!(self, world => world.checks.decided_entry(index))
     }
 
-    /// The faults that are active now.
+    /// Returns the faults that are currently active.
     #[must_use]
     pub fn active_faults(&self) -> ActiveFaults {
         world!(self, world => world.active_faults())
     }
 
-    /// The voters in the clients' directory. `None` for crash-tolerant protocols, which keep the configuration in the
-    /// log.
+    /// Returns the current voters as known to clients. Returns `None` for crash-tolerant protocols, which keep the
+    /// configuration in the log.
     #[must_use]
     pub fn directory(&self) -> Option<&[NodeId]> {
         world!(self, world => world.trust.as_ref().map(|_| world.voters()))
     }
 
-    /// One node.
+    /// Returns a view of `node`, or `None` if the run has no such node.
     #[must_use]
     pub fn node(&self, node: NodeId) -> Option<NodeFace<'_>> {
         world!(self, world => world.face(node))
     }
 
-    /// The messages on their way, by the record that sent them.
+    /// Returns the send record ids of the messages in flight.
     pub fn messages(&self) -> impl Iterator<Item = quorumscope_core::types::RecordId> {
         world!(self, world => world.links.ids()).into_iter()
     }

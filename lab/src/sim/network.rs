@@ -16,27 +16,27 @@ use quorumscope_core::types::{NodeId, RecordId, RequestNumber, Span, Time};
 /// The network's latency, loss and duplication.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Network {
-    /// One-way latency, uniform between two values.
+    /// The range of the one-way latency, which is uniformly distributed.
     pub latency: (Span, Span),
-    /// Pairs of zones with a latency of their own. Clients belong to no zone.
+    /// Latency overrides for pairs of zones. Clients belong to no zone.
     pub between: Vec<Between>,
-    /// Messages lost, in parts per million.
+    /// The probability that a message is lost, in parts per million.
     pub drop_ppm: u32,
-    /// Messages doubled, in parts per million.
+    /// The probability that a message is duplicated, in parts per million.
     pub duplicate_ppm: u32,
 }
 
-/// How long messages take from either of two zones to the other.
+/// The latency between two zones, in both directions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Between {
-    /// The zones, by their places in the list of zones; the lower one first.
+    /// The indexes of the two zones, lower one first.
     pub zones: (u32, u32),
-    /// One-way latency, uniform between two values.
+    /// The range of the one-way latency, which is uniformly distributed.
     pub latency: (Span, Span),
 }
 
 impl Default for Network {
-    /// 5 to 15 ms everywhere, nothing lost, nothing doubled.
+    /// A latency of 5 to 15 ms on all links, without loss or duplication.
     fn default() -> Self {
         let latency = (Span::from_millis(5), Span::from_millis(15));
         Self { latency, between: Vec::new(), drop_ppm: 0, duplicate_ppm: 0 }
@@ -46,18 +46,18 @@ impl Default for Network {
 /// The payload of a message.
 #[derive(Clone, Debug)]
 pub(crate) enum Packet<M> {
-    /// Between nodes.
+    /// A protocol message between nodes.
     Peer(M),
-    /// From a twin's second copy. Only liars can tell it from `Peer`.
+    /// A protocol message from a twin's second copy. Honest nodes treat it like `Peer`.
     Twin(M),
-    /// From a client.
+    /// An unsigned client request.
     Request {
         /// The command.
         proposal: Proposal,
         /// The operation as text.
         text: Arc<str>,
     },
-    /// From a client, under its signature.
+    /// A signed client request.
     Signed {
         /// The commands.
         bundle: Arc<Bundle>,
@@ -71,41 +71,37 @@ pub(crate) enum Packet<M> {
         /// The operation as text.
         text: Arc<str>,
     },
-    /// To a client.
+    /// A response to a client.
     Answer {
-        /// The client's number.
+        /// The number of the request that this responds to.
         number: RequestNumber,
-        /// The outcome.
+        /// The outcome of the request.
         outcome: Outcome,
     },
 }
 
-/// A message on its way.
+/// A message in flight.
 #[derive(Clone, Debug)]
 pub(crate) struct Flight<M> {
-    /// The record that sent it.
+    /// The id of the send record.
     pub(crate) id: RecordId,
-    /// Counts messages in the order in which they left; names the message in the run's digest.
+    /// The sequence number in send order. It identifies the message in the run's digest.
     pub(crate) number: u64,
-    /// 0 for the first copy.
+    /// The copy number: 0 for the original, higher for duplicates.
     pub(crate) copy: u32,
-    /// The sender.
     pub(crate) from: Endpoint,
-    /// The receiver.
     pub(crate) to: Endpoint,
-    /// The payload.
     pub(crate) packet: Packet<M>,
-    /// The clocks of the node that sent it.
+    /// The sender's clock reading at send time.
     pub(crate) reading: quorumscope_core::clocks::Reading,
-    /// When it left.
     pub(crate) departed: Time,
-    /// When it arrives.
+    /// The scheduled delivery time.
     pub(crate) arrives: Time,
-    /// Whether it was stopped by hand.
+    /// Whether a user or scenario has put the delivery on hold.
     pub(crate) held: bool,
-    /// Whether there are, or were, other copies.
+    /// Whether the message was ever duplicated.
     pub(crate) doubled: bool,
-    /// The event that delivers it.
+    /// The queue stamp of the delivery event.
     pub(crate) stamp: u64,
 }
 
@@ -116,11 +112,11 @@ pub(crate) struct Links<M> {
     pub(crate) conditions: Network,
     /// Nodes and their zones, sorted.
     zones: Vec<(NodeId, u32)>,
-    /// Cut links, each in one direction.
+    /// The cut links, as directed `(from, to)` pairs.
     pub(crate) cut: BTreeSet<(Endpoint, Endpoint)>,
-    /// One bit for each cut link, so that most messages need no search. Links may share a bit.
+    /// A Bloom-style filter over `cut`, so that most messages skip the set lookup. Links may share a bit.
     cut_filter: u64,
-    /// The nodes that send each answer to a client twice.
+    /// The nodes that send every client response twice.
     pub(crate) answer_twice: Vec<Endpoint>,
     rng: Rng,
     slots: Vec<Option<Box<Flight<M>>>>,
@@ -132,14 +128,14 @@ pub(crate) struct Links<M> {
 pub(crate) enum Fate {
     /// The link is cut.
     Cut,
-    /// It is lost on the way.
+    /// The message is dropped at random.
     Lost,
-    /// It arrives after this time, and perhaps once more after another.
+    /// The message arrives after the first latency. If there is a second latency, a duplicate arrives after that one.
     Arrives(Span, Option<Span>),
 }
 
 impl<M: Clone> Links<M> {
-    /// A network without messages.
+    /// Creates a network with no messages in flight.
     pub(crate) fn new(conditions: Network, zones: Vec<(NodeId, u32)>, rng: Rng) -> Self {
         Self {
             conditions,
@@ -154,17 +150,16 @@ impl<M: Clone> Links<M> {
         }
     }
 
-    /// Whether the link is cut.
     pub(crate) fn is_cut(&self, from: Endpoint, to: Endpoint) -> bool {
         self.cut_filter & link_bit(from, to) != 0 && self.cut.contains(&(from, to))
     }
 
-    /// Puts the changes of `cut` into effect.
+    /// Rebuilds `cut_filter`. Must be called after every change to `cut`.
     pub(crate) fn apply_cuts(&mut self) {
         self.cut_filter = self.cut.iter().fold(0, |filter, (from, to)| filter | link_bit(*from, *to));
     }
 
-    /// Decides the fate of a message.
+    /// Decides whether a message is dropped, delivered or duplicated, and samples its latency.
     pub(crate) fn decide(&mut self, from: Endpoint, to: Endpoint) -> Fate {
         if self.is_cut(from, to) {
             return Fate::Cut;
@@ -179,12 +174,12 @@ impl<M: Clone> Links<M> {
         Fate::Arrives(first, doubled.then(|| self.rng.span(latency)))
     }
 
-    /// A latency for a copy that was made by hand.
+    /// Samples the latency of a manually duplicated message.
     pub(crate) fn draw_latency(&mut self, from: Endpoint, to: Endpoint) -> Span {
         self.rng.span(self.latency(from, to))
     }
 
-    /// How long messages take on a link.
+    /// Returns the latency range of a link.
     fn latency(&self, from: Endpoint, to: Endpoint) -> (Span, Span) {
         let Network { latency, between, .. } = &self.conditions;
         if between.is_empty() {
@@ -206,13 +201,13 @@ impl<M: Clone> Links<M> {
         (self.conditions.latency, self.conditions.between) = (latency, Vec::new());
     }
 
-    /// The number of the next message to leave.
+    /// Allocates the next message sequence number.
     pub(crate) fn next_number(&mut self) -> u64 {
         self.numbers += 1;
         self.numbers
     }
 
-    /// A slot that `put` will fill.
+    /// Reserves a slot for `put` to fill.
     pub(crate) fn reserve(&mut self) -> u32 {
         self.free.pop().unwrap_or_else(|| {
             self.slots.push(None);
@@ -227,17 +222,15 @@ impl<M: Clone> Links<M> {
         }
     }
 
-    /// The message in a slot.
     pub(crate) fn get(&self, slot: u32) -> Option<&Flight<M>> {
         self.slots.get(slot as usize)?.as_deref()
     }
 
-    /// The message in a slot, to change it.
     pub(crate) fn get_mut(&mut self, slot: u32) -> Option<&mut Flight<M>> {
         self.slots.get_mut(slot as usize)?.as_deref_mut()
     }
 
-    /// Takes the message out of a slot.
+    /// Removes the message from a slot and frees the slot.
     pub(crate) fn take(&mut self, slot: u32) -> Option<Box<Flight<M>>> {
         let place = self.slots.get_mut(slot as usize)?;
         if place.is_some() {
@@ -246,12 +239,12 @@ impl<M: Clone> Links<M> {
         place.take()
     }
 
-    /// The messages on their way, by the record that sent them.
+    /// Returns the send record ids of the messages in flight.
     pub(crate) fn ids(&self) -> Vec<RecordId> {
         self.iter().map(|(_, flight)| flight.id).collect()
     }
 
-    /// All messages on their way.
+    /// Iterates over the messages in flight and their slots.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (u32, &Flight<M>)> {
         (0u32..).zip(&self.slots).filter_map(|(slot, flight)| Some((slot, flight.as_deref()?)))
     }
@@ -262,7 +255,7 @@ impl<M: Clone> Links<M> {
         choose_copy(now, copies.map(|(slot, flight)| (Some(flight.arrives), flight.copy, flight.held, slot)))
     }
 
-    /// The number for a further copy of a message.
+    /// Returns the copy number for the next duplicate of message `id`.
     pub(crate) fn next_copy(&self, id: RecordId) -> u32 {
         self.iter().filter(|(_, flight)| flight.id == id).map(|(_, flight)| flight.copy + 1).max().unwrap_or(0)
     }
@@ -279,7 +272,7 @@ impl<M: Clone> Links<M> {
 }
 
 /// Chooses the copy that a record refers to if it names only the message: the earliest that is due and not held, else a
-/// held one, else the next to arrive. World and fold follow the same rule.
+/// held one, else the next to arrive. The simulator and `View::fold` both use this rule.
 pub(crate) fn choose_copy<T>(now: Time, copies: impl Iterator<Item = (Option<Time>, u32, bool, T)>) -> Option<T> {
     copies
         .map(|(arrives, copy, held, name)| {

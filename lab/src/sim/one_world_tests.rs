@@ -1,10 +1,10 @@
-//! Tests that a Raft run is the same in its own world and in that of all protocols, which the page uses.
+//! Tests that Raft runs identically in the monomorphized simulator and in the enum-dispatched one that the web UI uses.
 
 use super::Simulation;
 use crate::scenario::profile::{Plan, Profile, SHORTEST_RUN, generate};
 use crate::scenario::{ProtocolName, Run};
 
-/// Runs a plan in both worlds and compares them. Returns the run's line for a file of digests.
+/// Runs a plan in both simulator variants and compares them. Returns the run's line for the golden digest file.
 fn compare(protocol: ProtocolName, nodes: u32, seed: u64, plan: &Plan) -> String {
     let scenario = generate(protocol, nodes, seed, plan, SHORTEST_RUN, &[]);
     let mut own = Run::new(&scenario).expect("generated scenarios can run");

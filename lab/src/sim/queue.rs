@@ -1,16 +1,17 @@
 //! The event queue.
 //!
 //! The simulator has one queue, ordered by time and then by insertion, so simultaneous events have a deterministic
-//! order. Obsolete events stay in the queue. Their stamp identifies them when they reach its head. Read `world` next.
+//! order. Obsolete events stay in the queue. Their stamp identifies them when they reach its head. See `world` for the
+//! event loop.
 
 use quorumscope_core::types::{Incarnation, RequestNumber, Time};
 
-/// A scheduled event. Nodes and clients are named by their position.
+/// A scheduled event. Nodes and clients are identified by their index in `World`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Event {
-    /// A node's deadline.
+    /// A node's timer expires.
     Deadline {
-        /// Which node.
+        /// The node's index.
         node: u32,
     },
     /// A message reaches its receiver.
@@ -18,54 +19,52 @@ pub(crate) enum Event {
         /// The message's slot in the network.
         slot: u32,
     },
-    /// A node's disk has synced.
+    /// A node's disk sync completes.
     Synced {
-        /// Which node.
+        /// The node's index.
         node: u32,
         /// A sync of an earlier incarnation is ignored.
         incarnation: Incarnation,
     },
-    /// A node's snapshot is made.
+    /// A node's background snapshot completes.
     SnapshotMade {
-        /// Which node.
+        /// The node's index.
         node: u32,
         /// A snapshot of an earlier incarnation is ignored.
         incarnation: Incarnation,
     },
-    /// A node's projection for an edge is ready.
+    /// A node's background projection for an edge node completes.
     ProjectionMade {
-        /// Which node.
+        /// The node's index.
         node: u32,
         /// A projection of an earlier incarnation is ignored.
         incarnation: Incarnation,
     },
-    /// A request's timeout or pause ends.
+    /// A client request's timeout or retry backoff expires.
     Request {
-        /// Which client.
+        /// The client's index.
         client: u32,
-        /// Which request.
+        /// The request number.
         number: RequestNumber,
     },
     /// A client starts its next operation.
     Think {
-        /// Which client.
+        /// The client's index.
         client: u32,
     },
 }
 
-/// An event with its place in the order.
+/// An event with its sort key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Due {
-    /// The due time.
     pub(crate) at: Time,
     /// Orders simultaneous events, and identifies this one.
     pub(crate) stamp: u64,
-    /// The event.
     pub(crate) event: Event,
 }
 
-/// The events to come, the next one last. There are few, and most new ones are due soon, so that an insertion moves few
-/// of them: that is faster than a heap.
+/// The pending events, sorted with the next one last. The queue is short and most new events are due soon, so an
+/// insertion shifts few elements. This is faster than a heap.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Queue {
     events: Vec<Due>,
@@ -73,13 +72,13 @@ pub(crate) struct Queue {
 }
 
 impl Queue {
-    /// Puts an event in and returns its stamp.
+    /// Schedules an event and returns its stamp.
     pub(crate) fn push(&mut self, at: Time, event: Event) -> u64 {
         self.stamps += 1;
         let due = Due { at, stamp: self.stamps, event };
         let mut place = self.events.len();
         self.events.push(due);
-        // The new stamp is the highest, so the event comes after all others of its instant.
+        // The new stamp is the highest, so the event fires after all others with the same time.
         let events = self.events.as_mut_slice();
         while place > 0 && events[place - 1].at <= at {
             events[place] = events[place - 1];
@@ -89,12 +88,12 @@ impl Queue {
         self.stamps
     }
 
-    /// The next event, without taking it.
+    /// Returns the next event without removing it.
     pub(crate) fn peek(&self) -> Option<Due> {
         self.events.last().copied()
     }
 
-    /// Takes the next event.
+    /// Removes and returns the next event.
     pub(crate) fn pop(&mut self) -> Option<Due> {
         self.events.pop()
     }

@@ -1,8 +1,7 @@
 //! Numbering and collection of records.
 //!
-//! Every record takes a number whether or not it is kept: a message is named by
-//! the record that sent it, and a command that names a message must mean the
-//! same message in every replay.
+//! Every record is assigned a sequence number, even if recording is off. Messages are identified by their send record,
+//! so a command must refer to the same message in every replay.
 
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{Mono, NodeId, RecordId, Time};
@@ -12,7 +11,7 @@ use quorumscope_core::types::{Mono, NodeId, RecordId, Time};
 pub(crate) struct Stamp {
     /// Global time.
     pub(crate) at: Time,
-    /// The record that caused it.
+    /// The record that caused this one.
     pub(crate) cause: Option<RecordId>,
     /// The node, and the reading of its clock.
     pub(crate) node: Option<(NodeId, Mono)>,
@@ -27,17 +26,16 @@ pub(crate) struct Recorder {
 }
 
 impl Recorder {
-    /// A recorder that keeps records.
+    /// Creates a recorder with recording on.
     pub(crate) fn new() -> Self {
         Self { on: true, sequence: 0, records: Vec::new() }
     }
 
-    /// Whether records are kept.
     pub(crate) fn is_on(&self) -> bool {
         self.on
     }
 
-    /// Keeps records, or drops them.
+    /// Enables or disables recording. Disabling drops the pending records.
     pub(crate) fn set(&mut self, on: bool) {
         self.on = on;
         if !on {
@@ -45,17 +43,17 @@ impl Recorder {
         }
     }
 
-    /// The records since the last call.
+    /// Takes the records emitted since the last call.
     pub(crate) fn take(&mut self) -> Vec<Record> {
         std::mem::take(&mut self.records)
     }
 
-    /// The last record, kept or not.
+    /// Returns the id of the last record, even if it was not stored.
     pub(crate) fn last(&self) -> RecordId {
         RecordId { origin: NodeId(0), sequence: self.sequence }
     }
 
-    /// Skips a record's number, so that later records keep theirs.
+    /// Consumes a sequence number without emitting a record, so that later ids stay the same.
     pub(crate) fn skip(&mut self) {
         self.sequence += 1;
     }

@@ -21,7 +21,7 @@ use super::world::{World, number};
 use crate::view::OperationView;
 
 impl<P: Subject> World<P> {
-    /// Opens a client's first session, or replaces one that is gone. No command executes without a session.
+    /// Opens a client's first session, or replaces an expired one. No command executes without a session.
     pub(crate) fn open_session(&mut self, index: usize, cause: Option<RecordId>) {
         let Some(client) = self.clients.get_mut(index) else { return };
         let to = client.believed;
@@ -40,13 +40,13 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// The client that acts by hand: the first without a workload, else the first.
+    /// Returns the client for manual operations: the first one without a workload, or else the first one.
     pub(crate) fn hand(&self) -> Option<usize> {
         let idle = self.clients.iter().position(|client| client.setup.workload.is_none());
         idle.or((!self.clients.is_empty()).then_some(0))
     }
 
-    /// A client asks for an operation, now or once its session is open.
+    /// Submits an operation for a client, or queues it until the client's session is open.
     pub(crate) fn wish(&mut self, index: usize, wish: Wish, cause: Option<RecordId>) {
         let Some(client) = self.clients.get_mut(index) else { return };
         if !client.open {
@@ -56,14 +56,14 @@ impl<P: Subject> World<P> {
         let to = wish.to.unwrap_or(client.believed);
         let (id, operation) = (client.setup.id, wish.operation.clone());
         let request = client.begin(Some(wish.operation), wish.how, wish.class, to, wish.of_workload);
-        // A stale read promises nothing that an order of all operations could contradict.
+        // Stale reads need not be linearizable, so they are left out of the history.
         if wish.how != Some(ReadHow::Stale) {
             self.watch_invoked(id, request, &operation);
         }
         self.ask(index, request, cause);
     }
 
-    /// Sends a request, for the first time or again.
+    /// Sends or resends a request.
     fn ask(&mut self, index: usize, request: RequestNumber, cause: Option<RecordId>) {
         let now = self.now;
         let Some(client) = self.clients.get_mut(index) else { return };
@@ -109,7 +109,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// Retries or gives up a request after its timeout or pause.
+    /// Retries or abandons a request when its timeout or backoff expires.
     pub(crate) fn on_request_timer(&mut self, index: usize, request: RequestNumber) {
         let ids: Vec<NodeId> = self.nodes.iter().map(|node| node.id).collect();
         let Some(client) = self.clients.get_mut(index) else { return };
@@ -118,7 +118,7 @@ impl<P: Subject> World<P> {
         (tag::ASKED, id, request).hash(&mut self.chain);
         let Some(open) = client.request(request) else { return };
         if open.waits == Waits::Answer && P::asks(&self.config) != Routing::Believed {
-            // The client now asks all nodes and learns the leader from their replies.
+            // The client now broadcasts the request and learns the leader from the replies.
             open.refused_so_far = false;
         } else if open.waits == Waits::Answer {
             open.refused_so_far = false;
@@ -134,11 +134,11 @@ impl<P: Subject> World<P> {
         self.ask(index, request, cause);
     }
 
-    /// An answer arrived.
+    /// Handles a response that arrived at a client.
     pub(crate) fn on_answer(&mut self, index: usize, request: RequestNumber, outcome: Outcome, first: RecordId) {
         let Some(client) = self.clients.get_mut(index) else { return };
         if client.request(request).is_none() {
-            return; // A late answer to a request whose outcome is known.
+            return; // A late response to a completed request.
         }
         let client_id = client.setup.id;
         match outcome {
@@ -147,7 +147,7 @@ impl<P: Subject> World<P> {
             Outcome::NotLeader { leader } => self.pause(index, request, leader, true),
             Outcome::Overloaded => self.pause(index, request, None, true),
             Outcome::Unknown => self.pause(index, request, None, false),
-            // No node would accept it, so a retry is useless.
+            // Every node would reject the request, so do not retry.
             Outcome::TooLarge { bytes, limit } => {
                 let refused = client.request(request).is_some_and(|open| open.refused_so_far);
                 let verdict = if refused { Verdict::Failed } else { Verdict::Unknown };
@@ -192,7 +192,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// Schedules a retry after a pause, at the named leader or else at the next node.
+    /// Schedules a retry after a backoff. The retry goes to the hinted leader, or else to the next node.
     fn pause(&mut self, index: usize, request: RequestNumber, leader: Option<NodeId>, refused: bool) {
         let ids: Vec<NodeId> = self.nodes.iter().map(|node| node.id).collect();
         let Some(client) = self.clients.get_mut(index) else { return };
@@ -206,8 +206,8 @@ impl<P: Subject> World<P> {
         client.believed = to;
     }
 
-    /// Handles an early answer: the client continues and never retries this request. The result may come later, or
-    /// never.
+    /// Handles an early acknowledgement: the client continues and never retries this request. The result may arrive
+    /// later, or never.
     fn tell_early(&mut self, index: usize, request: RequestNumber, place: LogIndex, term: Term, cause: RecordId) {
         let now = self.now;
         let Some(client) = self.clients.get_mut(index) else { return };
@@ -253,7 +253,7 @@ impl<P: Subject> World<P> {
         if let (Some(operation), Some(answer)) = (&open.operation, &answer) {
             client.learn(operation, answer);
         }
-        // A read that any node can answer does not identify the leader.
+        // Any node can serve these reads, so the response does not identify the leader.
         if !matches!(open.how, Some(ReadHow::Index | ReadHow::Stale)) {
             client.believed = open.to;
         }
@@ -300,7 +300,7 @@ impl<P: Subject> World<P> {
         client.think = self.queue.push(self.now + span, Event::Think { client: number(index) });
     }
 
-    /// The workload's next operation is due.
+    /// Issues the workload's next operation when the think time has elapsed.
     pub(crate) fn on_think(&mut self, index: usize) {
         let Some(client) = self.clients.get_mut(index) else { return };
         let Some(workload) = client.setup.workload.filter(|_| client.left > 0) else { return };
@@ -311,7 +311,7 @@ impl<P: Subject> World<P> {
             .reads
             .filter(|_| matches!(operation, AnyCommand::Kv(Operation::Get { .. } | Operation::Read { .. })));
         let class = if workload.mixed { client.draw_class() } else { client.setup.class };
-        // Any node answers these reads, so all stale reads and half of the index reads go to a random node.
+        // Any node can serve these reads, so all stale reads and half of the index reads go to a random node.
         let anywhere = match how {
             Some(ReadHow::Stale) => true,
             Some(ReadHow::Index) => client.rng.below(2) == 0,
@@ -328,12 +328,12 @@ impl<P: Subject> World<P> {
         self.wish(index, wish, cause);
     }
 
-    /// Marks a duplicated request as uncertain: a refusal of one copy says nothing about the other.
+    /// Marks a duplicated request as uncertain: a rejection of one copy says nothing about the other.
     pub(crate) fn doubt(&mut self, flight: &Flight<P::Message>) {
         let (client, request) = match (&flight.packet, flight.to) {
             (Packet::Request { proposal, .. }, _) => (proposal.client, proposal.number),
             (Packet::Read { request, .. }, _) => (request.client, request.number),
-            // A replica's refusal is not believed anyway.
+            // Clients never trust a single replica's rejection.
             (Packet::Signed { .. }, _) => return,
             (Packet::Answer { number, .. }, Endpoint::Client(client)) => (client, *number),
             (Packet::Answer { .. }, Endpoint::Node(_)) | (Packet::Peer(_) | Packet::Twin(_), _) => return,

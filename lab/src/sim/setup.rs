@@ -16,64 +16,64 @@ pub use super::network::{Between, Network};
 use crate::keys::{Keys, Scheme};
 use crate::protocols::{ProtocolName, Settings};
 
-/// Everything a run starts from.
+/// The initial configuration of a simulation run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setup {
     /// The run's name.
     pub name: String,
-    /// The protocol.
+    /// The consensus protocol to run.
     pub protocol: ProtocolName,
-    /// Its settings.
+    /// The protocol settings.
     pub settings: Settings,
     /// The initial voters, sorted.
     pub voters: Vec<NodeId>,
-    /// Which rules hold.
+    /// The protocol rules that are enabled.
     pub rules: Switches,
-    /// The signature scheme, if the protocol signs.
+    /// The signature scheme, if the protocol uses signatures.
     pub signer: Scheme,
     /// The zone of each node, sorted.
     pub zones: Vec<(NodeId, u32)>,
-    /// The nodes.
+    /// All nodes, including non-voters.
     pub nodes: Vec<NodeId>,
-    /// The clients; operations by hand go through the first one without a workload, else through the first.
+    /// The clients. Manual operations go through the first client without a workload, or else through the first one.
     pub clients: Vec<ClientSetup>,
     /// The seed for all random choices.
     pub seed: u64,
     /// The network's latency, loss and duplication.
     pub network: Network,
-    /// How long a sync takes, uniform between two values.
+    /// The range of the disk sync latency, which is uniformly distributed.
     pub disk: (Span, Span),
     /// The replicated state machine.
     pub machine: MachineSetup,
     /// Per-node overrides.
     pub own: Vec<NodeSetup>,
-    /// Up to this index, the logs that the run begins with are committed.
+    /// The index up to which the initial logs are committed.
     pub committed: LogIndex,
 }
 
 /// One node's overrides: settings, disk, clock, and in Raft its initial state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeSetup {
-    /// Which node.
+    /// The node that the overrides apply to.
     pub node: NodeId,
-    /// Its settings; `None` for the cluster's.
+    /// The protocol settings; `None` uses the cluster's.
     pub settings: Option<Settings>,
-    /// Its sync latency; `None` for the cluster's.
+    /// The range of the disk sync latency; `None` uses the cluster's.
     pub disk: Option<(Span, Span)>,
-    /// How far its clocks are ahead.
+    /// The initial offset of the node's clocks ahead of global time.
     pub skew: Span,
-    /// The rate of its clocks, in parts per million of global time.
+    /// The clock rate in parts per million. 1,000,000 is the rate of global time.
     pub rate_ppm: u32,
-    /// The terms of the entries in its log.
+    /// The terms of the entries in the initial log.
     pub log: Vec<Term>,
-    /// Its current term; `None` for the highest in any log.
+    /// The initial `currentTerm`; `None` uses the highest term in any log.
     pub term: Option<Term>,
-    /// Its vote in that term.
+    /// The initial `votedFor`.
     pub voted_for: Option<NodeId>,
 }
 
 impl NodeSetup {
-    /// A node without overrides.
+    /// Creates a setup without overrides for `node`.
     #[must_use]
     pub fn of(node: NodeId) -> Self {
         let (skew, rate_ppm) = (Span(0), TRUE_RATE_PPM);
@@ -84,16 +84,16 @@ impl NodeSetup {
 /// The settings of the replicated state machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MachineSetup {
-    /// Which machine.
+    /// The kind of state machine.
     pub kind: MachineKind,
-    /// After how much log time an unused session expires; `None` for the usual time.
+    /// The log time after which an idle session expires; `None` uses the default.
     pub session_timeout: Option<Span>,
-    /// The clients up to this one have a session from the start, which no entry opens.
+    /// Clients with an id up to this one start with an open session, without a log entry.
     pub open_sessions: Option<ClientId>,
 }
 
 impl MachineSetup {
-    /// The machine before the first entry.
+    /// Builds the initial state machine.
     pub(crate) fn empty(self) -> Sessions<AnyMachine> {
         let mut machine = Sessions::of(AnyMachine::new(self.kind));
         if let Some(limit) = self.session_timeout {
@@ -106,30 +106,30 @@ impl MachineSetup {
     }
 }
 
-/// A client.
+/// The settings of a simulated client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientSetup {
-    /// Its name.
+    /// The client's id.
     pub id: ClientId,
-    /// Its generated workload; `None` if it acts only by hand.
+    /// The generated workload; `None` if the client only sends manual operations.
     pub workload: Option<Workload>,
-    /// How long it waits for an answer before it tries another node.
+    /// The time to wait for a response before retrying. Must be positive.
     pub timeout: Span,
-    /// How long it waits after a refusal before it tries again.
+    /// The backoff between a rejection and the retry. Must be positive.
     pub pause: Span,
-    /// After how many tries it gives up; 0 for never.
+    /// The maximum number of attempts per operation; 0 means unlimited.
     pub attempts: u32,
-    /// Whether its writes may be answered before a quorum has them. Reads have no early answer.
+    /// Determines whether writes may be acknowledged before a quorum has them. Reads are never acknowledged early.
     pub class: Class,
 }
 
 impl ClientSetup {
-    /// The workload's read mode; `None` if reads go through the log.
+    /// Returns the workload's read consistency level; `None` if reads go through the log.
     pub(crate) fn reads(&self) -> Option<ReadHow> {
         self.workload?.reads
     }
 
-    /// A client that acts by hand only.
+    /// Creates a client without a workload, with a 500 ms timeout, a 50 ms backoff and unlimited attempts.
     #[must_use]
     pub fn by_hand(id: ClientId) -> Self {
         let (timeout, pause) = (Span::from_millis(500), Span::from_millis(50));
@@ -140,81 +140,81 @@ impl ClientSetup {
 /// A client's generated workload: one operation at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Workload {
-    /// How many operations.
+    /// The total number of operations.
     pub operations: u32,
-    /// Over how many keys.
+    /// The number of distinct keys.
     pub keys: u32,
-    /// How long it thinks between two operations, uniform between two values.
+    /// The range of the think time between two operations, which is uniformly distributed.
     pub think: (Span, Span),
-    /// The read mode; `None` if reads go through the log, like writes.
+    /// The read consistency level; `None` if reads go through the log, like writes.
     pub reads: Option<ReadHow>,
-    /// The time to live of some values, uniform between two values; `None` if none expires.
+    /// The range of the TTL that some writes set, which is uniformly distributed; `None` if no value expires.
     pub ttl: Option<(Span, Span)>,
-    /// Whether each write draws its class.
+    /// Whether each write gets a random `Class` instead of the client's.
     pub mixed: bool,
-    /// Whether it reads revisions and writes under conditions, in place of the plain operations.
+    /// Whether to issue revision reads and conditional writes instead of plain gets, sets and deletes.
     pub swaps: bool,
 }
 
 impl Workload {
-    /// A workload of `operations` over `keys`. It reads through the log, uses the client's class, and sets no time to
-    /// live.
+    /// Creates a workload of `operations` over `keys` keys. It reads through the log, uses the client's class and sets
+    /// no TTL.
     #[must_use]
     pub fn of(operations: u32, keys: u32, think: (Span, Span)) -> Self {
         Self { operations, keys, think, reads: None, ttl: None, mixed: false, swaps: false }
     }
 }
 
-/// A setup that cannot run.
+/// An error in a simulation's setup.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SetupError {
     /// The run has no nodes.
     #[error("a run needs at least one node")]
     NoNodes,
-    /// Id zero is reserved for the simulator.
+    /// A node or client has id 0, which is reserved for the simulator.
     #[error("nodes and clients are numbered from 1")]
     Zero,
-    /// A node or client is named twice.
+    /// A node or client is listed twice.
     #[error("{0} is named twice")]
     Twice(String),
-    /// Only a listed node can vote.
+    /// A voter is missing from the list of nodes.
     #[error("voters: {0} votes and is not one of the nodes: add it to \"nodes\"")]
     UnknownVoter(NodeId),
     /// A range's minimum exceeds its maximum.
     #[error("{what} must be a range, shortest first, and is {low} to {high} microseconds")]
     Range {
-        /// The setting.
+        /// The name of the setting.
         what: &'static str,
-        /// Shortest.
+        /// The minimum.
         low: Span,
-        /// Longest.
+        /// The maximum.
         high: Span,
     },
     /// A rate exceeds 100%.
     #[error("{what} is at most 1,000,000 parts per million")]
     Rate {
-        /// The setting.
+        /// The name of the setting.
         what: &'static str,
     },
-    /// A client's timeout is zero.
+    /// A client's timeout or backoff is zero.
     #[error("timeout and pause of {0} must be above zero")]
     ZeroTimeout(ClientId),
-    /// The settings do not make a lease safe.
+    /// A client uses lease reads, but the protocol settings do not make leases safe.
     #[error("{0} reads by lease, and a lease needs {1}")]
     Lease(ClientId, &'static str),
     /// The protocol does not serve this kind of read.
     #[error("{1} does not serve the reads of {0}: write reads = \"log\"")]
     UnsupportedReads(ClientId, &'static str),
-    /// The logs that the run is to begin with are impossible.
+    /// The initial logs, terms or votes are unreachable in correct Raft.
     #[error(transparent)]
     Given(#[from] InvalidStart),
     /// The protocol's settings are invalid.
     #[error("{0}")]
     Settings(String),
-    /// The list of voters is invalid.
+    /// The list of voters is empty, unsorted or contains duplicates.
     #[error("a run needs at least one voter, and voters must be sorted and named once each")]
     Voters,
-    /// A client reads outside the log, but a Byzantine node's local read proves nothing.
+    /// A client's reads bypass the log in a Byzantine protocol, where a replica's local read cannot be trusted.
     #[error(
         "{0} reads beside the log, and {1} answers through the log alone: f+1 laggards and liars could agree on an old value"
     )]
@@ -222,7 +222,7 @@ pub enum SetupError {
 }
 
 impl SetupError {
-    /// The client at fault, if any.
+    /// Returns the client that the error refers to, if any.
     pub(crate) fn client(&self) -> Option<ClientId> {
         match self {
             Self::ZeroTimeout(client)
@@ -243,7 +243,7 @@ impl Setup {
     /// Checks that the setup can run.
     ///
     /// # Errors
-    /// The first invalid setting, and how to fix it.
+    /// Returns an error for the first invalid setting.
     pub fn validate(&self) -> Result<(), SetupError> {
         if self.nodes.is_empty() {
             return Err(SetupError::NoNodes);

@@ -1,6 +1,6 @@
 //! A view computed directly from the simulator's state.
 //!
-//! Tests compare this view with the fold of the records. The page never shows it.
+//! Tests compare this view with the one folded from the records. The web UI never shows it.
 
 use quorumscope_core::few;
 use quorumscope_core::record::AnyMessage;
@@ -13,7 +13,7 @@ use super::world::{Node, World};
 use crate::view::{ClockView, Content, Liveness, MessageView, NodeView, View, WaitingMessage};
 
 impl<P: Subject> World<P> {
-    /// The view of this instant.
+    /// Builds the view of the current state.
     pub(crate) fn view(&self) -> View {
         View {
             at: self.now,

@@ -1,7 +1,7 @@
-//! The laboratory's interface to a protocol.
+//! The simulator's interface to a protocol.
 //!
-//! Everything else in `sim` is generic over this trait, and instantiated here,
-//! so that the optimization level chosen for this crate applies.
+//! The rest of `sim` is generic over this trait. It is instantiated in this crate, so that this crate's optimization
+//! level applies.
 
 use quorumscope_core::clocks;
 use quorumscope_core::log::Log;
@@ -30,28 +30,28 @@ pub(crate) enum Routing {
     All,
 }
 
-/// A protocol that the laboratory can observe.
+/// A protocol that the simulator can run and inspect.
 pub(crate) trait Subject: Deceive {
-    /// Its name in records.
+    /// The protocol's name in records.
     fn name(config: &Self::Config) -> &'static str;
 
-    /// How its clients route requests.
+    /// The way in which clients route requests.
     fn asks(_config: &Self::Config) -> Routing {
         Routing::Believed
     }
 
-    /// Its checkers, before anything happened.
+    /// Creates the protocol's safety checkers.
     fn checks(config: &Self::Config) -> Box<dyn Checks>;
 
-    /// The rules that are on.
+    /// The protocol rules that are enabled.
     fn rules(config: &Self::Config) -> Switches;
 
-    /// How far log time may be ahead of a majority's clocks.
+    /// The maximum amount by which log time may be ahead of a majority's clocks.
     fn time_tolerance(_config: &Self::Config) -> Span {
         clocks::TOLERANCE
     }
 
-    /// The machine that its log drives.
+    /// Creates the initial state machine.
     fn machine(config: &Self::Config, setup: MachineSetup) -> Sessions<AnyMachine> {
         machine(Self::rules(config), setup)
     }
@@ -64,39 +64,39 @@ pub(crate) trait Subject: Deceive {
         None
     }
 
-    /// Its epoch, if an operator's signed request changes the voters; `None` if they change another way or never.
+    /// The current epoch, if the protocol changes voters through signed operator requests; otherwise `None`.
     fn epoch(&self) -> Option<u64> {
         None
     }
 
-    /// Its role and term.
+    /// The node's current role and term.
     fn role_and_term(&self) -> (Role, Term);
 
-    /// Highest index that it believes committed.
+    /// The node's commit index.
     fn commit(&self) -> LogIndex;
 
-    /// Its log in memory.
+    /// The node's in-memory log.
     fn log(&self) -> &Log;
 
-    /// Its active configuration; `None` if members never change.
+    /// The active membership configuration; `None` if the protocol has no membership changes.
     fn members(&self) -> Option<&Membership>;
 
-    /// Counts the coverage of a sent message.
+    /// Updates the coverage counters for a sent message.
     fn count_sent(&self, message: &Self::Message, config: &Self::Config, coverage: &mut Coverage);
 
-    /// One node's own configuration. Only a type that has a world of its own implements it.
+    /// Extracts a per-node configuration. Only types that are used directly as a `World` parameter implement this.
     fn own_config(_config: super::AnyConfig) -> Option<Self::Config> {
         None
     }
 
-    /// An initial hard state; `None` if the protocol does not support one.
+    /// Builds an initial hard state; `None` if the protocol does not support one.
     fn given(term: Term, voted_for: Option<NodeId>) -> Option<Self::Hard> {
         let _ = (term, voted_for);
         None
     }
 }
 
-/// The machine that a log drives, with the session rules that hold.
+/// Creates the initial state machine, without the session safeguards that `rules` disables.
 fn machine(rules: Switches, setup: MachineSetup) -> Sessions<AnyMachine> {
     let mut machine = setup.empty();
     if !rules.on(Rule::ExactlyOnce) {
@@ -111,20 +111,20 @@ fn machine(rules: Switches, setup: MachineSetup) -> Sessions<AnyMachine> {
     if rules.on(Rule::SnapshotCarriesSessions) { machine } else { machine.without_sessions_in_snapshots() }
 }
 
-/// The simulator's interface to a Byzantine protocol. [`Epochs`] around it is a [`Subject`].
+/// The simulator's interface to a Byzantine protocol. Wrapping a replica in [`Epochs`] makes it a [`Subject`].
 pub(crate) trait Replica: Instance + Deceive {
     /// The protocol's name in records.
     const NAME: &str;
     /// Which replicas a client sends its requests to.
     const ROUTING: Routing;
 
-    /// The rules that are on.
+    /// The protocol rules that are enabled.
     fn rules(config: &Self::Config) -> Switches;
 
     /// How far a stamp may be ahead of the time of a replica that accepts it.
     fn clock_tolerance(config: &Self::Config) -> Span;
 
-    /// The number that selects the leader of a view.
+    /// Maps a view to the round-robin counter that selects its leader.
     fn turn(view: Term) -> Term {
         view
     }

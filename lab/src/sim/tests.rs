@@ -1,4 +1,4 @@
-//! Claims about whole runs.
+//! End-to-end tests of the simulator.
 
 use quorumscope_core::entry::Class;
 use quorumscope_core::machine::kv::Operation;
@@ -46,7 +46,7 @@ fn simulation(seed: u64) -> Simulation {
     Simulation::new(setup(seed)).expect("a valid setup")
 }
 
-/// A command drawn at random; it need not make sense.
+/// Generates a random command, which may be invalid in the current state.
 fn draw(rng: &mut Rng, simulation: &Simulation) -> Command {
     let node = |rng: &mut Rng| NodeId(u32::try_from(rng.below(3)).unwrap_or(0) + 1);
     let messages: Vec<RecordId> = simulation.messages().collect();
@@ -85,7 +85,7 @@ fn draw(rng: &mut Rng, simulation: &Simulation) -> Command {
         }
         29 | 30 => Command::Transfer { from: node(rng), to: node(rng) },
         31 | 32 => {
-            // Clocks jump here, so a lease would promise too much.
+            // This test makes clocks jump, so lease reads would be unsafe.
             let how = if rng.below(3) == 0 { ReadHow::Stale } else { ReadHow::Index };
             Command::Read { to: Some(node(rng)), how, query: Operation::Get { key: "hand".into() }.encode() }
         }
@@ -122,7 +122,7 @@ fn a_fold_of_the_records_is_the_view_of_the_world_after_every_event() {
                 view.fold(&record);
             }
             let world = simulation.view();
-            // Between records time goes on, and numbers are taken for records that are not made.
+            // Time and record ids also advance without an emitted record, so exclude them from the comparison.
             (view.at, view.last) = (world.at, world.last);
             assert!(view == world, "seed {seed} at {}: {}", world.at, difference(&view, &world));
         });
@@ -261,7 +261,7 @@ fn a_client_that_gives_up_knows_failure_only_where_every_try_was_refused() {
                     .expect("known");
             }
         } else {
-            // Followers without a leader refuse.
+            // Followers without a leader reject the request.
             let leader =
                 nodes.into_iter().find(|id| simulation.node(*id).is_some_and(|n| n.status.role == Role::Leader));
             simulation.command(&Command::Crash(leader.expect("a leader"))).expect("it runs");
@@ -279,7 +279,7 @@ fn a_client_that_gives_up_knows_failure_only_where_every_try_was_refused() {
     assert_eq!(isolated(false), Verdict::Failed);
 }
 
-/// The operation pending at the expiry stays unknown; the rest of the workload runs in sequence.
+/// The operation that is pending when the session expires stays unknown. The rest of the workload runs in sequence.
 #[test]
 fn a_client_whose_session_expired_opens_another_one_and_goes_on() {
     for seed in 0..10 {
@@ -336,7 +336,7 @@ fn the_checkers_see_what_a_rule_keeps_away_once_it_is_off() {
     assert!(broken);
 }
 
-/// The client continues once one node has its command, does not retry it, and learns the result when it comes.
+/// The client continues once one node has its command, does not retry it, and learns the result if it arrives.
 #[test]
 fn a_relaxed_client_goes_on_early_and_its_operations_stay_open_until_their_results_come() {
     let mut coverage = Coverage::default();

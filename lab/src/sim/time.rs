@@ -1,7 +1,7 @@
 //! The wall clocks of simulated nodes, and the time that they agree on.
 //!
-//! Each message between nodes carries its sender's reading. The core's `Clocks` sees a monotonic clock without the
-//! skips of timers that a user has fired.
+//! Each message between nodes carries its sender's clock reading. The monotonic time passed to the core's `Clocks`
+//! excludes the jumps caused by manually fired timers.
 
 use quorumscope_core::clocks::{Clocks, Reading};
 use quorumscope_core::record::Endpoint;
@@ -13,12 +13,12 @@ use super::world::{Node, World};
 use crate::check::property::LOG_TIME;
 
 impl<P: Subject> Node<P> {
-    /// Its own clocks. A wall clock that has jumped to before the start of the run shows 0.
+    /// Returns the node's local clocks, including wall clock jumps. The wall clock saturates at 0.
     fn own_time(&self, steady: Wall) -> Now {
         Now { mono: Mono(steady.0), wall: Wall(steady.0.saturating_add_signed(self.jumped_us)) }
     }
 
-    /// Its clocks for a step of the protocol, as of the last review.
+    /// Returns the time to pass to a protocol step. The wall clock is the agreed time as of the last `review_time`.
     pub(crate) fn agreed_time(&self, at: Time) -> Now {
         let read = self.clock.read(at);
         Now { mono: read.mono, wall: self.clocks.agreed().read(self.own_time(read.wall)).wall }
@@ -33,7 +33,7 @@ impl<P: Subject> World<P> {
         Stamp { at: self.now, cause, node }
     }
 
-    /// A node that starts knows only its own clock and its store.
+    /// Initializes a starting node's agreed time from its own clock and the last log time on its disk.
     pub(crate) fn start_clocks(&mut self, index: usize) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let (now, image) = (node.own_time(node.clock.read(self.now).wall), &node.disk.image);
@@ -42,21 +42,21 @@ impl<P: Subject> World<P> {
         node.clocks.resume(now.mono, image.log.last().map(|last| last.log_time).max(of_snapshot).unwrap_or_default());
     }
 
-    /// The reading on a message that leaves now.
+    /// Returns the clock reading to attach to a message that `from` sends now.
     pub(crate) fn reading_of(&self, from: Endpoint) -> Reading {
         let Endpoint::Node(from) = from else { return Reading::default() };
         let node = self.position(from).and_then(|index| self.nodes.get(index));
         node.map(|node| node.clocks.reading(node.own_time(node.clock.read(self.now).wall))).unwrap_or_default()
     }
 
-    /// A message with this reading arrives at a node.
+    /// Passes the clock reading of a received message to the node.
     pub(crate) fn hear_clock(&mut self, index: usize, from: Endpoint, reading: Reading) {
         if let (Endpoint::Node(from), Some(node)) = (from, self.nodes.get_mut(index)) {
             node.clocks.hear(Mono(node.clock.read(self.now).wall.0), from, reading);
         }
     }
 
-    /// Reviews a node's time before a step, if that is due.
+    /// Recomputes a node's agreed time before a step, if an update is due.
     pub(crate) fn review_time(&mut self, index: usize) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let now = node.own_time(node.clock.read(self.now).wall);
@@ -67,13 +67,13 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// Shows the checker all clocks. A change of a clock calls this before and after.
+    /// Reports all clocks to the log time checker. Must be called before and after changing a clock.
     pub(crate) fn watch_clocks(&mut self) {
         let ahead = |node: &Node<P>| Span(node.jumped_us.try_into().unwrap_or_default());
         self.time_bound.see(&mut self.nodes.iter().map(|node| (node.clock.read(self.now).wall, ahead(node))));
     }
 
-    /// Checks the log time of an entry that has committed. One that is not ahead of the true time needs no check.
+    /// Checks the log time of a committed entry. Entries that are not ahead of global time need no check.
     pub(crate) fn watch_log_time(&mut self, index: LogIndex, cause: RecordId) {
         if self.checks.decided_entry(index).is_some_and(|entry| entry.log_time.0 > self.now.0) {
             self.watch_clocks();

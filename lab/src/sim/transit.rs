@@ -17,18 +17,15 @@ use super::subject::Subject;
 use super::world::World;
 use crate::view::{Content, Liveness};
 
-/// A message that was sent, or that arrived.
+/// A message send or delivery, as observed by scenarios.
 #[derive(Clone, Debug)]
 pub(crate) struct MessageEvent {
-    /// The record that sent it, and which copy it is.
+    /// The id of the send record, and the copy number.
     pub(crate) name: (RecordId, u32),
-    /// Whether it has arrived.
+    /// True for a delivery, false for a send.
     pub(crate) arrived: bool,
-    /// The sender.
     pub(crate) from: Endpoint,
-    /// The receiver.
     pub(crate) to: Endpoint,
-    /// The payload.
     pub(crate) content: Content,
 }
 
@@ -46,7 +43,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// Sends a message; the network decides its fate.
+    /// Sends a message into the network, which may drop or duplicate it.
     pub(crate) fn depart(
         &mut self,
         id: RecordId,
@@ -75,7 +72,7 @@ impl<P: Subject> World<P> {
             Fate::Lost => self.lose(id, number, DropReason::Loss, cause),
             Fate::Arrives(span, second) => {
                 let arrives = self.now + late + span;
-                // Allocating first lets the compiler build the flight in place.
+                // Allocating first lets the compiler build the `Flight` in place.
                 let flight = Box::write(
                     Box::new_uninit(),
                     Flight {
@@ -103,7 +100,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// Sends a duplicate. A duplicated request may be appended although one copy was refused.
+    /// Sends a duplicate. A duplicated request may be appended although one copy was rejected.
     pub(crate) fn launch_copy(&mut self, original: &Flight<P::Message>, span: Span, cause: RecordId) {
         self.coverage.duplicated += 1;
         self.doubt(original);
@@ -125,7 +122,7 @@ impl<P: Subject> World<P> {
         slot
     }
 
-    /// A message is lost.
+    /// Records that a message was dropped.
     pub(crate) fn lose(&mut self, message: RecordId, number: u64, reason: DropReason, cause: RecordId) {
         (tag::LOST, number, reason).hash(&mut self.chain);
         self.coverage.dropped += 1;
@@ -133,7 +130,7 @@ impl<P: Subject> World<P> {
         self.recorder.emit(stamp, || Body::Dropped { message, reason });
     }
 
-    /// The message in a slot reaches its receiver.
+    /// Handles the scheduled arrival of the message in `slot`.
     pub(crate) fn arrive(&mut self, slot: u32) {
         let Some(flight) = self.links.get(slot) else { return };
         let id = flight.id;
@@ -150,7 +147,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// Delivers a message, on schedule or by hand.
+    /// Delivers a message, either on schedule or manually.
     #[allow(clippy::boxed_local, reason = "a flight is large, and unboxing would copy it")]
     pub(crate) fn deliver(&mut self, flight: Box<Flight<P::Message>>, by_hand: Option<RecordId>) {
         (tag::ARRIVED, flight.number, flight.copy).hash(&mut self.chain);
@@ -203,7 +200,7 @@ impl<P: Subject> World<P> {
                 self.count_order(from, index, number);
                 let before = self.nodes[index].role_and_term.0;
                 if self.trust.is_none() {
-                    // No node can lie, so skip the Byzantine path, which would copy each message.
+                    // Crash-tolerant protocols skip the Byzantine path, which would copy each message.
                     self.step_node(index, first, Input::Receive { from, message });
                 } else {
                     self.receive_peer(index, from, message, false, first);

@@ -24,7 +24,7 @@ use super::world::World;
 use crate::keys::{Keys, Scheme};
 use crate::view::Heard;
 
-/// How many verified signatures a node remembers.
+/// The capacity of a node's cache of verified signatures.
 const REMEMBERED: usize = 1_024;
 
 /// The keys and the verifier of a Byzantine cluster.
@@ -47,7 +47,7 @@ impl Signers for NodeKeys {
     }
 }
 
-/// The nodes' signers for these keys. It needs no run.
+/// Returns the nodes' signers for `keys`, without requiring a simulation.
 pub(crate) fn signers_of(keys: Keys) -> Arc<dyn Signers> {
     Arc::new(NodeKeys(keys))
 }
@@ -61,7 +61,7 @@ impl Trust {
         Self { cluster, keys, verifier, remembers: setup.signer == Scheme::Real }
     }
 
-    /// Replaces the verifier of nodes and clients, for tests of a deceived cluster.
+    /// Replaces the signature verifier of nodes and clients, so that tests can make them accept forgeries.
     #[cfg(test)]
     pub(crate) fn believe(&mut self, verifier: Arc<dyn Verifier>) {
         self.verifier = verifier;
@@ -72,7 +72,7 @@ impl Trust {
         self.cluster
     }
 
-    /// The signers of these liars.
+    /// Returns the signers of the given Byzantine nodes.
     pub(crate) fn keys_of(&self, liars: &[NodeId]) -> Vec<(NodeId, Arc<dyn Signer>)> {
         liars.iter().map(|liar| (*liar, self.keys.signer(Identity::Node(*liar)))).collect()
     }
@@ -101,7 +101,7 @@ impl Trust {
 }
 
 impl<P: Subject> World<P> {
-    /// The nodes that a client asks: the presumed leader, or all voters if that may not suffice.
+    /// Returns the recipients of a request attempt: the presumed leader or all voters, depending on the routing.
     pub(super) fn asked(&self, believed: NodeId, attempt: u32) -> Vec<NodeId> {
         match P::asks(&self.config) {
             Routing::Believed => vec![believed],
@@ -110,7 +110,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// A request, signed if the protocol is Byzantine.
+    /// Builds a request packet, which is signed if the protocol is Byzantine.
     pub(super) fn request(&self, proposal: Proposal, text: &Arc<str>) -> Packet<P::Message> {
         let text = Arc::clone(text);
         match &self.trust {
@@ -134,7 +134,7 @@ impl<P: Subject> World<P> {
         held.is_ok()
     }
 
-    /// Hands a peer's message to the node, or reports it as forged if a signature is invalid.
+    /// Delivers a peer's message to the node, or reports it as forged if a signature is invalid.
     pub(super) fn receive_verified(&mut self, index: usize, from: NodeId, message: P::Message, first: RecordId) {
         let mut claims = std::mem::take(&mut self.claims);
         claims.clear();
@@ -146,7 +146,7 @@ impl<P: Subject> World<P> {
         self.step_node(index, first, input);
     }
 
-    /// Hands a client's requests to the node if their signature is valid.
+    /// Delivers a client's requests to the node if their signature is valid.
     pub(super) fn receive_signed(&mut self, index: usize, from: Endpoint, bundle: Arc<Bundle>, first: RecordId) {
         let mut claims = Vec::new();
         if let Some(protocol) = self.nodes.get(index).and_then(|node| node.protocol.as_ref()) {
@@ -162,7 +162,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// A replica's reply reached its client.
+    /// Handles a replica's reply at the client. Completes the request once f+1 replies match.
     pub(super) fn on_reply(&mut self, index: usize, request: RequestNumber, reply: Reply, first: RecordId) {
         let (needed, counts) = (self.believes(), self.voters().contains(&reply.by));
         let (Some(trust), Some(client)) = (&self.trust, self.clients.get_mut(index)) else { return };

@@ -1,7 +1,7 @@
-//! The simulator's calls to the checkers.
+//! Hooks that feed the checkers.
 //!
-//! The simulator gives them states, disk images, apply effects and client outcomes, but never notes. It records their
-//! violations.
+//! The simulator passes node states, disk images, apply effects and client outcomes to the checkers, but never the
+//! events that nodes report about themselves. It records the violations that the checkers find.
 
 use std::sync::Arc;
 
@@ -22,11 +22,11 @@ use crate::check::property::NO_HONEST_CONVICTED;
 use crate::check::{AfterStep, Stored, conviction_of_the_honest};
 use crate::view::{ConvictedView, Liveness, Violation};
 
-/// The most violations that a run keeps: more say nothing new.
+/// The maximum number of violations stored per run. Further ones add no information.
 pub(crate) const MAX_VIOLATIONS: usize = 256;
 
 impl<P: Subject> World<P> {
-    /// A step changed the node's log in memory.
+    /// Reports a change of the node's in-memory log to the checkers.
     pub(crate) fn watch_log(&mut self, index: usize, write: &Write<P::Hard>) {
         if write.truncate.is_none() && write.append.is_empty() {
             return;
@@ -40,14 +40,14 @@ impl<P: Subject> World<P> {
         self.checks.log_changed(&seen, write.truncate, &append);
     }
 
-    /// Writes became durable; from index `from` on the disk's log may be different.
+    /// Reports completed writes to the checkers. `from` is the lowest log index that may have changed on disk.
     pub(crate) fn watch_durable(&mut self, index: usize, from: Option<LogIndex>) {
         self.watch_hard_states(index);
         let (Some(node), Some(from)) = (watched(&self.nodes, index, self.checking), from) else { return };
         self.checks.durable(self.now, node.id, Stored::of(&node.disk.image), from);
     }
 
-    /// Shows the checkers each hard state that became durable: a later write of the same sync may have replaced it.
+    /// Reports every hard state that became durable, because a later write in the same sync may have replaced it.
     fn watch_hard_states(&mut self, index: usize) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         for hard in node.disk.synced.drain(..).filter(|_| self.checking && node.liar.is_none()) {
@@ -65,14 +65,14 @@ impl<P: Subject> World<P> {
         self.checks.durable(self.now, node.id, Stored::of(image), LogIndex(1));
     }
 
-    /// A node applied an entry.
+    /// Reports an applied entry to the checkers.
     pub(crate) fn watch_applied(&mut self, index: usize, entry: &Arc<Entry>) {
         if let Some(node) = watched(&self.nodes, index, self.checking) {
             self.checks.applied(self.now, node.id, entry);
         }
     }
 
-    /// Compares a node's state with those of others after it made or installed a snapshot.
+    /// Compares a node's state with that of other nodes after it took or installed a snapshot.
     pub(crate) fn watch_state(&mut self, index: usize, through: LogIndex, state: Digest) {
         let whole = |node: &&Node<P>| node.machine.subscription().is_none();
         if let Some(node) = watched(&self.nodes, index, self.checking).filter(whole) {
@@ -80,7 +80,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// Checks an edge's state after it applied entries or restored a snapshot.
+    /// Checks an edge node's state after it applied entries or restored a snapshot.
     pub(crate) fn watch_edge(&mut self, index: usize) {
         let Some(node) = watched(&self.nodes, index, self.checking) else { return };
         if node.machine.subscription().is_some() {
@@ -89,13 +89,13 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// Whether the node's active configuration has an edge.
+    /// Returns whether the node's active configuration includes an edge node.
     pub(crate) fn has_edges(&self, index: usize) -> bool {
         let protocol = self.nodes.get(index).and_then(|node| node.protocol.as_ref());
         protocol.and_then(Subject::members).is_some_and(|members| !members.edges.is_empty())
     }
 
-    /// Counts elections, and tells the checkers if role, term or commit index changed.
+    /// Counts elections, and notifies the checkers if the role, term or commit index changed.
     pub(crate) fn watch_role(&mut self, index: usize) {
         self.watch_epoch(index);
         let Some(node) = self.nodes.get_mut(index) else { return };
@@ -103,7 +103,7 @@ impl<P: Subject> World<P> {
         let (role_and_term, commit) = (protocol.role_and_term(), protocol.commit());
         let looks = self.checking && node.liar.is_none();
         if role_and_term != node.role_and_term {
-            // Within its term a leader steps down for one reason only.
+            // A leader that steps down without a term change counts as having lost its quorum.
             let gave_up = node.role_and_term.0 == Role::Leader
                 && role_and_term.0 != Role::Leader
                 && role_and_term.1 == node.role_and_term.1;
@@ -149,7 +149,7 @@ impl<P: Subject> World<P> {
         Some(Input::ExpiryAt(next))
     }
 
-    /// The input that reports the machine's convictions, if there are new ones. Checks that none is of an honest node.
+    /// Returns the input that reports new convictions, if any. Also checks that no honest node is convicted.
     fn conviction_news(&mut self, index: usize, first: RecordId) -> Option<Input<P::Message>> {
         let node = self.nodes.get_mut(index)?;
         let all = node.machine.convicted();
@@ -175,7 +175,7 @@ impl<P: Subject> World<P> {
         Some(Input::Convicted(all))
     }
 
-    /// Shows the checkers a node's disk after a crash.
+    /// Reports a node's disk contents after a crash to the checkers.
     pub(crate) fn watch_crashed(&mut self, index: usize) {
         self.watch_hard_states(index);
         if let Some(node) = watched(&self.nodes, index, self.checking) {
@@ -183,7 +183,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// A node's disk is lost.
+    /// Reports the loss of a node's disk to the checkers.
     pub(crate) fn watch_lost(&mut self, index: usize) {
         if let Some(node) = watched(&self.nodes, index, self.checking) {
             self.checks.store_lost(node.id);
@@ -219,17 +219,17 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// A client asks for an operation for the first time.
+    /// Records the invocation of an operation in the history.
     pub(crate) fn watch_invoked(&mut self, client: ClientId, number: RequestNumber, operation: &AnyCommand) {
         self.history.invoke(self.now, client, number, operation.clone());
     }
 
-    /// A client heard that its entry was applied.
+    /// Records that a client learned that its entry was applied.
     pub(crate) fn watch_heard(&mut self, client: ClientId, number: RequestNumber) {
         self.history.heard(self.now, client, number);
     }
 
-    /// A client was answered from the state at this index, and so at the log time of the entry there.
+    /// Records the log time of a read, which is that of the entry at index `applied`.
     pub(crate) fn watch_read(&mut self, client: ClientId, number: RequestNumber, applied: LogIndex) {
         let log_time = match applied {
             LogIndex::ZERO => Some(Wall(0)),
@@ -240,7 +240,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// Records a client's verdict in the history. An unknown outcome stays open for ever.
+    /// Records a client's verdict in the history. An operation with an unknown outcome stays pending forever.
     pub(crate) fn watch_told(
         &mut self,
         client: ClientId,
@@ -261,7 +261,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// Records an early answer. The operation stays open for the linearizability check.
+    /// Records an early acknowledgement. The operation stays pending for the linearizability check.
     pub(crate) fn watch_told_early(&mut self, name: Name, index: LogIndex, term: Term, cause: RecordId) {
         if !self.checking {
             return;
@@ -271,7 +271,7 @@ impl<P: Subject> World<P> {
         }
     }
 
-    /// Records the outcome of an early answer.
+    /// Records whether an early-acknowledged request committed or was lost.
     fn judge_early(&mut self, judged: Judged, cause: RecordId) {
         let Judged { client, number, index, term, fate } = judged;
         self.coverage.early_lost += u64::from(fate == Fate::Lost);
@@ -284,7 +284,7 @@ impl<P: Subject> World<P> {
         self.recorder.emit(stamp, || Body::EarlyJudged { client, number, index, term, fate });
     }
 
-    /// A property does not hold.
+    /// Reports a violation of `property`.
     #[cold]
     pub(crate) fn violate(&mut self, node: Option<usize>, cause: Option<RecordId>, property: &str, detail: String) {
         let stamp = node.map_or(Stamp { at: self.now, cause, node: None }, |node| self.stamp(node, cause));
@@ -293,7 +293,7 @@ impl<P: Subject> World<P> {
         self.report(stamp, violation);
     }
 
-    /// Records a violation and keeps it.
+    /// Records and stores a violation, up to `MAX_VIOLATIONS` per run.
     pub(crate) fn report(&mut self, stamp: Stamp, violation: Violation) {
         if self.violations.len() >= MAX_VIOLATIONS {
             return;

@@ -1,8 +1,8 @@
 //! Generated client workloads.
 //!
-//! A client draws one command at a time for the run's state machine. Most commands succeed, and every kind of refusal
-//! occurs: names are few, versions come from earlier answers, epochs rise, and some commands come from a controller of
-//! an older epoch.
+//! A client generates one random command at a time for the run's state machine. The distribution makes most commands
+//! succeed but triggers every kind of rejection: there are few distinct names, versions come from earlier responses,
+//! epochs increase, and some commands come from a controller with an outdated epoch.
 
 use quorumscope_core::entry::Class;
 use quorumscope_core::machine::Refusal;
@@ -15,11 +15,11 @@ use quorumscope_core::types::Span;
 use super::client::Client;
 use super::setup::Workload;
 
-/// How long an allocation of the workload lives.
+/// The TTL range of generated resource allocations.
 const ALLOCATED: (Span, Span) = (Span(200_000), Span(2_000_000));
 
 impl Client {
-    /// Draws the next command of the workload.
+    /// Generates the next command of the workload.
     pub(crate) fn draw_command(&mut self, kind: MachineKind, workload: &Workload) -> AnyCommand {
         match kind {
             MachineKind::Kv if workload.swaps => self.draw_swap(workload).into(),
@@ -29,13 +29,13 @@ impl Client {
         }
     }
 
-    /// Draws the class of a write.
+    /// Picks a random class for a write.
     pub(crate) fn draw_class(&mut self) -> Class {
         if self.rng.below(2) == 0 { Class::Critical } else { Class::Relaxed }
     }
 
-    /// Draws a set (half), a delete (a tenth) or a get. Some values expire if the workload has a time to live. Values
-    /// are never used twice, so that every read names the write that it saw.
+    /// Generates a set (50%), a delete (10%) or a get. Some values expire if the workload has a TTL. Every value is
+    /// unique, so each read identifies the write that it observed.
     fn draw_operation(&mut self, workload: &Workload) -> Operation {
         let key = self.draw_key(workload);
         match self.rng.below(10) {
@@ -51,7 +51,7 @@ impl Client {
         }
     }
 
-    /// Draws a read (a quarter) or an update. Most updates name the revision that this client has last heard of.
+    /// Generates a read (25%) or an update. Most updates are conditional on the last revision that the client saw.
     fn draw_swap(&mut self, workload: &Workload) -> Operation {
         let key = self.draw_key(workload);
         let heard = self.versions.get(&key).copied().filter(|revision| *revision > 0);
@@ -72,7 +72,7 @@ impl Client {
         Update { key, action, condition }.into()
     }
 
-    /// Records a key's revision from an answer, or 0 if the key is absent.
+    /// Records a key's revision from a response, or 0 if the key is absent.
     fn learn_revision(&mut self, operation: &Operation, answer: &Answer) {
         let deletes = matches!(operation, Operation::Update(update) if update.action == Action::Delete);
         let revision = match answer {
@@ -84,7 +84,7 @@ impl Client {
         self.versions.insert(operation.key().into(), revision.unwrap_or(0));
     }
 
-    /// Draws a change of a case. Cases are named like keys, so that an edge can hold some of them.
+    /// Generates a workflow command. Cases are named like keys, so that an edge node can subscribe to some of them.
     fn draw_change(&mut self, workload: &Workload) -> workflow::Command {
         let case = self.draw_key(workload);
         let version = self.versions.get(&case).copied().unwrap_or(0) + 1;
@@ -100,7 +100,8 @@ impl Client {
         workflow::Command { case, version, change }
     }
 
-    /// Draws a controller's command. Its epoch rises now and then, which fences off the others for a while.
+    /// Generates a controller command. The epoch increases every 16 requests, which temporarily fences off other
+    /// clients.
     fn draw_order(&mut self) -> cluster::Command {
         let verb = Verb::ALL[usize::try_from(self.rng.below(Verb::ALL.len() as u64)).unwrap_or(0)];
         let mut named = |letter: char, many: u64| format!("{letter}{}", self.rng.below(many));
@@ -124,7 +125,7 @@ impl Client {
         format!("k{}", self.rng.below(u64::from(workload.keys.max(1))) + 1)
     }
 
-    /// Records a name's current version from an answer.
+    /// Updates `versions` from the response to `command`.
     pub(crate) fn learn(&mut self, command: &AnyCommand, answer: &Answer) {
         let (name, made) = match command {
             AnyCommand::Kv(operation) => return self.learn_revision(operation, answer),
@@ -158,7 +159,7 @@ mod tests {
     use super::*;
     use crate::sim::ClientSetup;
 
-    /// The machines execute many of the drawn commands, and all but the key-value store refuse some.
+    /// Every state machine accepts many of the generated commands, and all but the key-value store reject some.
     #[test]
     fn workloads_of_all_machines_are_mostly_carried_out_and_sometimes_refused() {
         for kind in MachineKind::ALL {

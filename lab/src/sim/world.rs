@@ -1,9 +1,8 @@
 //! The simulator's state and event loop.
 //!
-//! One queue, one event at a time: take it, build the protocol's input, step,
-//! execute the effects in order. An idle node costs nothing: each node has one
-//! deadline event, set again only when it comes up. Read `execute` next for
-//! effects, `transit` for messages, `serve` for clients, `fault` for commands.
+//! The loop pops one event at a time, builds the protocol's input, steps the protocol and executes the effects in
+//! order. Idle nodes cost nothing: each node has one timer event, and a postponed timer is rescheduled only when that
+//! event comes due. See `execute` for effects, `transit` for messages, `serve` for clients and `fault` for commands.
 
 use quorumscope_core::clocks::Clocks;
 use quorumscope_core::edge::Edge;
@@ -41,24 +40,24 @@ use crate::check::linearizable::History;
 use crate::check::log_time::TimeBound;
 use crate::view::{ConvictedView, Liveness, Violation};
 
-/// The one cluster of a world.
+/// The cluster id of every simulation.
 pub(crate) const CLUSTER: u64 = 1;
 
-/// Each concern has its own random generator.
+/// RNG stream ids. Each source of randomness has its own stream.
 pub(crate) mod concern {
-    /// Latency, loss, duplication.
+    /// Message latency, loss and duplication.
     pub(crate) const NETWORK: u64 = 1;
-    /// Durations of syncs.
+    /// Disk sync latency.
     pub(crate) const DISK: u64 = 2;
     /// The writes that survive a crash.
     pub(crate) const FAULTS: u64 = 3;
     /// The seeds of nodes, one per incarnation.
     pub(crate) const NODES: u64 = 4;
-    /// The choice of victims. Each liar adds its id for a generator of its own.
+    /// The choice of victims. Each Byzantine node adds its id to get its own stream.
     pub(crate) const LIARS: u64 = 0x_11A2_0000;
 }
 
-/// A snapshot in progress: the captured state, and the step that asked for it.
+/// A snapshot in progress: the captured state, and the record of the step that requested it.
 #[derive(Clone, Debug)]
 pub(crate) struct PendingSnapshot {
     pub(crate) index: LogIndex,
@@ -66,7 +65,7 @@ pub(crate) struct PendingSnapshot {
     pub(crate) cause: RecordId,
 }
 
-/// A message that waits at its sender for a write.
+/// An outgoing message that is held until the write `after` is durable.
 #[derive(Clone, Debug)]
 pub(crate) struct Waiting<M> {
     pub(crate) id: RecordId,
@@ -79,45 +78,45 @@ pub(crate) struct Waiting<M> {
 #[derive(Clone)]
 pub(crate) struct Node<P: Subject> {
     pub(crate) id: NodeId,
-    /// Its own configuration, if it differs from the cluster's.
+    /// The node's configuration, if it overrides the cluster's.
     pub(crate) config: Option<Arc<P::Config>>,
     pub(crate) liveness: Liveness,
     pub(crate) incarnation: Incarnation,
     pub(crate) clock: Clock,
-    /// How far its wall clock has jumped, in microseconds.
+    /// The net offset from wall clock jumps, in microseconds.
     pub(crate) jumped_us: i64,
     pub(crate) clocks: Clocks,
-    /// `None` while it is down.
+    /// `None` while the node is down.
     pub(crate) protocol: Option<P>,
-    /// The last hard state that it wrote, durable or not.
+    /// The last hard state written, which may not be durable yet.
     pub(crate) hard: Option<P::Hard>,
     pub(crate) disk: Disk<P::Hard>,
     pub(crate) machine: Arc<Sessions<AnyMachine>>,
     pub(crate) applied: LogIndex,
     /// The snapshot in progress.
     pub(crate) making: Option<PendingSnapshot>,
-    /// The projection in progress, and its edge.
+    /// The projection in progress, and the edge node that it is for.
     pub(crate) projecting: Option<(PendingSnapshot, Arc<Edge>)>,
     /// Whether the machine has changed since the protocol last received its expiry and convictions.
     pub(crate) changed: bool,
-    /// The machine's next expiry, as the protocol was last told.
+    /// The state machine's next expiry, as last reported to the protocol.
     pub(crate) expiry: Option<Wall>,
-    /// How many of its machine's convictions the protocol has received.
+    /// The number of convictions already reported to the protocol.
     pub(crate) convicted: usize,
-    /// Its commit index after its last step.
+    /// The commit index after the last step.
     pub(crate) commit: LogIndex,
-    /// Role and term after its last step.
+    /// The role and term after the last step.
     pub(crate) role_and_term: (Role, Term),
     /// The status that was last recorded.
     pub(crate) recorded: Option<NodeStatus>,
     pub(crate) waiting: VecDeque<Waiting<P::Message>>,
-    /// The live deadline event: when, and its stamp.
+    /// The time and queue stamp of the current timer event.
     pub(crate) armed: Option<(Time, u64)>,
     /// The record of the step that set the deadline.
     pub(crate) armed_by: RecordId,
-    /// Events that came while it was paused.
+    /// Events deferred while the node is paused.
     pub(crate) deferred: Vec<Event>,
-    /// The signatures that it has verified.
+    /// The cache of verified signatures.
     pub(crate) verified: Verified,
     /// The adversary, if this node is Byzantine.
     pub(crate) liar: Option<Box<Liar<P>>>,
@@ -139,19 +138,19 @@ pub(crate) struct World<P: Subject> {
     pub(crate) coverage: Coverage,
     /// The highest index that any node has applied, so that each entry is counted once.
     pub(crate) counted: LogIndex,
-    /// The members at that index, or those of the newest epoch if the protocol has epochs.
+    /// The membership at index `counted`, or that of the newest epoch if the protocol has epochs.
     pub(crate) members: Membership,
-    /// The newest epoch that an honest node has begun.
+    /// The newest epoch that an honest node has started.
     pub(crate) epoch: u64,
-    /// How many changes of voters the operator has asked for.
+    /// The number of membership changes that the operator has requested.
     pub(crate) changes: u64,
     pub(crate) violations: Vec<Violation>,
     /// Each convicted node, with the first conviction that an honest node applied.
     pub(crate) convicted: litemap::LiteMap<NodeId, ConvictedView>,
     pub(crate) decided: Arc<litemap::LiteMap<LogIndex, Term>>,
-    /// The clients' history.
+    /// The history of client operations, for the linearizability check.
     pub(crate) history: History,
-    /// The answers that clients got before a quorum had the request.
+    /// Tracks requests that were acknowledged before a quorum had them.
     pub(crate) early: EarlyAnswers,
     /// Whether the checkers are on.
     pub(crate) checking: bool,
@@ -166,9 +165,9 @@ pub(crate) struct World<P: Subject> {
     pub(crate) trust: Option<Trust>,
     /// A reused buffer for the signatures of a message.
     pub(crate) claims: Vec<Claim>,
-    /// For each pair of nodes, the number of the latest message that arrived.
+    /// For each ordered pair of nodes, the highest message number delivered. Used to count reordering.
     pub(crate) latest: Vec<u64>,
-    /// Messages that were sent or arrived since the last poll; `None` unless they are being collected.
+    /// Message events since the last poll; `None` unless they are being collected.
     pub(crate) passing: Option<Vec<MessageEvent>>,
 }
 
@@ -176,7 +175,7 @@ impl<P: Subject> World<P>
 where
     P::Message: Into<AnyMessage>,
 {
-    /// A world at time 0: stores formatted, nodes started, clients about to open their sessions.
+    /// Creates a world at time 0, with disks formatted, nodes started and clients about to open their sessions.
     pub(crate) fn new(config: P::Config, setup: Setup, trust: Option<Trust>) -> Self {
         let mut ids = setup.nodes.clone();
         few::sort(&mut ids, |a, b| a < b);
@@ -285,7 +284,7 @@ where
         self.settle();
     }
 
-    /// Starts a node from its store. The new incarnation is on the disk before anything else happens.
+    /// Starts a node from its disk image. The new incarnation is persisted before anything else happens.
     pub(crate) fn start(&mut self, index: usize, cause: Option<RecordId>) {
         let seed = self.seeds.bits();
         let machine = P::machine(&self.config, self.setup.machine);
@@ -323,7 +322,7 @@ where
         self.after_step(index, started);
     }
 
-    /// One node, for expectations.
+    /// Returns a read-only view of a node, for scenario expectations.
     pub(crate) fn face(&self, node: NodeId) -> Option<NodeFace<'_>> {
         let node = self.nodes.get(self.position(node)?)?;
         let (protocol, image) = (node.protocol.as_ref(), &node.disk.image);
@@ -343,7 +342,7 @@ where
         })
     }
 
-    /// A node's position.
+    /// Returns the index of node `id` in `nodes`.
     pub(crate) fn position(&self, id: NodeId) -> Option<usize> {
         let guess = (id.0 as usize).wrapping_sub(1);
         if self.nodes.get(guess).is_some_and(|node| node.id == id) {
@@ -376,9 +375,9 @@ where
         true
     }
 
-    /// Processes all events before `limit`; time stays at the last one.
+    /// Processes all events before `limit` (exclusive). The clock stays at the time of the last event.
     pub(crate) fn run_events(&mut self, limit: Time) {
-        // Do not collect messages meanwhile.
+        // Suspend the collection of message events.
         let passing = self.passing.take();
         while self.next_event_at().is_some_and(|at| at < limit) {
             self.step();
@@ -386,7 +385,7 @@ where
         self.passing = passing;
     }
 
-    /// Processes all events up to `until` and advances the time to it.
+    /// Processes all events up to and including `until`, then advances the clock to `until`.
     pub(crate) fn run_until(&mut self, until: Time) {
         while self.next_event_at().is_some_and(|at| at <= until) {
             self.step();
@@ -473,7 +472,7 @@ where
         }
     }
 
-    /// Schedules a node's deadline event, unless one is due early enough.
+    /// Schedules a node's timer event, unless one is already due at or before the deadline.
     pub(crate) fn arm(&mut self, index: usize) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let Some(wanted) = node.wanted() else { return };
@@ -490,7 +489,7 @@ where
     }
 }
 
-/// A position as the `u32` that events and digests use.
+/// Converts a node or client index to the `u32` that events and digests use.
 pub(crate) fn number(index: usize) -> u32 {
     u32::try_from(index).unwrap_or(u32::MAX)
 }

@@ -1,7 +1,7 @@
 //! Requests from a user or an operator to a node.
 //!
 //! Proposals and reads go through a client. Membership changes, subscriptions, transfers and snapshots go directly to a
-//! node, which may refuse them.
+//! node, which may reject them.
 
 use quorumscope_core::edge::Edge;
 use quorumscope_core::entry::Class;
@@ -21,18 +21,18 @@ use crate::sim::world::World;
 use crate::text;
 use crate::view::Liveness;
 
-/// A request that a client is told to send.
+/// A manually submitted client request.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Asked<'a> {
-    /// The client; `None` for the one that acts by hand.
+    /// The client; `None` selects the default client for manual operations.
     pub(super) client: Option<ClientId>,
-    /// The node to ask; `None` lets the client choose.
+    /// The target node; `None` lets the client choose.
     pub(super) to: Option<NodeId>,
     /// The encoded operation.
     pub(super) operation: &'a [u8],
     /// Overrides the client's class.
     pub(super) class: Option<Class>,
-    /// The read mode; `None` if it goes through the log.
+    /// The read consistency level; `None` if the request goes through the log.
     pub(super) how: Option<ReadHow>,
 }
 
@@ -63,7 +63,7 @@ impl<P: Subject> World<P> {
         Ok(())
     }
 
-    /// Asks `from` to transfer leadership. If it does not lead, it says so and nothing happens.
+    /// Requests a leadership transfer from `from` to `to`. If `from` is not the leader, it only reports that.
     pub(super) fn transfer(&mut self, from: NodeId, to: NodeId, command: &Command) -> Result<(), CommandError> {
         self.known(to)?;
         let index = self.require(from, &[Liveness::Up], "only a running node can hand leadership over")?;

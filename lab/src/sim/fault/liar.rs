@@ -1,6 +1,6 @@
 //! The command that makes nodes Byzantine.
 //!
-//! Nodes named in one command collude: they share keys and victims. A liar stays Byzantine for the rest of the run,
+//! Nodes named in one command collude: they share keys and victims. A node stays Byzantine for the rest of the run,
 //! even after a restart. A later command can change the sides of a twin's copies.
 
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Faults of links and of messages in flight.
 //!
-//! Cuts and partitions affect messages sent afterwards. Separate commands hold, drop, deliver or duplicate a message in
-//! flight. `transit` applies random faults.
+//! A cut or partition drops messages both when they are sent and when they arrive. Separate commands hold, drop,
+//! deliver or duplicate a message in flight. `transit` applies random faults.
 
 use quorumscope_core::record::{Body, Command, DropReason, Endpoint};
 use quorumscope_core::types::{NodeId, RecordId};
@@ -41,7 +41,7 @@ impl<P: Subject> World<P> {
         Ok(())
     }
 
-    /// Nodes that no group names form one more group.
+    /// Partitions the nodes into `groups`. Nodes that are not listed form one additional group.
     pub(super) fn partition(&mut self, groups: &[Vec<NodeId>], command: &Command) -> Result<(), CommandError> {
         for node in groups.iter().flatten() {
             self.known(*node)?;

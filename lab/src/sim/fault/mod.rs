@@ -1,4 +1,4 @@
-//! Commands from a user or a scenario.
+//! Executes commands from a user or a scenario.
 //!
 //! Every command is recorded and is part of the run's digest. It either succeeds or returns an error and changes
 //! nothing. This file has the entry point and shared code. `ask` has requests to a node, `node` has node faults, `liar`
@@ -22,47 +22,47 @@ use super::world::World;
 use crate::view::Liveness;
 use ask::Asked;
 
-/// The fastest clock that a command may ask for: ten times true time.
+/// The maximum clock rate that a command may set, in parts per million: ten times real time.
 pub(crate) const MAX_RATE_PPM: u32 = 10_000_000;
 
-/// A command that cannot be carried out.
+/// The reason why a command cannot be executed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
-    /// No such node.
+    /// The run has no such node.
     #[error("there is no node {0} in this run")]
     UnknownNode(NodeId),
-    /// No such endpoint.
+    /// The run has no such node or client.
     #[error("there is no {0} in this run")]
     UnknownEndpoint(Endpoint),
-    /// Only a running node can do that.
+    /// The node's lifecycle state does not allow the command.
     #[error("{node} is {state}: {needs}")]
     WrongState {
-        /// Which node.
+        /// The target node.
         node: NodeId,
-        /// Its state in a word.
+        /// The node's current state, as text.
         state: &'static str,
-        /// The command's requirement.
+        /// The command's precondition, as text.
         needs: &'static str,
     },
     /// The message is not in flight.
     #[error("message {0} is not on its way: it has arrived, was lost, or was never sent")]
     NoMessage(RecordId),
-    /// Held already.
+    /// The message is already on hold.
     #[error("message {0} is held already")]
     HeldAlready(RecordId),
-    /// There is no timer.
+    /// The node has no pending timer.
     #[error("{0} has no timer that could fire")]
     NoTimer(NodeId),
     /// The run has no client.
     #[error("the run has no client to propose: add one")]
     NoClient,
-    /// Not an operation.
+    /// The payload is not a valid command for the run's state machine.
     #[error("the operation cannot be read: encode it as a command of the run's machine")]
     Operation,
     /// The operation is not a query.
     #[error("only a get can be read beside the log")]
     Query,
-    /// A value out of its range.
+    /// An argument is invalid or out of range.
     #[error("{0}")]
     Value(String),
 }
@@ -78,7 +78,7 @@ fn word(liveness: Liveness) -> &'static str {
 }
 
 impl<P: Subject> World<P> {
-    /// Carries out a command.
+    /// Executes a command.
     pub(crate) fn command(&mut self, command: &Command) -> Result<(), CommandError> {
         match command {
             Command::Propose { to, operation } => {
@@ -166,7 +166,8 @@ impl<P: Subject> World<P> {
         command.hash(&mut self.chain);
     }
 
-    /// Like `admit`, for a command about a message. It hashes the message's number, which notes cannot shift.
+    /// Like `admit`, for a command that targets a message. Hashes the message's sequence number instead of its record
+    /// id, which would shift whenever a protocol emits an extra event.
     fn admit_message(&mut self, kind: u8, message: u64, copy: u32) {
         (tag::COMMAND, self.now, kind, message, copy).hash(&mut self.chain);
     }
