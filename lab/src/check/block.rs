@@ -7,31 +7,31 @@
 
 use quorumscope_core::types::Wall;
 
-/// The number of a text among those of a key: 0 for none.
+/// The interned id of a value of one key. 0 means that the key has no value.
 pub(super) type Text = u32;
 
 /// The key has no value.
 pub(super) const NOTHING: Text = 0;
 /// A value that no client observed.
 pub(super) const UNSEEN: Text = Text::MAX;
-/// When a value without a time to live expires.
+/// The expiry time of a value without a TTL.
 pub(super) const NEVER: Wall = Wall(u64::MAX);
 
 /// The value of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Value {
     pub(super) text: Text,
-    /// The log time at which it expires.
+    /// The log time at which the value expires.
     pub(super) until: Wall,
 }
 
 impl Value {
-    /// A value that stays until something replaces it.
+    /// Creates a value that never expires.
     pub(super) fn lasting(text: Text) -> Self {
         Self { text, until: NEVER }
     }
 
-    /// The value at this log time, which is nothing once it has expired.
+    /// Returns the value as of `log_time`, or `NOTHING` if it has expired by then.
     pub(super) fn at(self, log_time: Wall) -> Self {
         if log_time >= self.until { Self::lasting(NOTHING) } else { self }
     }
@@ -40,15 +40,15 @@ impl Value {
 /// Operations that are adjacent in every linearization.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Block {
-    /// The value that the first operation must find; `None` for any value.
+    /// The value that the first operation must observe; `None` for any value.
     pub(super) found: Option<Text>,
-    /// The value that the last operation leaves; `None` for the value that was found.
+    /// The value after the last operation; `None` if the block does not change it.
     pub(super) leaves: Option<Value>,
-    /// Whether it must have happened.
+    /// Whether the block must be part of the linearization. Otherwise it may never have taken effect.
     pub(super) must: bool,
-    /// The latest invocation, as a position in the order of all invocations and answers.
+    /// The latest invocation, as a position in the sequence of all invocations and responses.
     pub(super) asked: u64,
-    /// The earliest answer, in the same order.
+    /// The earliest response, as a position in the same sequence.
     pub(super) answered: u64,
     /// The log times of the first and the last operation; both 0 if the search ignores log time.
     pub(super) log_time: (Wall, Wall),
@@ -81,25 +81,25 @@ impl Block {
     }
 }
 
-/// The operations that write and see a text.
+/// The operations that write or observe one value.
 #[derive(Clone, Default)]
 struct Use {
     writers: usize,
-    /// Whether expiry can make it appear or vanish without an operation.
+    /// Whether expiry can make the value appear or vanish without an operation.
     expires: bool,
     gets: Vec<usize>,
-    /// The set or delete that returned it.
+    /// The set or delete that returned this value as the previous one.
     replaced_by: Option<usize>,
 }
 
 impl Use {
-    /// Whether all operations that saw this text saw the same write.
+    /// Returns whether all operations that observed this value must have observed the same write.
     fn has_one_source(&self) -> bool {
         self.writers == 1 && !self.expires
     }
 }
 
-/// Joins a key's operations into blocks; `None` if they have no valid order. `texts` is the highest text number.
+/// Joins a key's operations into blocks; `None` if they have no valid order. `texts` is the highest value id.
 pub(super) fn join(steps: &[Block], texts: usize) -> Option<Vec<Block>> {
     let mut uses = vec![Use::default(); texts + 1];
     for step in steps {
@@ -143,11 +143,11 @@ pub(super) fn join(steps: &[Block], texts: usize) -> Option<Vec<Block>> {
         }
         blocks.push(block);
     }
-    // Leftover operations form a cycle: each found a value that another of them wrote.
+    // Leftover operations form a cycle: each observed a value that another of them wrote.
     (joined == steps.len()).then_some(blocks)
 }
 
-/// The place of a text in a list.
+/// Converts a value id to a vector index.
 pub(super) fn place(text: Text) -> usize {
     usize::try_from(text).unwrap_or(usize::MAX)
 }

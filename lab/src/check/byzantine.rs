@@ -29,16 +29,16 @@ struct Decided {
     by: NodeId,
 }
 
-/// The properties of one run in which nodes may lie.
+/// The safety checker for Byzantine protocols: agreement, validity and integrity among honest nodes.
 #[derive(Clone, Debug, Default)]
 pub struct ByzantineChecks {
-    /// From index 1.
+    /// The decided entries, starting at index 1.
     decided: Arc<Vec<Decided>>,
     /// Decided entries that are not yet reported.
     fresh: Vec<(LogIndex, Term)>,
-    /// The payload hash of each client request. A client may resend a number, but never with other bytes.
+    /// The payload hash of each client request. A client may resend a request number, but never with another payload.
     asked: Arc<LiteMap<(ClientId, RequestNumber), Hash256>>,
-    /// The last index that a node's disk has held.
+    /// The last durable log index of each node.
     durable: LiteMap<NodeId, LogIndex>,
     execution: Execution,
 }
@@ -48,7 +48,7 @@ impl ByzantineChecks {
         self.execution.report(at, Some(node), finding);
     }
 
-    /// Compares an entry of an honest log with the decided one at its index, or decides it.
+    /// Compares an honest node's entry with the decided one at its index. If there is none, the entry becomes decided.
     fn take(&mut self, node: NodeId, entry: &Arc<Entry>) -> Option<Finding> {
         if let Some(known) = self.decided.get(position(entry.index)) {
             if Arc::ptr_eq(&known.entry, entry) || known.entry == *entry {

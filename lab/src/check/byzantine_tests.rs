@@ -1,4 +1,4 @@
-//! Tests that each property is reported exactly when it is broken.
+//! Tests that the Byzantine checker reports a property if and only if it is violated.
 
 use quorumscope_core::entry::{Class, Tags};
 use quorumscope_core::membership::Membership;
@@ -21,7 +21,7 @@ fn entry(index: u64, number: u64, payload: &'static [u8]) -> Arc<Entry> {
     Arc::new(Entry { index, term, kind, log_time, client, number, class, tags, payload })
 }
 
-/// Honest nodes that decide; a client has sent `a` as its first request and `b` as its second.
+/// A test fixture in which a client has sent `a` as request 1 and `b` as request 2.
 struct Story(ByzantineChecks);
 
 impl Story {

@@ -1,6 +1,6 @@
 //! The check that no honest node is convicted.
 //!
-//! The laboratory knows the liars; the nodes know only signed statements.
+//! The simulator knows which nodes are Byzantine, whereas the nodes only see signed statements.
 
 use quorumscope_core::replica::evidence::Conviction;
 use quorumscope_core::types::NodeId;

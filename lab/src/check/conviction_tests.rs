@@ -1,8 +1,8 @@
-//! Tests that the check finds a convicted honest node, also in a whole run.
+//! Tests that the checker detects the conviction of an honest node, in isolation and in a full run.
 //!
-//! A normal run has none, because evidence needs signatures and no node can sign for another. So these nodes skip
-//! signature checks, and a liar can frame others. The victim is deceived like all the others, but it follows the
-//! protocol and is therefore honest.
+//! This cannot happen in a normal run, because evidence needs signatures and no node can sign for another. The test
+//! therefore disables signature checks, so that a Byzantine node can frame others. The victim accepts the forgery too,
+//! but it follows the protocol and is therefore honest.
 
 use std::sync::Arc;
 

@@ -1,49 +1,49 @@
-//! The outcomes of commands that were answered early.
+//! Tracks whether early-acknowledged commands commit or are lost.
 //!
-//! An early answer names an index and a term. The oracle's commits decide its outcome. It is *safe* once the request is
-//! committed at any index (a copy may have reached another leader). It is *lost* once another entry is committed at
-//! that index and the request is committed nowhere. Until then it is open. A late copy can make a lost request safe,
-//! but a safe request is never lost.
+//! An early acknowledgement carries an index and a term. The commit oracle determines its outcome. The request is
+//! *safe* once it is committed at any index (a duplicate may have reached another leader). It is *lost* once another
+//! entry is committed at that index and the request is not committed elsewhere. Until then it is *open*. A late
+//! duplicate can make a lost request safe, but a safe request is never lost.
 //!
-//! Losing such a command is not a violation. For `linearizable`, the operation stays open until its result arrives.
+//! Losing such a command is not a violation. For `linearizable`, the operation stays pending until its result arrives.
 
 use litemap::LiteMap;
 use quorumscope_core::record::Fate;
 use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Term};
 
-/// A request by its client's number.
+/// Identifies a request by client id and request number.
 pub type Name = (ClientId, RequestNumber);
 
 /// The oracle's committed log.
 pub trait Committed {
-    /// The request committed at this index; `None` for the protocol's own entries.
+    /// Returns the request committed at `index`, or `None` if nothing is committed there yet.
     fn name_at(&self, index: LogIndex) -> Option<Name>;
 
     /// The last committed index.
     fn through(&self) -> LogIndex;
 
-    /// Whether this request is committed anywhere.
+    /// Returns whether the request is committed at any index.
     fn holds(&self, name: Name) -> bool {
         (1..=self.through().0).rev().any(|index| self.name_at(LogIndex(index)) == Some(name))
     }
 }
 
-/// An early answer and its outcome.
+/// An early-acknowledged request and its outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Judged {
-    /// The client.
+    /// The client that sent the request.
     pub client: ClientId,
     /// The request's number.
     pub number: RequestNumber,
-    /// The index at which the leader appended it.
+    /// The index at which the leader appended the request.
     pub index: LogIndex,
-    /// That leader's term.
+    /// The term of that leader.
     pub term: Term,
-    /// The outcome.
+    /// Whether the request committed or was lost.
     pub fate: Fate,
 }
 
-/// Early answers that clients believe, and that are not known to be safe.
+/// The early-acknowledged requests that are not yet known to be committed.
 #[derive(Clone, Debug, Default)]
 pub struct EarlyAnswers {
     open: LiteMap<Name, (LogIndex, Term)>,
@@ -51,14 +51,15 @@ pub struct EarlyAnswers {
 }
 
 impl EarlyAnswers {
-    /// Records an early answer: the leader of `term` has appended the request at `index`.
+    /// Records an early acknowledgement: the leader of `term` appended the request at `index`. Returns the outcome if
+    /// an entry is already committed at that index.
     pub fn told(&mut self, name: Name, index: LogIndex, term: Term, committed: &dyn Committed) -> Option<Judged> {
         self.open.insert(name, (index, term));
         let there = committed.name_at(index)?;
         self.settle(name, there, committed)
     }
 
-    /// Judges the early answers that the commit at `index` settles.
+    /// Returns the outcomes that the commit at `index` determines.
     pub fn committed(&mut self, index: LogIndex, committed: &dyn Committed) -> Vec<Judged> {
         if self.open.is_empty() && self.lost.is_empty() {
             return Vec::new();
@@ -70,7 +71,7 @@ impl EarlyAnswers {
         found.into_iter().chain(names.into_iter().filter_map(|name| self.settle(name, there, committed))).collect()
     }
 
-    /// Judges an open answer. `there` is the request committed at its index, or the request itself.
+    /// Resolves an open request. `there` is the request committed at its index, or the request itself.
     fn settle(&mut self, name: Name, there: Name, committed: &dyn Committed) -> Option<Judged> {
         let place = self.open.remove(&name)?;
         if name == there || committed.holds(name) {
@@ -109,7 +110,7 @@ mod tests {
         judged.into_iter().map(|judged| (judged.number.0, judged.fate)).collect()
     }
 
-    /// Commits `entries` in order. Returns the outcomes of early answers at indexes 2 and 3 of term 1.
+    /// Commits `entries` in order. Returns the outcomes of requests acknowledged early at indexes 2 and 3 of term 1.
     fn run(entries: &[Name]) -> Vec<(u64, Fate)> {
         let mut early = EarlyAnswers::default();
         let mut committed = vec![NOBODY];

@@ -1,4 +1,4 @@
-//! The check that an edge holds exactly its part of the state.
+//! Checks that an edge node holds exactly its subscribed part of the state.
 //!
 //! For each edge, a reference machine applies the oracle's committed entries, with their bodies, up to the edge's
 //! index. The committed configuration at that index defines the edge's part. The check does not depend on the messages
@@ -25,12 +25,12 @@ pub(super) struct Shadow {
 }
 
 impl Shadow {
-    /// Before the first entry; `machine` is empty.
+    /// Creates the reference state before the first entry. `machine` must be empty.
     pub(super) fn new(machine: Sessions<AnyMachine>) -> Self {
         Self { through: LogIndex::ZERO, machine, members: Membership::default() }
     }
 
-    /// Whether it has not yet passed this index.
+    /// Returns whether the reference state has not advanced past `index`.
     pub(super) fn is_before(&self, index: LogIndex) -> bool {
         self.through <= index
     }
@@ -86,7 +86,7 @@ mod tests {
 
     const EDGE: NodeId = NodeId(4);
 
-    /// A session, a value under x and one under y, and then the configuration in which n4 holds x.
+    /// Builds a committed log that opens a session, sets x and y, and adds n4 as an edge node subscribed to x.
     fn committed() -> Vec<Decided> {
         let set = |key: &str| AnyCommand::Kv(Operation::Set { key: key.into(), value: "1".into() }).encode();
         let command =

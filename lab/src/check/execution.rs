@@ -1,6 +1,6 @@
 //! The check that all nodes apply the same entries.
 //!
-//! The first node to apply an entry, or to make or install a snapshot at an index, sets the reference for all other
+//! The first node to apply an entry, or to take or install a snapshot at an index, sets the reference for all other
 //! nodes. This module also collects the violations of all checkers.
 
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use super::oracle::{Finding, position};
 use super::property::STATE_MACHINE_SAFETY;
 use crate::view::Violation;
 
-/// How often one property is reported in a run: a broken world breaks at every event.
+/// The maximum number of violations reported per property and run. Once violated, a property can fail on every event.
 pub(crate) const MAX_FINDINGS_PER_PROPERTY: u32 = 16;
 
 /// An entry, and the first node to apply it.
@@ -28,14 +28,14 @@ struct FirstApplied {
 pub(crate) struct Execution {
     /// By index: the first entry applied, and its node.
     applied: Arc<Vec<Option<FirstApplied>>>,
-    /// By index: the state of the first node that made or installed a snapshot there.
+    /// By index: the state of the first node that took or installed a snapshot there.
     states: Arc<LiteMap<LogIndex, (Digest, NodeId)>>,
     findings: Vec<Violation>,
     reported: LiteMap<&'static str, u32>,
 }
 
 impl Execution {
-    /// The node applied an entry.
+    /// Checks an applied entry against the first entry that any node applied at the same index.
     pub(crate) fn applied(&mut self, at: Time, node: NodeId, entry: &Arc<Entry>) {
         if entry.kind == EntryKind::Elided {
             return; // An elided entry has only a digest; the edge's log and state are checked instead.
@@ -57,7 +57,7 @@ impl Execution {
         applied[slot] = Some(FirstApplied { entry: Arc::clone(entry), by: node });
     }
 
-    /// Checks the node's state at `index` after it made or installed a snapshot.
+    /// Checks the node's state at `index` after it took or installed a snapshot.
     pub(crate) fn state(&mut self, at: Time, node: NodeId, index: LogIndex, state: Digest) {
         let Some((first, by)) = self.states.get(&index) else {
             Arc::make_mut(&mut self.states).insert(index, (state, node));
@@ -102,7 +102,7 @@ pub(crate) fn describe(entry: &Entry) -> String {
     if instance == 0 { format!("{what} ({own})") } else { format!("{what} ({own} of instance {instance})") }
 }
 
-/// Describes two entries so that their difference shows.
+/// Describes two entries with enough detail to tell them apart.
 pub(crate) fn describe_both(one: &Entry, other: &Entry) -> (String, String) {
     let (first, second) = (describe(one), describe(other));
     if first != second {

@@ -1,7 +1,7 @@
 //! The history of client operations.
 //!
-//! It records each operation's invocation, its answer, and the log time at which it took effect. `linearizable`
-//! searches for an order that explains them.
+//! The history records each operation's invocation, its response, and the log time at which it took effect.
+//! `linearizable` searches for an order that explains them.
 
 use std::sync::Arc;
 
@@ -12,15 +12,15 @@ use quorumscope_core::types::{ClientId, RequestNumber, Time, Wall};
 /// An operation's outcome, as its client knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
-    /// Not known: it may have happened or may still happen.
+    /// Pending: the operation may have taken effect, or may still do so.
     Open,
-    /// It took effect and returned the key's value: the previous one for a set or delete.
+    /// The operation took effect and returned the key's value (the previous value for a set or delete).
     Answered { order: u64, at: Time, before: Option<String> },
-    /// It did not happen and will not.
+    /// The operation did not take effect and never will.
     Refused,
 }
 
-/// One operation of a client.
+/// An invoked client operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Invoked {
     pub(super) client: ClientId,
@@ -28,16 +28,16 @@ pub(super) struct Invoked {
     pub(super) operation: AnyCommand,
     pub(super) order: u64,
     pub(super) at: Time,
-    /// The log time at which it took effect, once that is known.
+    /// The log time at which the operation took effect, if known.
     pub(super) log_time: Option<Wall>,
     /// When the client learned that its entry was applied, regardless of the result.
     pub(super) heard: Option<Time>,
     pub(super) outcome: Outcome,
-    /// The answer of an update or a read with its revision.
+    /// The full response to a conditional update or a revision read.
     pub(super) answer: Option<Answer>,
 }
 
-/// The clients' operations, in order. Cheap to clone until it changes.
+/// The client operations in invocation order. Clones are copy-on-write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
     pub(super) operations: Arc<Vec<Invoked>>,
@@ -45,7 +45,7 @@ pub struct History {
 }
 
 impl History {
-    /// A client asked for an operation. Retries of the same number are not new invocations.
+    /// Records the invocation of an operation. Do not call this for retries of the same request number.
     pub fn invoke(&mut self, at: Time, client: ClientId, number: RequestNumber, operation: AnyCommand) {
         let order = self.next();
         let (log_time, heard, answer) = (None, None, None);
@@ -53,8 +53,8 @@ impl History {
         Arc::make_mut(&mut self.operations).push(invoked);
     }
 
-    /// Records the log time at which the operation took effect or was read. Returns whether it already had a log time,
-    /// which it then keeps; `None` if no client invoked it.
+    /// Records the log time at which the operation took effect or was read, unless one is already recorded. Returns
+    /// whether one was already recorded, or `None` if no client invoked the operation.
     pub fn executed(&mut self, client: ClientId, number: RequestNumber, log_time: Wall) -> Option<bool> {
         let asked = self.find(client, number)?;
         let known = self.operations.get(asked)?.log_time.is_some();
@@ -71,13 +71,13 @@ impl History {
         }
     }
 
-    /// The client learned the answer: the value under the key, before the operation if that is a set or delete.
+    /// Records a response. `before` is the key's value, or its previous value for a set or delete.
     pub fn answer(&mut self, at: Time, client: ClientId, number: RequestNumber, before: Option<&str>) {
         let order = self.next();
         self.settle(client, number, Outcome::Answered { order, at, before: before.map(str::to_owned) });
     }
 
-    /// The client learned the answer of an update, or of a read with its revision.
+    /// Records the response to a conditional update or a revision read.
     pub fn answer_with(&mut self, at: Time, client: ClientId, number: RequestNumber, answer: Answer) {
         if let Some(asked) = self.find(client, number).filter(|asked| self.operations[*asked].outcome == Outcome::Open)
         {
@@ -86,24 +86,25 @@ impl History {
         }
     }
 
-    /// The client learned that it did not happen and will not.
+    /// Records that the operation was rejected and will never take effect.
     pub fn refuse(&mut self, client: ClientId, number: RequestNumber) {
         self.settle(client, number, Outcome::Refused);
     }
 
-    /// How many operations were invoked.
+    /// Returns the number of invoked operations.
     #[must_use]
     pub fn len(&self) -> u64 {
         self.operations.len() as u64
     }
 
-    /// Whether nothing was invoked.
+    /// Returns whether no operation was invoked.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.operations.is_empty()
     }
 
-    /// The operations invoked at or after `since`, in order, with the time of their answer; `None` while open.
+    /// Yields the operations invoked at or after `since`, in order, with their response time (`None` if pending). Skips
+    /// rejected operations.
     pub fn answered_since(&self, since: Time) -> impl Iterator<Item = (&AnyCommand, Option<Time>)> {
         self.operations.iter().filter(move |invoked| invoked.at >= since).filter_map(|invoked| match invoked.outcome {
             Outcome::Open => Some((&invoked.operation, None)),
@@ -112,7 +113,8 @@ impl History {
         })
     }
 
-    /// When each operation invoked at or after `since` was known to be applied.
+    /// For each operation invoked at or after `since`, yields the time at which its client learned that it was applied.
+    /// Skips rejected operations.
     pub fn heard_since(&self, since: Time) -> impl Iterator<Item = Option<Time>> {
         let asked = self.operations.iter().filter(move |invoked| invoked.at >= since);
         asked.filter(|invoked| invoked.outcome != Outcome::Refused).map(|invoked| match invoked.outcome {

@@ -1,9 +1,10 @@
 //! The linearizability checker.
 //!
-//! Each operation must take effect at one instant between its invocation and its answer (Herlihy and Wing). A history
-//! is linearizable exactly if its part on each key is, so each key is checked separately. Sets and deletes return the
-//! previous value, so most operations have only one possible position. `block` joins those, and `order` searches for an
-//! order of the blocks. If no value is written twice, hundreds of overlapping operations take a few steps each.
+//! Each operation must take effect at one instant between its invocation and its response (Herlihy and Wing). A history
+//! is linearizable if and only if each per-key subhistory is, so each key is checked separately. Sets and deletes
+//! return the previous value, so most operations have only one possible position. `block` joins those, and `order`
+//! searches for an order of the blocks. If no value is written twice, hundreds of overlapping operations take a few
+//! steps each.
 //!
 //! Log time is part of the model. A write takes effect at the log time of its entry, and a read at that of the last
 //! applied entry. Log time never decreases along the order. A value with a time to live exists until exactly that time
@@ -12,11 +13,10 @@
 //!
 //! `swap` checks the keys that have an operation with a revision or a condition.
 //!
-//! The other machines' commands are not searched; their replicas are compared.
+//! Commands of the other state machines are not checked here. Their replicas' states are compared instead.
 //!
-//! An operation whose outcome the client never learned stays open for ever: it
-//! may take effect at any time after its invocation, or never. Only a refusal
-//! before anything was appended means that it did not happen.
+//! An operation whose outcome the client never learned stays pending forever: it may take effect at any time after its
+//! invocation, or never. Only a rejection before anything was appended proves that it did not take effect.
 //!
 //! If the same values are written repeatedly, the search may need exponentially many steps (Gibbons and Korach). When
 //! the budget runs out, the result is *undecided*, and callers report it as neither a pass nor a failure.
@@ -33,22 +33,22 @@ pub use super::history::History;
 use super::history::{Invoked, Outcome};
 use super::{order, swap};
 
-/// The most alternative values that an explanation tries for a wrong answer.
+/// The maximum number of alternative values to try when explaining an invalid response.
 const MAX_TRIED: usize = 16;
 
-/// Whether an order exists.
+/// The result of a linearizability check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// An order exists.
+    /// The history is linearizable.
     Linearizable,
-    /// No order exists. The text names an operation and the answer that no order explains.
+    /// The history is not linearizable. The text names an operation whose response no linearization explains.
     NotLinearizable(String),
-    /// The budget ended first.
+    /// The search exhausted its step budget.
     Undecided,
 }
 
-/// Searches for an order in at most `budget` steps over all keys. If there is none, it spends up to as many steps again
-/// on an explanation.
+/// Searches for a linearization in at most `budget` steps over all keys. If none exists, spends up to `budget` more
+/// steps on an explanation.
 #[must_use]
 pub fn check(history: &History, budget: u64) -> Verdict {
     let mut keys: BTreeMap<&str, Vec<&Invoked>> = BTreeMap::new();
@@ -107,19 +107,19 @@ fn mortal(invoked: &Invoked) -> Option<(&str, Span)> {
     }
 }
 
-/// Whether some values expire and every answered operation has a log time.
+/// Whether some values expire and every completed operation has a log time.
 fn knows_log_time(operations: &[&Invoked]) -> bool {
     let answered = |invoked: &&&Invoked| matches!(invoked.outcome, Outcome::Answered { .. });
     operations.iter().any(|invoked| mortal(invoked).is_some())
         && operations.iter().filter(answered).all(|invoked| invoked.log_time.is_some())
 }
 
-/// The answers that a search considers.
+/// The prefix of the history that a search considers.
 #[derive(Clone, Copy)]
 struct Seen {
-    /// The last one, as a position in the order of all invocations and answers.
+    /// The last response to include, as a position in the sequence of all invocations and responses.
     through: u64,
-    /// A substitute for the value of that last answer.
+    /// A substitute for the value of that last response.
     instead: Option<Text>,
 }
 
@@ -127,11 +127,11 @@ impl Seen {
     const ALL: Self = Self { through: u64::MAX, instead: None };
 }
 
-/// The operations on one key, first invoked first.
+/// The operations on one key, in invocation order.
 struct Key<'a> {
     name: &'a str,
     operations: Vec<&'a Invoked>,
-    /// The texts of values, from number 1.
+    /// The distinct values, sorted. A value's id is its index plus 1.
     texts: Vec<&'a str>,
     /// Whether some values expire.
     expires: bool,
@@ -149,7 +149,7 @@ impl<'a> Key<'a> {
         Self { name, operations, texts, expires, has_log_time }
     }
 
-    /// Whether these answers have an order; `None` if the budget runs out.
+    /// Returns whether the prefix `seen` is linearizable, or `None` if the budget runs out.
     fn has_order(&self, seen: Seen, left: &mut u64) -> Option<bool> {
         let Some(blocks) = block::join(&self.steps(seen), self.texts.len()) else { return Some(false) };
         order::exists(&blocks, self.texts.len(), left)
@@ -173,7 +173,7 @@ impl<'a> Key<'a> {
         for invoked in self.operations.iter().take_while(|invoked| invoked.order <= seen.through) {
             let log_time = invoked.log_time.filter(|_| self.has_log_time);
             if self.has_log_time && log_time.is_none() {
-                continue; // It was never committed, so no client saw it.
+                continue; // Never committed, so no client can have observed it.
             }
             let log_time = log_time.unwrap_or(Wall(0));
             let mut leaves = written(invoked).map(|value| Value::lasting(self.number(value)));
@@ -189,12 +189,12 @@ impl<'a> Key<'a> {
             if let Some((text, ttl)) = mortal.filter(|_| self.has_log_time) {
                 leaves = Some(Value { text, until: log_time + ttl });
             } else if !self.expires && found.is_some() && found == leaves.map(|value| value.text) {
-                leaves = None; // It rewrote the same value.
+                leaves = None; // The write did not change the value.
             }
             let (must, asked) = (found.is_some(), invoked.order);
             let step = Block { found, leaves, must, asked, answered, log_time: (log_time, log_time) };
             steps.push(step);
-            // Without log time, a value may expire at any time or never, like an open delete that finds it.
+            // Without log time, a value may expire at any time or never. Model this as a pending delete of that value.
             if let Some((text, _)) = mortal.filter(|_| !self.has_log_time) {
                 let leaves = Some(Value::lasting(NOTHING));
                 steps.push(Block { found: Some(text), leaves, must: false, answered: u64::MAX, ..step });
@@ -210,13 +210,13 @@ impl<'a> Key<'a> {
         contradiction.unwrap_or_else(|| format!("no order of the operations on {} explains them", self.name))
     }
 
-    /// Describes the first answer that no order explains, and the values that would fit.
+    /// Describes the first response that no linearization explains, and the values that would have been valid.
     fn first_contradiction(&self, left: &mut u64) -> Option<String> {
         let answer = |invoked: &Invoked| match invoked.outcome {
             Outcome::Answered { order, .. } => Some(order),
             Outcome::Open | Outcome::Refused => None,
         };
-        // Binary search works, because a linearizable history stays so without its last answer.
+        // Binary search works because every prefix of a linearizable history is linearizable.
         let (mut from, mut through) = (0, self.operations.iter().filter_map(|invoked| answer(invoked)).max()?);
         while from < through {
             let middle = u64::midpoint(from, through);
@@ -264,13 +264,13 @@ fn texts_of(invoked: &Invoked) -> impl Iterator<Item = &str> {
     written(invoked).flatten().into_iter().chain(read)
 }
 
-/// Drops open operations that no client can have observed: an open get, and an open set or delete whose value is in no
-/// answer. Any valid order remains valid without them, because the next answered operation either follows another open
-/// one or would have returned their value.
+/// Drops pending operations that no client can have observed: gets, and sets or deletes whose value appears in no
+/// response. Any linearization remains valid without them, because the next completed operation either follows another
+/// pending one or would have returned their value.
 fn drop_unseen(steps: &mut Vec<Block>, texts: usize) {
     let mut seen = vec![false; texts + 1];
     steps.iter().filter_map(|step| step.found).for_each(|found| seen[block::place(found)] = true);
-    // A value that expires leaves its text, and later nothing.
+    // A write with a TTL can be observed through its value or, after expiry, through the key's absence.
     let is_seen = |value: Value| seen[block::place(value.text)] || value.until < NEVER && seen[0];
     steps.retain(|step| step.found.is_some() || step.leaves.is_some_and(is_seen));
 }

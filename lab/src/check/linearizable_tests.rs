@@ -1,4 +1,4 @@
-//! Known good and bad histories, and the search against brute force.
+//! Tests the checker on known valid and invalid histories, and against a brute-force search.
 
 use proptest::prelude::*;
 use proptest::strategy::ValueTree as _;
@@ -9,7 +9,7 @@ use super::*;
 
 const BUDGET: u64 = 1_000_000;
 
-/// A history as a script: operations of clients on key `x`, opened and closed by hand.
+/// Builds a history of operations on key `x` from explicit invocations and responses.
 #[derive(Default)]
 struct Script {
     history: History,
@@ -182,7 +182,7 @@ fn a_write_whose_answer_was_lost_may_have_come_and_expired() {
     assert_eq!(check(&script.history, 10_000), Verdict::Linearizable);
 }
 
-/// An operation on its own, at this log time in microseconds; values live for 5 µs.
+/// Adds a non-overlapping operation at log time `at` (microseconds). Any TTL is replaced with 5 µs.
 fn dated(script: &mut Script, at: u64, operation: &Operation, before: Option<&str>) {
     let operation = match operation.clone() {
         Operation::SetFor { key, value, .. } => Operation::SetFor { key, value, ttl: Span(5) },
@@ -245,7 +245,7 @@ fn a_command_takes_effect_once_and_its_first_log_time_counts() {
     script.fails_with("answered \"1\"");
 }
 
-/// Ten thousand operations of three clients that overlap all the time.
+/// Checks 10,000 continuously overlapping operations from three clients.
 #[test]
 fn a_long_history_needs_few_steps_an_operation() {
     let mut script = Script::default();
@@ -264,7 +264,7 @@ fn a_long_history_needs_few_steps_an_operation() {
     assert_eq!(check(&script.history, 200_000), Verdict::Linearizable);
 }
 
-/// 100 sets and 300 gets, none of which is answered before the last has begun.
+/// Checks 100 sets and 300 gets that are all invoked before the first response.
 #[test]
 fn hundreds_of_operations_that_all_overlap_are_decided_in_a_few_steps_each() {
     for is_stale in [false, true] {
@@ -272,7 +272,7 @@ fn hundreds_of_operations_that_all_overlap_are_decided_in_a_few_steps_each() {
         let operation = |number: u64| if number.is_multiple_of(4) { set(&number.to_string()) } else { get() };
         let names: Vec<_> = (0..400).map(|number| script.begin(number, &operation(number))).collect();
         let mut value = None;
-        // They take effect in another order than they began.
+        // The operations take effect in a different order than they were invoked.
         for number in (0..400).map(|number| number * 7 % 400) {
             let is_set = number % 4 == 0;
             let before = if is_set { value.replace(number.to_string()) } else { value.clone() };
@@ -315,7 +315,7 @@ fn where_few_values_are_written_again_and_again_a_real_store_is_found_good() {
     }
 }
 
-/// Tries every order of every subset of open operations, with log time if `has_log_time`.
+/// Tries every order of every subset of pending operations. Takes log time into account if `has_log_time` is set.
 fn brute_force(operations: &[Invoked], has_log_time: bool) -> bool {
     type Held<'a> = (Option<&'a str>, Wall);
     fn extend<'a>(operations: &'a [Invoked], done: &mut Vec<usize>, held: Held<'a>, clock: Wall) -> bool {
@@ -359,7 +359,8 @@ fn moves(kinds: u8, values: u8) -> impl Strategy<Value = Vec<(u64, u8, u8, u8, u
     proptest::collection::vec((1..4_u64, 0..kinds, 1..=values, 0..5_u8, 0..4_u8), 1..8)
 }
 
-/// Operations overlap: each is answered `delay` moves after it began, with an answer that is often right.
+/// Builds a history of overlapping operations. Each completes `delay` moves after its invocation, usually with the
+/// correct response.
 fn history_of(moves: &[(u64, u8, u8, u8, u8)], has_log_time: bool) -> History {
     let mut script = Script::default();
     let mut waiting: Vec<(usize, (ClientId, RequestNumber), Option<String>)> = Vec::new();
@@ -426,7 +427,7 @@ proptest! {
     }
 }
 
-/// The property above would say little if random histories were nearly all good or all bad.
+/// The property tests above would be weak if nearly all random histories were valid, or nearly all invalid.
 #[test]
 fn random_histories_are_good_and_bad() {
     let mut runner = proptest::test_runner::TestRunner::deterministic();

@@ -1,9 +1,9 @@
 //! The check that the cluster makes progress soon after the faults end.
 //!
-//! Raft promises progress only while "broadcastTime ≪ electionTimeout ≪ MTBF" (Raft paper §5.6), and protocols whose
-//! nodes may lie only once messages arrive in time again (PBFT §4.5). So progress is judged after *calm* begins: all
-//! links mended, all nodes that will return up, no more loss. From then on a request must be answered within a bound
-//! that the protocol's timers give; in Raft a leader must also exist.
+//! Raft guarantees progress only while "broadcastTime ≪ electionTimeout ≪ MTBF" (Raft paper §5.6), and Byzantine
+//! protocols only once messages arrive in time again (PBFT §4.5). Liveness is therefore checked in a fault-free period:
+//! all links are healed, all nodes that will restart are up, and no more messages are lost. From then on, a request
+//! must complete within a bound derived from the protocol's timeouts. Raft must also have a leader.
 
 use quorumscope_core::quorum::faulty;
 use quorumscope_core::types::{NodeId, Span, Time};
@@ -12,45 +12,45 @@ use super::linearizable::History;
 use super::property::{LIVENESS, SOMEBODY_ASKS};
 use crate::view::Violation;
 
-/// How many of the longest election timeouts a calm Raft cluster may take.
+/// The liveness bound of a fault-free Raft cluster, in multiples of the maximum election timeout.
 pub const ELECTION_TIMEOUTS: u64 = 10;
 
-/// The time that a calm Byzantine cluster may take: 2f+3 of the longest view timers on the slowest clock, the client's
-/// retry delay, and five link delays for each node.
+/// Returns the liveness bound of a fault-free Byzantine cluster: 2f+3 times the longest view timeout on the slowest
+/// clock, plus the client's retry delay, plus five link delays per node.
 #[must_use]
 pub fn byzantine_bound(nodes: u32, view_timer: Span, client_retry: Span, link: Span) -> Span {
     let timers = u64::from(2 * faulty(nodes) + 3).saturating_mul(view_timer.0);
     Span(timers.saturating_add(client_retry.0).saturating_add(5 * u64::from(nodes) * link.0))
 }
 
-/// The same for the hybrid, which may switch to PBFT meanwhile. An instance must first decide PBFT's initial state,
-/// within the usual bound of an instance.
+/// Doubles `bound` for the hybrid protocol, which may switch to PBFT in the meantime. A switch must first decide PBFT's
+/// initial state, which can take one full `bound`.
 #[must_use]
 pub fn with_a_switch(bound: Span) -> Span {
     Span(bound.0.saturating_mul(2))
 }
 
-/// A period without faults, and the progress that it requires.
+/// A fault-free period in which the cluster must make progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Calm {
-    /// When the last fault ended.
+    /// The time at which the last fault ended.
     pub begins: Time,
-    /// How long the cluster may take.
+    /// The time that the cluster has to make progress.
     pub within: Span,
-    /// If a leader is required: the extra time allowed for a leadership transfer in progress.
+    /// The extra time allowed for an ongoing leadership transfer; `None` if the protocol needs no elected leader.
     pub hand_over: Option<Span>,
 }
 
 impl Calm {
-    /// The deadline for a leader and a commit.
+    /// Returns the time by which the cluster must have made progress.
     #[must_use]
     pub fn deadline(&self) -> Time {
         self.begins + self.within
     }
 
-    /// Checks progress at the deadline. `leader` is the live leader of the highest term, `history` is what clients saw,
-    /// and `waiting` counts their unanswered requests. Returns `None` if the check passes. If no client sent a request
-    /// and none waits, progress is untested, and the violation names a different property.
+    /// Checks liveness at the deadline. `leader` is the running leader with the highest term, and `waiting` is the
+    /// number of pending client requests. Returns `None` if the check passes. If no client sent a request and none is
+    /// pending, liveness was not tested, and the violation names `SOMEBODY_ASKS` instead.
     #[must_use]
     pub fn judge(&self, leader: Option<NodeId>, history: &History, waiting: usize) -> Option<Violation> {
         let (begins, deadline) = (millis(self.begins), millis(self.deadline()));

@@ -1,18 +1,19 @@
-//! Does log time stay within what a majority's wall clocks have shown?
+//! Checks that log time does not run ahead of a majority's wall clocks.
 //!
-//! The bound comes from the true clocks alone. A clock that has jumped back counts with its highest setting, because log
-//! time does not follow it back. Nodes carry the time on by their monotonic clocks, so the fastest of those sets the pace.
+//! The bound is computed only from the simulated clocks, not from what nodes report. A clock that jumped back counts
+//! with its highest offset, because log time never decreases. Nodes extrapolate time with their monotonic clocks, so
+//! the bound advances at the rate of the fastest one.
 
 use quorumscope_core::entry::Entry;
 use quorumscope_core::few;
 use quorumscope_core::types::{Span, Wall};
 
-/// The latest log time that a run's clocks justify.
+/// An upper bound on log time, derived from the nodes' clocks.
 #[derive(Clone, Debug)]
 pub(crate) struct TimeBound {
-    /// For each node: its clock without jumps when it was last seen, and the furthest that it has jumped ahead.
+    /// For each node: the last observed clock reading excluding jumps, and the largest forward offset from jumps.
     nodes: Vec<(Wall, Span)>,
-    /// The time by whichever clock ran fastest, without jumps.
+    /// The time excluding jumps, advanced at the rate of the fastest clock in each interval.
     fastest: Wall,
     /// The smallest majority of any configuration so far.
     majority: u32,
@@ -24,12 +25,13 @@ impl TimeBound {
         Self { nodes: vec![Default::default(); nodes], fastest: Wall(0), majority: u32::MAX, tolerance }
     }
 
-    /// Some node counts with this many voters.
+    /// Records that some node uses a configuration with `count` voters.
     pub(crate) fn voters(&mut self, count: usize) {
         self.majority = self.majority.min(count as u32 / 2 + 1);
     }
 
-    /// Takes each node's clock without jumps, and how far it has jumped ahead. No rate may change between two calls.
+    /// Records each node's clock reading excluding jumps, and its forward offset from jumps. Clock rates must stay
+    /// constant between two calls.
     pub(crate) fn see(&mut self, clocks: &mut dyn Iterator<Item = (Wall, Span)>) {
         let mut longest = Span(0);
         for (known, (steady, ahead)) in self.nodes.iter_mut().zip(clocks) {
@@ -39,7 +41,7 @@ impl TimeBound {
         self.fastest = self.fastest + longest;
     }
 
-    /// Says what is wrong with a committed entry, as of the clocks that it saw last.
+    /// Describes the violation if a committed entry's log time exceeds the bound as of the last call to `see`.
     pub(crate) fn judge(&self, entry: &Entry) -> Option<String> {
         let mut jumps: Vec<_> = self.nodes.iter().map(|(_, ahead)| *ahead).collect();
         few::sort(&mut jumps, |a, b| a > b);

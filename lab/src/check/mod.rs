@@ -1,7 +1,8 @@
 //! Checkers for safety, linearizability and liveness.
 //!
 //! Checkers are pure and incremental. After each event the simulator gives them node states, disk images and apply
-//! effects. They never read notes. A [`Violation`] names the property, the node and the conflicting values.
+//! effects. They never rely on the events that nodes report about themselves. A [`Violation`] names the property, the
+//! node and the conflicting values.
 //!
 //! * [`RaftChecks`]: the five safety properties of the Raft paper's Figure 3,
 //!   and the nodes' commit indexes against the oracle of `oracle`;
@@ -9,7 +10,7 @@
 //! * log time against the wall clocks of a majority (`log_time`);
 //! * each edge's state against the full state (`edge`);
 //! * [`linearizable`]: the clients' history against a single store;
-//! * [`early`]: the outcomes of commands that were answered before a quorum had them;
+//! * [`early`]: the outcomes of commands that were acknowledged before a quorum had them;
 //! * [`liveness`]: a leader and a commit soon after the faults end.
 
 mod block;
@@ -46,20 +47,20 @@ use quorumscope_core::types::{Digest, LogIndex, NodeId, Term, Time};
 
 use crate::view::Violation;
 
-/// A node after a step.
+/// A node's state after a protocol step, as input to the checkers.
 #[derive(Clone, Copy, Debug)]
 pub struct AfterStep<'a> {
     /// The global time.
     pub at: Time,
-    /// Which node.
+    /// The node's id.
     pub node: NodeId,
-    /// Whether it leads.
+    /// Whether the node is the leader.
     pub leads: bool,
-    /// Its term or view.
+    /// The node's current term or view.
     pub term: Term,
-    /// Its log in memory.
+    /// The node's in-memory log.
     pub log: &'a Log,
-    /// Its active configuration, if the protocol changes members.
+    /// The active membership configuration, if the protocol supports membership changes.
     pub members: Option<&'a Membership>,
 }
 
@@ -75,7 +76,7 @@ pub struct Stored<'a> {
 }
 
 impl<'a> Stored<'a> {
-    /// The log of a disk image.
+    /// Borrows the log and snapshot of a disk image.
     #[must_use]
     pub fn of<H>(image: &'a DiskImage<H>) -> Self {
         Self { base: image.base, log: &image.log, snapshot: image.snapshot.as_deref() }
@@ -92,45 +93,45 @@ impl<'a> Stored<'a> {
 
 dyn_clone::clone_trait_object!(Checks);
 
-/// The checkers of a protocol, fed after each event.
+/// The safety checkers of a protocol. The simulator calls these hooks as events occur.
 pub trait Checks: dyn_clone::DynClone + early::Committed + Send + Sync {
     /// Records a client's request or retry. The default ignores it, for protocols that trust clients.
     fn asked(&mut self, proposal: &Proposal) {
         let _ = proposal;
     }
 
-    /// After a step that began a write, with the changes to the node's log in memory.
+    /// Called after a step that changed the node's in-memory log, with the truncation point and the appended entries.
     fn log_changed(&mut self, seen: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]);
 
-    /// After a step in which role or term changed.
+    /// Called after a step that changed the node's role or term.
     fn status_changed(&mut self, at: Time, node: NodeId, role: Role, term: Term, log: &Log);
 
-    /// After a step in which the node's commit index rose.
+    /// Called after a step that advanced the node's commit index.
     fn commit_changed(&mut self, at: Time, node: NodeId, commit: LogIndex, log: &Log);
 
-    /// Completed writes were applied to the node's disk image; `from` is the lowest index that may have changed.
+    /// Called after writes became durable. `from` is the lowest index that may have changed in `image`.
     fn durable(&mut self, at: Time, node: NodeId, image: Stored<'_>, from: LogIndex);
 
-    /// The hard state of one write became durable, by a sync or by surviving a crash. Writes come in order, before
-    /// [`durable`](Self::durable) or [`crashed`](Self::crashed).
+    /// Called for each write whose hard state became durable, through a sync or by surviving a crash. Calls are in
+    /// write order and precede [`durable`](Self::durable) or [`crashed`](Self::crashed).
     fn hard_state_durable(&mut self, at: Time, node: NodeId, hard: &AnyHard) {
         let _ = (at, node, hard);
     }
 
-    /// The node crashed, and its disk holds `image`.
+    /// Called after the node crashed. `image` is the data that survived on its disk.
     fn crashed(&mut self, at: Time, node: NodeId, image: Stored<'_>);
 
-    /// The store of a node that is down is gone.
+    /// Called when a crashed node loses its disk.
     fn store_lost(&mut self, node: NodeId);
 
-    /// The node applied an entry.
+    /// Called after the node applied an entry.
     fn applied(&mut self, at: Time, node: NodeId, entry: &Arc<Entry>);
 
-    /// The node made or installed a snapshot at `index`, with the digest `state`.
+    /// Called after the node took or installed a snapshot at `index`. `state` is the state machine's digest.
     fn state(&mut self, at: Time, node: NodeId, index: LogIndex, state: Digest);
 
-    /// An edge has applied or restored everything up to `through`, and has this state. `empty` is the machine before
-    /// the first entry.
+    /// Called after an edge node applied or restored all entries up to `through`. `empty` builds the initial state
+    /// machine.
     fn edge(
         &mut self,
         at: Time,
@@ -142,15 +143,15 @@ pub trait Checks: dyn_clone::DynClone + early::Committed + Send + Sync {
         let _ = (at, node, through, state, empty);
     }
 
-    /// These entries, from index 1, were committed before the run began.
+    /// Declares the entries, starting at index 1, that were committed before the run began.
     fn given(&mut self, committed: &[Arc<Entry>]) {
         let _ = committed;
     }
 
-    /// The entry that counts as committed at `index`.
+    /// Returns the entry that the checkers consider committed at `index`.
     fn decided_entry(&self, index: LogIndex) -> Option<&Entry>;
 
-    /// Whether anything is newly committed or broken.
+    /// Returns whether there are new commits or violations to take.
     fn has_news(&self) -> bool;
 
     /// Takes the newly committed entries, in index order.

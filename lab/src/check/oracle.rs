@@ -1,4 +1,4 @@
-//! The commit oracle: which entries are committed, independent of what the nodes believe.
+//! The commit oracle, which determines the committed entries independently of the nodes' commit indexes.
 //!
 //! An entry of term t is *decided* once a quorum has held it durably, and each of those members appended it while its
 //! own term was still t. All earlier entries are then decided too. Counting durable copies is not enough: in Figure 8
@@ -27,7 +27,7 @@ use quorumscope_core::types::{LogIndex, NodeId, Term};
 use super::Stored;
 use super::property::{COMMIT_IS_DECIDED, DECIDED_IS_FINAL, DURABILITY};
 
-/// An entry that counts as committed.
+/// An entry that the oracle considers committed.
 #[derive(Clone, Debug)]
 pub(super) struct Decided {
     pub(super) entry: Arc<Entry>,
@@ -38,20 +38,20 @@ pub(super) struct Decided {
 /// The oracle's record of one voter.
 #[derive(Clone, Debug, Default)]
 struct Member {
-    /// Entries taken into the log in their own term and not durable yet.
+    /// Entries that the node appended in their own term and that are not yet durable.
     taken: Vec<(LogIndex, Term)>,
     /// Terms of the durable log. Compacted entries keep their earlier term, or take the committed one.
     held: Arc<Vec<Term>>,
     /// Terms of the log in memory. An entry truncated here before it committed elsewhere may leave the disk later.
     memory: Arc<Vec<Term>>,
-    /// Index of the durable snapshot.
+    /// The last index covered by the durable snapshot.
     snapshot: LogIndex,
 }
 
 /// Tracks the durable copies of each entry.
 #[derive(Clone, Debug)]
 pub(super) struct Oracle {
-    /// The quorums of each term, from its leader's active configuration.
+    /// The quorum system of each term, from its leader's active configuration.
     quorums: LiteMap<Term, Majority>,
     first: Majority,
     members: LiteMap<NodeId, Member>,
@@ -65,7 +65,7 @@ pub(super) struct Oracle {
 /// A violation: the property and a description.
 pub(crate) type Finding = (&'static str, String);
 
-/// The position of an index in a table that starts at index 1.
+/// Converts a 1-based log index to a 0-based vector index.
 pub(crate) fn position(index: LogIndex) -> usize {
     usize::try_from(index.0.saturating_sub(1)).unwrap_or(usize::MAX)
 }
@@ -103,7 +103,7 @@ impl Oracle {
         Arc::make_mut(&mut self.decided).extend(decided);
     }
 
-    /// A node in `term`, whose log starts after `base`, truncated it from `truncate` and appended `entries`.
+    /// Records that a node in `term`, whose log starts after `base`, truncated it at `truncate` and appended `entries`.
     pub(super) fn taken(
         &mut self,
         node: NodeId,
@@ -123,7 +123,7 @@ impl Oracle {
         let first = LogIndex(memory.len() as u64).next();
         memory.extend(entries.iter().map(|entry| entry.term));
         let mut committed = self.decided.iter().skip(position(first)).zip(&cut);
-        // A leader of a term before the commit may not know of it, and may still replace its followers' entries.
+        // A leader from a term before the commit may not know about it, and may still overwrite follower entries.
         let finding = committed.find(|(decided, cut)| {
             let known = decided.in_term <= term;
             known && decided.entry.term == **cut && memory.get(position(decided.entry.index)) != Some(*cut)
@@ -134,8 +134,8 @@ impl Oracle {
         finding
     }
 
-    /// The leader of `term`, whose log is `log`, now uses this configuration. Decides the entries that a new quorum
-    /// already holds.
+    /// Records the active configuration of the leader of `term`, whose log is `log`. Decides the entries that a quorum
+    /// of the new configuration already holds.
     pub(super) fn configured(&mut self, term: Term, members: &Membership, log: &Log) -> Vec<Finding> {
         let quorum = Majority::of(members, false);
         if self.quorums.get(&term).unwrap_or(&self.first) == &quorum {
@@ -150,7 +150,7 @@ impl Oracle {
         last.and_then(held).and_then(|entry| self.decide(&entry, log.base(), held)).into_iter().collect()
     }
 
-    /// A node's disk holds `image` now; from index `from` on it may differ from before.
+    /// Records that a node's disk now holds `image`. `from` is the lowest index that may have changed.
     pub(super) fn durable(&mut self, node: NodeId, image: Stored<'_>, from: LogIndex) -> Vec<Finding> {
         let mut findings = Vec::new();
         let member = known(&mut self.members, node);
@@ -175,7 +175,7 @@ impl Oracle {
             }
         }
         if image.snapshot.is_some_and(|snapshot| snapshot.meta.subscription.is_some()) {
-            counted.clear(); // A store with holes is no copy.
+            counted.clear(); // An edge node's partial log does not count as a copy.
         }
         for entry in &counted {
             findings.extend(self.attest(node, entry, image));
@@ -199,7 +199,7 @@ impl Oracle {
         findings
     }
 
-    /// Forgets a lost store. This is no violation, because no write of the protocol removed an entry.
+    /// Forgets a node's lost disk. This is not a violation, because the protocol did not remove any entry.
     pub(super) fn store_lost(&mut self, node: NodeId) {
         if let Some(member) = self.members.get_mut(&node) {
             *member = Member::default();
@@ -222,7 +222,7 @@ impl Oracle {
         self.decide(entry, image.base, |index| image.get(index).cloned())
     }
 
-    /// Decides the entry and all before it in the log of the node that completed the quorum.
+    /// Decides `entry` and all earlier entries in the log of the node that completed the quorum.
     fn decide(
         &mut self,
         entry: &Arc<Entry>,
@@ -234,7 +234,7 @@ impl Oracle {
             return None; // A snapshot of uncommitted entries was reported when it was written.
         }
         let term_at = |index| if index == base.index { Some(base.term) } else { held(index).map(|held| held.term) };
-        // Logs that share an entry are equal up to it, so comparing the last entry compares all.
+        // By Log Matching, comparing the last decided entry is enough to compare the whole prefix.
         let last_matches = self.decided.last().is_none_or(|known| term_at(known.entry.index) == Some(known.entry.term));
         if !last_matches {
             let known = self.decided.iter().skip(start);
@@ -262,7 +262,7 @@ fn covered(decided: &[Decided], positions: Range<usize>) -> impl Iterator<Item =
     positions.map(|position| decided.get(position).map_or(Term(0), |decided| decided.entry.term))
 }
 
-/// The term at `index` of a store; known at its base.
+/// Returns the term at `index` in a durable log. This also works for the last compacted entry.
 fn term_in(image: Stored<'_>, index: LogIndex) -> Option<Term> {
     if index == image.base.index {
         return Some(image.base.term);
@@ -270,7 +270,7 @@ fn term_in(image: Stored<'_>, index: LogIndex) -> Option<Term> {
     image.get(index).map(|entry| entry.term)
 }
 
-/// Checks that a snapshot holds only committed entries, and that the log starts no later than its end.
+/// Checks that a snapshot covers only committed entries, and that there is no gap between it and the log.
 fn false_snapshot(decided: &[Decided], image: Stored<'_>) -> Option<Finding> {
     let (index, term) = image.snapshot.map_or_else(Default::default, |snapshot| {
         let meta = &snapshot.meta;
@@ -288,7 +288,7 @@ fn false_snapshot(decided: &[Decided], image: Stored<'_>) -> Option<Finding> {
     Some((COMMIT_IS_DECIDED, format!("the snapshot ends with index {index} ({term}), where {found} is committed")))
 }
 
-/// The first committed entry that the store held and holds no longer, although the node means to keep it.
+/// Finds the first committed entry that vanished from the disk although it is still in the node's in-memory log.
 fn lost_decided(decided: &[Decided], member: &Member, image: Stored<'_>, from: LogIndex) -> Option<Finding> {
     let before = decided.iter().zip(member.held.iter().zip(member.memory.iter())).skip(position(from));
     let mut kept = before.filter(|(decided, (held, memory))| decided.entry.term == **held && held == memory);
@@ -309,7 +309,7 @@ fn lost(decided: &Decided, now: &str) -> Finding {
     (DURABILITY, format!("index {index} ({term}) was committed in {} and durable here; {now}", decided.in_term))
 }
 
-/// The record of a node, created on first use.
+/// Returns the state of `node`, creating it on first use.
 #[expect(clippy::unwrap_or_default, reason = "litemap's `or_default` builds a value even where there is one")]
 fn known(members: &mut LiteMap<NodeId, Member>, node: NodeId) -> &mut Member {
     members.entry(node).or_insert_with(Member::default)

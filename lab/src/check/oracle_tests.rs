@@ -1,4 +1,4 @@
-//! Tests of the entries that the oracle counts as committed or lost.
+//! Tests which entries the commit oracle considers committed or lost.
 
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::storage::DiskImage;
@@ -45,7 +45,7 @@ fn an_unsynced_entry_that_outlives_the_crash_counts() {
     assert_eq!(oracle.take_fresh(), run(&[1]));
 }
 
-/// Figure 8: S1 copies its old entry of term 2 to a majority in term 4. It is not committed by that.
+/// Raft paper, Figure 8: S1 replicates its entry from term 2 to a majority in term 4, which does not commit it.
 #[test]
 fn copies_of_an_old_entry_do_not_commit_it() {
     let mut oracle = Oracle::new(&VOTERS);
@@ -78,7 +78,7 @@ fn another_entry_committed_at_a_committed_index_is_found() {
     assert_eq!(names, [DURABILITY, DECIDED_IS_FINAL]);
 }
 
-/// A store whose log is compacted up to `base`.
+/// Builds a disk image whose log is compacted up to `base`.
 fn compacted(terms: &[u64], base: (u64, u64)) -> DiskImage<HardState> {
     let (index, term) = (LogIndex(base.0), Term(base.1));
     let membership = Membership::default();
@@ -97,7 +97,7 @@ fn what_a_snapshot_takes_the_place_of_is_not_lost_and_later_entries_still_count(
     take_and_sync(&mut oracle, 1, 1, 1, &[1, 1, 1]);
     take_and_sync(&mut oracle, 2, 1, 1, &[1, 1, 1]);
     oracle.take_fresh();
-    // n2 compacts its own log; n3 had nothing and gets the snapshot; both take an entry after it.
+    // n2 compacts its own log, and the empty n3 installs the snapshot. Both then append one more entry.
     assert_eq!(oracle.durable(NodeId(2), Stored::of(&compacted(&[1, 1, 1], (2, 1))), LogIndex(3)), []);
     assert_eq!(oracle.durable(NodeId(3), Stored::of(&compacted(&[], (3, 1))), LogIndex(4)), []);
     let log = log_of(&[1, 1, 1, 1]);
@@ -148,7 +148,7 @@ fn a_store_that_drops_a_committed_entry_is_found_and_a_lost_store_is_not() {
     assert_eq!(losing.crashed(NodeId(2), Stored::of(&image(0, &[]))), []);
 }
 
-/// A quorum of each half, while the configuration of the entry's leader is joint.
+/// While the leader's configuration is joint, an entry needs a majority of both the old and the new voters.
 #[test]
 fn while_members_change_both_halves_must_hold_an_entry() {
     let mut oracle = Oracle::new(&VOTERS);
@@ -190,8 +190,8 @@ fn what_a_leader_of_an_older_term_replaces_is_not_lost() {
     assert!(oracle.taken(NodeId(1), Term(3), Base::NONE, Some(LogIndex(2)), &log_of(&[1, 3])[1..]).is_some());
 }
 
-/// A follower may truncate an uncommitted entry. It is no loss if the entry commits elsewhere before the truncation is
-/// durable.
+/// A follower may truncate an uncommitted entry. This is not a durability violation even if the entry commits elsewhere
+/// before the truncation is durable.
 #[test]
 fn what_was_cut_before_it_was_committed_elsewhere_is_not_lost() {
     let mut oracle = Oracle::new(&VOTERS);

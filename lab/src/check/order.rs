@@ -1,11 +1,11 @@
-//! The search for a valid order of blocks.
+//! The search for a linearization of blocks.
 //!
-//! The search of Wing and Gong, with Lowe's cache of configurations from which
-//! there is no order ("Testing for Linearizability", 2017). Three rules prune it:
+//! Implements the algorithm of Wing and Gong, with Lowe's cache of dead-end configurations ("Testing for
+//! Linearizability", 2017). Three rules prune the search:
 //!
-//! * a block that fits now and leaves the value that it found is taken at once;
-//! * of several blocks that find and leave the same values, the one that was answered first goes first;
-//! * a value is not replaced while a block must still find it and no block is left that writes it.
+//! * a block that is valid now and does not change the value is taken immediately;
+//! * of several blocks that observe and write the same values, the one with the earliest response goes first;
+//! * a value is not overwritten while a block must still observe it and no remaining block writes it.
 
 use std::collections::BTreeSet;
 
@@ -15,14 +15,14 @@ use quorumscope_core::types::Wall;
 
 use super::block::{Block, NEVER, NOTHING, UNSEEN, Value, place};
 
-/// Whether an order exists; `texts` is the highest text number. Each visit to a block costs one of `left`. Returns
-/// `None` if that budget runs out.
+/// Returns whether a linearization exists, or `None` if the budget `left` runs out. Each visit to a block costs one
+/// step. `texts` is the highest value id.
 pub(super) fn exists(blocks: &[Block], texts: usize, left: &mut u64) -> Option<bool> {
     Search::new(blocks, texts).run(left)
 }
 
-/// A linked list of blocks, sorted by a key. Blocks are removed, and put back in reverse order. Position 0 is the
-/// list's head and its end; block b is at b + 1.
+/// A doubly linked list of blocks, sorted by a key. Removed blocks must be reinserted in reverse order. Index 0 is the
+/// sentinel, and block `b` is at index `b + 1`.
 struct Sorted {
     next: Vec<usize>,
     previous: Vec<usize>,
@@ -64,16 +64,16 @@ impl Sorted {
     }
 }
 
-/// Counts of the unordered blocks that involve one text.
+/// Counts of the blocks not yet linearized that involve one value.
 #[derive(Clone, Copy, Default)]
 struct Demand {
-    /// Blocks that find it.
+    /// Blocks that observe the value.
     find: usize,
-    /// Blocks that find it and must happen.
+    /// Required blocks that observe the value.
     must_find: usize,
-    /// Blocks that find it, must happen, and write a value.
+    /// Required blocks that observe and then overwrite the value.
     replace: usize,
-    /// Blocks that write it.
+    /// Blocks that write the value.
     leave: usize,
 }
 
@@ -81,11 +81,11 @@ struct Demand {
 #[derive(Clone, Copy)]
 struct Choice {
     block: usize,
-    /// Whether it happens now; else it never does.
+    /// True if the block takes effect next, false if it never takes effect.
     happens: bool,
 }
 
-/// A choice that was made, and how to undo it.
+/// A backtracking point: the choice made, the previous value and the untried alternatives.
 struct Decision {
     choice: Choice,
     before: Value,
@@ -99,7 +99,7 @@ struct Search<'a> {
     by_log_time: Sorted,
     has_log_time: bool,
     demand: Vec<Demand>,
-    /// How many blocks must still happen.
+    /// The number of required blocks that are not yet linearized.
     must: usize,
     value: Value,
     /// A random number for each block. The XOR over the settled blocks identifies their set (Zobrist hashing): 128 bits
@@ -159,7 +159,7 @@ impl<'a> Search<'a> {
         Some(true)
     }
 
-    /// The candidates for the next block, the best last.
+    /// Returns the candidates for the next block, with the most promising one last.
     fn choices(&self, left: &mut u64) -> Option<Vec<Choice>> {
         let mut choices: Vec<Choice> = Vec::new();
         for at in self.by_question.iter() {
@@ -167,7 +167,7 @@ impl<'a> Search<'a> {
             let block = &self.blocks[at];
             let others_answered = self.by_answer.first_but(at).map_or(u64::MAX, |other| self.blocks[other].answered);
             if others_answered < block.asked {
-                // Only the block that is answered first does not wait for that answer.
+                // Only the block with the earliest response is not constrained by that response.
                 if self.by_answer.iter().nth(1).is_none_or(|other| self.blocks[other].answered < block.asked) {
                     break;
                 }
@@ -206,14 +206,14 @@ impl<'a> Search<'a> {
             choices.retain(|choice| self.leads_on(choice.block));
         }
         few::sort(&mut choices, |one, other| self.blocks[one.block].answered > self.blocks[other.block].answered);
-        // An operation with a later log time waits for one that may never have happened.
+        // A pending operation with an earlier log time can block the search, so also try dropping it.
         if let Some(block) = self.in_the_way() {
             choices.insert(0, Choice { block, happens: false });
         }
         Some(choices)
     }
 
-    /// An optional block with an earlier log time than the next block that must happen.
+    /// Finds an optional block with an earlier log time than the next required block.
     fn in_the_way(&self) -> Option<usize> {
         let log_times = |at: &usize| self.blocks[*at].log_time;
         let next = self.by_log_time.iter().find(|at| self.blocks[*at].must).filter(|_| self.has_log_time)?;
@@ -221,24 +221,24 @@ impl<'a> Search<'a> {
         earlier.find(|at| !self.blocks[*at].must)
     }
 
-    /// Whether the blocks that must find the current value still can after this block.
+    /// Returns whether all blocks that must observe the current value can still do so after `block`.
     fn may_replace(&self, held: Value, leaves: Value, block: &Block) -> bool {
         let Demand { must_find, replace, leave, .. } = self.demand_of(held);
         let itself = usize::from(block.found.is_some() && block.must);
         held.text == leaves.text || replace - itself <= leave && (leave > 0 || must_find == itself)
     }
 
-    /// Maps every value that no remaining block finds to `UNSEEN`.
+    /// Maps a value that never expires and that no remaining block observes to `UNSEEN`.
     fn as_seen(&self, value: Value) -> Value {
         let is_seen = value.until < NEVER || self.demand_of(value).find > 0;
         if is_seen { value } else { Value::lasting(UNSEEN) }
     }
 
-    /// Whether the next block that must happen after this one, and all others that must, can still find their values.
+    /// Returns whether every remaining required block could still observe its value if `block` went next.
     fn leads_on(&self, block: usize) -> bool {
         let next = self.by_answer.first_but(block).map(|next| &self.blocks[next]);
         let Some(next) = next.filter(|next| next.must) else { return true };
-        // A block invoked after the answer of `next` comes after `next`.
+        // A block invoked after the response of `next` must come after `next`.
         let comes = self.values_after(block, next.answered);
         next.found.is_none_or(|found| comes[place(found)]) && {
             let comes = self.values_after(block, u64::MAX);
@@ -247,7 +247,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// The values that can follow this block, through any sequence of operations invoked before `end`.
+    /// Returns the set of values reachable after `block` through any sequence of operations invoked before `end`.
     fn values_after(&self, block: usize, end: u64) -> Vec<bool> {
         let mut comes = vec![false; self.demand.len()];
         let come = |comes: &mut Vec<bool>, value: Option<Value>| {
@@ -299,7 +299,7 @@ impl<'a> Search<'a> {
         [&mut self.by_question, &mut self.by_answer, &mut self.by_log_time]
     }
 
-    /// Adds a block to the settled ones, or takes it away.
+    /// Toggles block `at` in the Zobrist hash of the settled set.
     fn name(&mut self, at: usize) {
         let [high, low] = self.names[at];
         self.settled = [self.settled[0] ^ high, self.settled[1] ^ low];

@@ -1,6 +1,6 @@
 //! The names of the properties.
 //!
-//! Violations, scenario files and the page use these names.
+//! Violations, scenario files and the web UI use these names.
 
 use crate::protocols::ProtocolName;
 
@@ -14,15 +14,15 @@ pub const LOG_MATCHING: &str = "Log matching";
 pub const LEADER_COMPLETENESS: &str = "Leader completeness";
 /// No two nodes apply different entries at one index (§5.4.3).
 pub const STATE_MACHINE_SAFETY: &str = "State machine safety";
-/// A node believes committed only what the oracle counts as committed (§5.4.2).
+/// A node's commit index never exceeds what the commit oracle considers committed (§5.4.2).
 pub const COMMIT_IS_DECIDED: &str = "Commit is decided";
 /// A committed entry is never replaced by another commit.
 pub const DECIDED_IS_FINAL: &str = "Decided is final";
-/// No store that still exists loses a committed entry that it held.
+/// A node never loses a committed entry from its disk, unless the whole disk is lost.
 pub const DURABILITY: &str = "Durability";
-/// An edge holds its part of the state at the index that it has applied, and nothing else.
+/// An edge node holds exactly its subscribed part of the state at its applied index.
 pub const EDGE_STATE: &str = "Edge state";
-/// Log time never falls along a log, and never runs ahead of what a majority's wall clocks have shown.
+/// Log time never decreases along a log, and never runs ahead of a majority's wall clocks.
 pub const LOG_TIME: &str = "Log time passes";
 /// No two honest nodes decide different entries at one index.
 pub const AGREEMENT: &str = "Agreement";
@@ -30,11 +30,11 @@ pub const AGREEMENT: &str = "Agreement";
 pub const VALIDITY: &str = "Validity";
 /// An honest node decides each index once, in order.
 pub const INTEGRITY: &str = "Integrity";
-/// Honest nodes convict only nodes that have lied.
+/// Honest nodes convict only Byzantine nodes.
 pub const NO_HONEST_CONVICTED: &str = "No conviction of the honest";
-/// The clients' history has an order that a single store could have followed.
+/// The client history is equivalent to a sequential execution on a single store that respects real-time order.
 pub const LINEARIZABILITY: &str = "Linearizability";
-/// After calm there is a leader, and requests commit.
+/// After the last fault ends, a leader is elected and requests commit.
 pub const LIVENESS: &str = "Liveness after calm";
 
 /// The liveness check needs a client request after the faults end.
@@ -100,7 +100,7 @@ pub(crate) const BYZANTINE: &[&str] = &[
     NO_HONEST_CONVICTED,
 ];
 
-/// The property that `name` means: case, spaces, hyphens and underscores do not matter.
+/// Looks up a property by name, ignoring case, spaces, hyphens and underscores.
 #[must_use]
 pub fn named(name: &str) -> Option<&'static str> {
     let plain = |text: &str| -> String {

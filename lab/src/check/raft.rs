@@ -2,11 +2,11 @@
 //!
 //! Each property is checked where it can first break. Election Safety and Leader Completeness are checked when a node
 //! becomes leader, Leader Append-Only and Log Matching when a log changes. State Machine Safety is checked when a node
-//! applies an entry, or makes or installs a snapshot (states at one index must be equal). In addition, each node's
+//! applies an entry, or takes or installs a snapshot (states at one index must be equal). In addition, each node's
 //! commit index is compared with the oracle (`oracle`).
 //!
 //! Log Matching is checked against every entry that any log ever held. An index and a term identify one content and one
-//! predecessor for ever, as the paper's induction shows. This costs one lookup per entry. An entry's log time is
+//! predecessor forever, as the paper's induction shows. This costs one lookup per entry. An entry's log time is
 //! compared with its predecessor's in the same way.
 
 use litemap::LiteMap;
@@ -40,13 +40,13 @@ struct FirstCopy {
     by: NodeId,
 }
 
-/// The Raft properties of one run.
+/// The checker for Raft's safety properties over one run.
 #[derive(Clone, Debug)]
 pub struct RaftChecks {
     oracle: Oracle,
     /// The first leader of each term.
     leaders: LiteMap<Term, NodeId>,
-    /// The term that a node leads.
+    /// The term of each node that is currently a leader.
     leading: LiteMap<NodeId, Term>,
     /// By index: every entry that any log ever held.
     seen: Arc<Vec<Vec<FirstCopy>>>,
@@ -56,7 +56,7 @@ pub struct RaftChecks {
 }
 
 impl RaftChecks {
-    /// Checkers for a cluster of these voters, before anything happened.
+    /// Creates the checker for a cluster with the given initial voters.
     #[must_use]
     pub fn new(voters: &[NodeId]) -> Self {
         Self {
@@ -207,7 +207,7 @@ impl RaftChecks {
         self.execution.report(at, node, finding);
     }
 
-    /// Compares an entry with the one of the same index and term that some log held before.
+    /// Checks Log Matching: compares an entry with the first copy seen with the same index and term.
     fn match_entry(&mut self, node: NodeId, entry: &Arc<Entry>, before: Term) -> Option<Finding> {
         let slot = position(entry.index);
         let known = self.seen.get(slot).and_then(|seen| seen.iter().find(|seen| seen.entry.term == entry.term));
@@ -250,7 +250,7 @@ impl RaftChecks {
         Some((LOG_TIME, detail))
     }
 
-    /// The first entry that was committed in an earlier term and that the new leader lacks.
+    /// Checks Leader Completeness: finds the first entry committed in an earlier term that the new leader lacks.
     fn missing_at_leader(&self, node: NodeId, term: Term, log: &Log) -> Option<Finding> {
         let base = log.base().index;
         // Compacted entries are in the leader's snapshot, which is checked when it is written.

@@ -1,4 +1,4 @@
-//! Histories by hand, broken and correct, for each property.
+//! Tests each Raft safety property with hand-written valid and invalid histories.
 
 use quorumscope_core::entry::{Class, EntryKind, Tags};
 use quorumscope_core::storage::DiskImage;
@@ -52,7 +52,7 @@ fn standing<'a>(node: u32, leads: bool, term: u64, log: &'a Log, members: &'a Me
     AfterStep { at: AT, node: NodeId(node), leads, term: Term(term), log, members: Some(members) }
 }
 
-/// A cluster whose logs are given as lists of terms.
+/// A test fixture that describes each node's log as a list of terms.
 struct Story(RaftChecks);
 
 impl Story {
@@ -60,7 +60,7 @@ impl Story {
         Self(RaftChecks::new(&VOTERS))
     }
 
-    /// A node of `term` has the log `terms` now; from index `from` on it is new.
+    /// Reports that a node in `term` now has the log `terms`, with new entries starting at index `from`.
     fn takes(&mut self, node: u32, term: u64, from: u64, terms: &[u64]) -> &mut Self {
         let entries = log_of(terms);
         let log = Log::new(&entries);

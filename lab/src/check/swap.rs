@@ -1,13 +1,14 @@
-//! Is the history of a key with revisions and conditions linearizable?
+//! The linearizability checker for keys with revisions and conditional updates.
 //!
-//! The model is a register whose revision rises with each write. An update takes effect exactly if its condition holds.
-//! The search is that of Wing and Gong, with Lowe's memory of visited states. Revisions leave it few choices.
+//! The model is a register whose revision increases with each write. An update takes effect if and only if its
+//! condition holds. The search is that of Wing and Gong, with Lowe's cache of visited states. Revisions keep the
+//! branching factor low.
 //!
-//! A write without an answer has an unknown revision, which a later answer reveals. The search tries such a write only
-//! if the answered operations are stuck without it.
+//! A write without a response has an unknown revision, which a later response may reveal. The search tries such a
+//! pending write only if the completed operations cannot be ordered without it.
 //!
-//! Left out: log time. A value with a time to live may expire at any moment. The previous value of an update is not
-//! checked either, because its revision says more.
+//! Log time is not modelled, so a value with a TTL may expire at any moment. The previous value returned by an update
+//! is not checked either, because its revision is more precise.
 
 use core::hash::{Hash, Hasher as _};
 use std::collections::BTreeMap;
@@ -20,7 +21,7 @@ use quorumscope_core::types::Span;
 use super::history::{Invoked, Outcome};
 use super::linearizable::Verdict;
 
-/// Stands for an unknown revision that no condition lists.
+/// A placeholder for an unknown revision that no condition lists.
 const UNLISTED: u64 = u64::MAX;
 
 static ALWAYS: Condition = Condition { one_of: None, none_of: None };
@@ -29,7 +30,7 @@ static ALWAYS: Condition = Condition { one_of: None, none_of: None };
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct Register<'a> {
     value: Option<&'a [u8]>,
-    /// `None` until an answer reveals it.
+    /// `None` until a response reveals the revision.
     revision: Option<u64>,
     /// Whether a plain set wrote the value. Such a value may have revision 0 or 1.
     is_plain: bool,
@@ -38,47 +39,47 @@ struct Register<'a> {
     highest: u64,
 }
 
-/// An operation of any kind, as the register sees it.
+/// A key-value operation, normalized for the register model.
 #[derive(Clone, Copy)]
 struct Call<'a> {
     invoked: &'a Invoked,
     change: Change<'a>,
     condition: &'a Condition,
     is_plain: bool,
-    /// The position of its answer among all invocations and answers; `u64::MAX` if it is open.
+    /// The position of the response among all invocations and responses; `u64::MAX` if the call is pending.
     answered: u64,
-    /// The revision of an open write whose value no other call writes, if a client has read that value.
+    /// The revision of a pending write whose value no other call writes, if a client has read that value.
     read_at: Option<u64>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
 enum Change<'a> {
     Nothing,
-    /// The value, and whether it may expire.
+    /// The value to write, and whether it may expire.
     Put(&'a [u8], bool),
     Remove,
     Renew,
 }
 
-/// The order so far ends with `call`.
+/// A frame of the depth-first search. The partial linearization ends with `call`.
 struct Frame<'a> {
     call: Option<usize>,
     register: Register<'a>,
-    /// The register before `call`, if that is open.
+    /// The register before `call`, if `call` is pending.
     before_open: Option<Register<'a>>,
-    /// All answered calls before this one are in the order.
+    /// The index of the first completed call that is not yet linearized.
     first: usize,
     /// The next call must have been invoked before this position.
     deadline: u64,
-    /// A digest of the set of calls in the order.
+    /// A hash of the set of linearized calls.
     taken: u64,
-    /// The moves to try, last first.
+    /// The stack of moves still to try.
     moves: Vec<(usize, Register<'a>)>,
     has_tried_open: bool,
 }
 
 struct Search<'a> {
-    /// The answered calls, then the open writes. Both are in the order of their invocations.
+    /// The completed calls, followed by the pending writes. Both groups are in invocation order.
     calls: Vec<Call<'a>>,
     answered: usize,
     is_taken: Vec<bool>,
@@ -91,7 +92,7 @@ pub(super) fn has_revision(invoked: &Invoked) -> bool {
     matches!(invoked.operation, AnyCommand::Kv(Operation::Update(_) | Operation::Read { .. }))
 }
 
-/// Searches for an order of one key's operations. It takes its steps from `left`.
+/// Searches for a linearization of one key's operations. Each step is deducted from the budget `left`.
 pub(super) fn check(key: &str, operations: &[&Invoked], left: &mut u64) -> Verdict {
     let mut search = Search::new(operations);
     let mut visited = BTreeMap::new();
@@ -146,7 +147,7 @@ impl<'a> Search<'a> {
         Self { is_taken: vec![false; calls.len()], calls, answered, values }
     }
 
-    /// A frame with the moves of the answered calls.
+    /// Builds a search frame with the moves of the completed calls.
     fn frame(
         &self,
         call: Option<usize>,
@@ -163,11 +164,11 @@ impl<'a> Search<'a> {
             is_too_late |= self.calls[next].revision().is_some_and(|revision| revision < register.highest);
             self.add_moves(next, register, before_open, &mut moves);
         }
-        // Revisions never fall, so no later move helps a call whose revision has passed.
+        // Revisions never decrease, so a call with an outdated revision can never be linearized later.
         if is_too_late {
             moves.clear();
         }
-        // A call that only looks, and fits now, loses nothing by going first.
+        // A read-only call that is valid now can always go first.
         let is_forced = |(call, after): &&(usize, Register<'_>)| *after == register && self.calls[*call].only_looks();
         let forced = moves.iter().find(is_forced).copied();
         quorumscope_core::few::sort(&mut moves, |a, b| a.1.highest > b.1.highest);
@@ -175,7 +176,7 @@ impl<'a> Search<'a> {
         Frame { call, register, before_open, first, deadline, taken, moves, has_tried_open }
     }
 
-    /// The moves of the open calls. Of equal operations, one stands for all.
+    /// Returns the moves of the pending calls. Only one of several identical operations is tried.
     fn open_moves(&self, frame: &Frame<'a>) -> Vec<(usize, Register<'a>)> {
         let mut moves: Vec<(usize, Register<'a>)> = Vec::new();
         for (place, call) in self.calls.iter().enumerate().skip(self.answered) {
@@ -196,13 +197,14 @@ impl<'a> Search<'a> {
     ) {
         let call = &self.calls[place];
         let overwrites = !call.only_looks() && call.change != Change::Renew;
-        // The open write before it was needless if this one fits without it.
+        // If this call is valid without the preceding pending write, that write was unnecessary.
         if !(overwrites && before_open.is_some_and(|before| !self.outcomes(call, before).is_empty())) {
             moves.extend(self.outcomes(call, register).into_iter().map(|after| (place, after)));
         }
     }
 
-    /// The registers that a call can leave. The value may have expired, and an unknown revision may be one that it names.
+    /// Returns the possible register states after `call`. The value may have expired beforehand, and an unknown
+    /// revision may be any revision that the call mentions.
     fn outcomes(&self, call: &Call<'a>, register: Register<'a>) -> Vec<Register<'a>> {
         let mut found = vec![register];
         if register.may_expire {
@@ -258,7 +260,7 @@ impl<'a> Call<'a> {
         if let Some(Answer::Written { written, .. }) = self.invoked.answer { Some(written) } else { None }
     }
 
-    /// The revision in its answer, unless that is one of an older format.
+    /// Returns the revision in the response. Ignores revisions 0 and 1, which come from an older format.
     fn revision(&self) -> Option<u64> {
         let revision = match (&self.invoked.answer, self.written()) {
             (Some(Answer::Item(Some(item))), _) => item.revision,
@@ -272,7 +274,7 @@ impl<'a> Call<'a> {
         self.change == Change::Nothing || self.written().is_some_and(|written| !matches!(written, Written::Done { .. }))
     }
 
-    /// The revisions that its condition and its answer may attribute to the value before it.
+    /// Returns the revisions that the call's condition or response may attribute to the preceding value.
     fn named_revisions(&self) -> Vec<u64> {
         match (&self.invoked.answer, self.written()) {
             (Some(Answer::Item(Some(item))), _) => vec![item.revision],
@@ -285,7 +287,8 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// The register afterwards, if this one explains the answer. An open call must take effect.
+    /// Returns the register after the call, or `None` if `register` contradicts the response. A pending call must take
+    /// effect.
     fn apply(&self, register: Register<'a>) -> Option<Register<'a>> {
         let current = register.value.map(|_| register.revision.unwrap_or(UNLISTED));
         let holds = self.condition.holds(current);
@@ -313,7 +316,7 @@ impl<'a> Call<'a> {
             }
         };
         let highest = register.highest.max(revision.unwrap_or(0));
-        // A store of an older format answers with revision 0.
+        // A store with an older format responds with revision 0.
         let (is_plain, revision) = (self.is_plain || revision == Some(0), revision.filter(|revision| *revision > 0));
         fits.then(|| match self.change {
             Change::Put(value, may_expire) if !self.only_looks() => {

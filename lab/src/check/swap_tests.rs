@@ -1,4 +1,4 @@
-//! The simulator's clients against a real store, and against stores with a fault.
+//! Tests the checker with simulated clients against a correct store and a faulty one.
 
 use quorumscope_core::machine::StateMachine as _;
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
@@ -12,7 +12,8 @@ use crate::sim::{ClientSetup, Workload};
 
 const BUDGET: u64 = 200_000;
 
-/// Eight clients overlap. One operation in 25 loses its request or its answer. `tamper` changes what the store executes.
+/// Runs eight concurrent clients. One operation in 25 loses its request or response. `tamper` modifies the operation
+/// that the store executes.
 fn run(seed: u64, steps: u64, ttl: Option<(Span, Span)>, tamper: fn(&mut Operation)) -> History {
     let (mut rng, mut store, mut history) = (Rng::new(seed, 1), KeyValue::default(), History::default());
     let workload = Workload { swaps: true, ttl, ..Workload::of(0, 1, (Span(0), Span(0))) };
@@ -44,7 +45,7 @@ fn run(seed: u64, steps: u64, ttl: Option<(Span, Span)>, tamper: fn(&mut Operati
     history
 }
 
-/// Operations that follow each other. One without an answer stays open.
+/// Checks a sequence of non-overlapping operations. An operation without a response stays pending.
 fn verdict(calls: &[(&str, Option<Answer>)]) -> Verdict {
     let mut history = History::default();
     for (number, (text, answer)) in (1..).map(RequestNumber).zip(calls) {
@@ -76,6 +77,7 @@ fn a_store_that_ignores_conditions_is_caught() {
     }
 }
 
+/// Every invalid response is detected, and a pending write can account for only one revision.
 #[test]
 fn each_wrong_answer_is_caught_and_an_open_write_explains_one_revision() {
     let written = |written| Some(Answer::Written { written, previous: None });
