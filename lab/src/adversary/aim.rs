@@ -1,7 +1,7 @@
-//! Validation of a trick's targets.
+//! Validation of an attack's targets.
 //!
-//! A step names a liar's victims, or the seed picks them. Twins must leave some nodes for the first copy, and a censor
-//! needs a client. The laboratory refuses a trick that could have no effect, because such a run would test nothing.
+//! A scenario step names the victims, or they are picked from the seed. Twins must leave some nodes for the first copy,
+//! and censorship needs a client. An attack that can have no effect is rejected, because the run would test nothing.
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
@@ -9,20 +9,20 @@ use quorumscope_core::types::NodeId;
 use super::Trick;
 
 impl Trick {
-    /// Whether the trick targets particular nodes.
+    /// Returns whether the attack targets specific nodes.
     #[must_use]
     pub fn is_against_nodes(self) -> bool {
         matches!(self, Self::Twins | Self::Withhold)
     }
 
-    /// Whether the trick targets particular clients.
+    /// Returns whether the attack targets specific clients.
     #[must_use]
     pub fn is_against_clients(self) -> bool {
         matches!(self, Self::Censor)
     }
 }
 
-/// An error if none of these tricks targets this kind of victim (node or client).
+/// Returns an error message if no attack in `tricks` targets this kind of victim (node or client).
 pub(crate) fn misses(tricks: &[Trick], name: &str, is_client: bool) -> Option<String> {
     let meant = if is_client { Trick::is_against_clients } else { Trick::is_against_nodes };
     let what = if is_client { "client" } else { "node" };
@@ -33,10 +33,10 @@ pub(crate) fn misses(tricks: &[Trick], name: &str, is_client: bool) -> Option<St
     Some(format!("\"against\" names {name}, and none of these tricks is against single {what}s: {those} {is}"))
 }
 
-/// An error if a trick has no effect on the victims in `against`. `others` are the honest nodes.
+/// Returns an error message if an attack has no effect on the victims in `against`. `others` are the honest nodes.
 pub(crate) fn is_idle(tricks: &[Trick], liars: &[NodeId], others: &[NodeId], against: &[Endpoint]) -> Option<String> {
     if against.is_empty() {
-        return None; // The seed picks the victims.
+        return None; // The victims are picked at random.
     }
     let itself = liars.iter().find(|liar| against.contains(&Endpoint::Node(**liar)));
     if let Some(liar) = itself {

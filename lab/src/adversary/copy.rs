@@ -1,9 +1,9 @@
 //! The second copy of a twin.
 //!
-//! It is another instance of the honest protocol with the same key, and its own store and state machine. Its executor
-//! completes every effect at once, because a liar does not wait for its disk. Its clock is slightly ahead, so the two
-//! copies propose different values even after the same inputs. Only its messages are recorded, because the checkers
-//! ignore a liar's state.
+//! The second copy is another instance of the honest protocol with the same key, but its own store and state machine.
+//! Its executor completes every effect immediately, because Byzantine nodes do not wait for disk writes. Its clock is
+//! slightly ahead, so the two copies propose different values even after the same inputs. Only its messages are
+//! recorded, because the checkers ignore the state of Byzantine nodes.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use quorumscope_core::protocol::{Effects, Input, Protocol};
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{Mono, NodeId, Now, Span, Wall};
 
-/// How far its clock is ahead.
+/// The offset of the second copy's wall clock.
 const AHEAD: Span = Span::from_millis(1);
 
 /// The second copy of a node. Clones share it until one of them steps.
@@ -46,7 +46,7 @@ impl<P: Protocol> Copy<P> {
     /// Processes an input to completion and returns the outputs.
     pub(crate) fn step(&mut self, now: Now, input: Input<P::Message>) -> Vec<Output<P>> {
         let mut outputs = Vec::new();
-        // A liar may break its own invariants. It then stays silent.
+        // A Byzantine node may violate its own invariants. It then stays silent.
         let _ = Arc::make_mut(&mut self.0).step(ahead(now), input, |output| outputs.push(output));
         outputs
     }

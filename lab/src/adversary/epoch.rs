@@ -1,8 +1,8 @@
 //! Byzantine behaviour in epochs after the first.
 //!
-//! A liar applies its tricks to the current epoch's instance, with that epoch's domain and voters. With `forge` it also
-//! sends proofs that no other replica has signed, and votes for states that never existed. With `other-cluster` it
-//! signs its vote for another cluster.
+//! A Byzantine node applies its attacks to the current epoch's instance, with that epoch's domain and voters. With
+//! `forge` it also sends proofs that no other replica has signed, and votes for states that never existed. With
+//! `other-cluster` it signs its vote for another cluster.
 
 use std::sync::Arc;
 
@@ -88,7 +88,7 @@ fn about_epochs<P: Instance>(
     }
 }
 
-/// Forges a proof that a quorum made the liars the only voters.
+/// Forges a proof that a quorum made the Byzantine nodes the only voters.
 fn false_proof<P: Instance>(vote: &EndVote, domain: &Domain, attacker: &mut Attacker<'_, Epochs<P>>) -> Message {
     let members = Membership::of(attacker.plan.liars.clone());
     let checkpoint = Checkpoint { membership: Checkpoint::membership_hash(&members), ..vote.checkpoint };

@@ -1,7 +1,7 @@
 //! Forged evidence against honest nodes.
 //!
-//! A liar uses its own key to sign conflicting attestations in another node's name. They have the form of evidence, but
-//! invalid signatures. It does this only if evidence collection is on.
+//! A Byzantine node uses its own key to sign conflicting attestations in another node's name. They have the form of
+//! evidence, but invalid signatures. It does this only if evidence collection is on.
 
 use std::sync::Arc;
 

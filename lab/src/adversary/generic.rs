@@ -1,4 +1,4 @@
-//! Tricks that work in every protocol.
+//! Attacks that work in every protocol.
 //!
 //! They drop, delay, replay, repeat and corrupt messages, and falsify replies to clients.
 
@@ -11,16 +11,16 @@ use serde::de::DeserializeOwned;
 
 use super::{Deceive, Liar, Outgoing, Trick, place};
 
-/// The range of a message's delay.
+/// The range of the delay that `Trick::Delay` adds.
 const LATE: (Span, Span) = (Span::from_millis(1), Span::from_millis(800));
 
 /// The extra copies of a repeated message: the minimum, and the range of a random addition.
 const REPEATS: (u64, u64) = (2, 8);
 
-/// The attempts to corrupt a message so that it still decodes. Most flips hit a signature.
+/// The maximum number of attempts to corrupt a message so that it still decodes. Most flips hit a signature.
 const TRIES: u32 = 8;
 
-/// Applies one trick to one message.
+/// Applies one attack to one message and appends the resulting messages to `next`.
 pub(super) fn pass<P: Deceive>(
     liar: &mut Liar<P>,
     config: &P::Config,
@@ -88,7 +88,7 @@ pub(super) fn pass<P: Deceive>(
     }
 }
 
-/// Tricks that work only if the liar applies them to every message.
+/// Returns whether the attack only works if it is applied to every message.
 fn is_always_told(trick: Trick) -> bool {
     matches!(
         trick,
@@ -101,7 +101,7 @@ fn is_always_told(trick: Trick) -> bool {
     )
 }
 
-/// The message with some bits flipped; `None` unless it still decodes, to a different message.
+/// Flips random bits in a message. Returns `None` unless the result decodes to a different message.
 pub(super) fn corrupt<M: Serialize + DeserializeOwned + PartialEq>(message: &M, rng: &mut Rng) -> Option<M> {
     let bytes = postcard::to_allocvec(message).ok()?;
     (0..TRIES).find_map(|_| {
@@ -134,7 +134,7 @@ pub(crate) fn false_reply(cluster: u64, reply: &Reply, signer: &dyn Signer, rng:
 }
 
 impl<P: Deceive> Liar<P> {
-    /// A false reply for the client; `None` if the liar sends the true one.
+    /// Returns a falsified reply for the client, or `None` to send the correct one.
     pub(crate) fn replies(&mut self, cluster: u64, reply: &Reply) -> Option<Reply> {
         if !self.plan.has(Trick::FalseReply) || self.rng.below(2) == 0 {
             return None;

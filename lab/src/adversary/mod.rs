@@ -1,12 +1,12 @@
 //! Byzantine behaviour for simulated nodes.
 //!
-//! A liar runs the honest protocol and passes each outgoing message through its [`Trick`]s, in order. It does not wait
-//! for its disk. It holds only its own key and those of colluding liars, so it cannot sign for an honest node. The
-//! run's seed decides its random choices.
+//! A Byzantine node runs the honest protocol and passes each outgoing message through its attacks ([`Trick`]), in
+//! order. It does not wait for disk writes. It holds only its own key and those of colluding nodes, so it cannot sign
+//! for an honest node. The run's seed determines its random choices.
 //!
-//! `generic` has the tricks that work in every protocol; `protocols/<name>/lies` has the others. `aim` checks a trick's
-//! targets, `epoch` carries tricks across reconfigurations, `frame` forges evidence, and `copy` runs a twin's second
-//! half. The simulator delivers the lies (`sim::lie`). Crash-tolerant protocols have no liars.
+//! `generic` has the attacks that work in every protocol, and `protocols/<name>/lies` has the others. `aim` validates
+//! an attack's targets, `epoch` carries attacks across membership changes, `frame` forges evidence, and `copy` runs a
+//! twin's second copy. `sim::lie` delivers the resulting messages. Crash-tolerant protocols have no Byzantine nodes.
 
 mod aim;
 mod copy;
@@ -33,26 +33,26 @@ pub(crate) use aim::{is_idle, misses};
 pub(crate) use copy::Copy;
 pub use trick::Trick;
 
-/// How many messages a liar keeps for replay.
+/// The maximum number of messages that a Byzantine node keeps for replay.
 const REMEMBERED: usize = 32;
 
-/// The shared plan of colluding liars.
+/// The attack plan that a group of colluding Byzantine nodes shares.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
-    /// The liars, sorted.
+    /// The Byzantine nodes, sorted.
     pub(crate) liars: Vec<NodeId>,
-    /// The tricks, in the order in which they apply.
+    /// The attacks, in the order in which they apply.
     pub(crate) tricks: Vec<Trick>,
-    /// The victims: nodes on a twin's second side, nodes whose messages are withheld, and censored clients.
+    /// The victims: nodes that talk to a twin's second copy, nodes from which messages are withheld, and censored
+    /// clients.
     pub(crate) against: Vec<Endpoint>,
-    /// The voters.
+    /// The current voters and their quorum size.
     pub(crate) quorum: Byzantine,
     /// The keys of `liars`.
     pub(crate) signers: Vec<(NodeId, Arc<dyn Signer>)>,
 }
 
 impl Plan {
-    /// Whether the plan has this trick.
     pub(crate) fn has(&self, trick: Trick) -> bool {
         self.tricks.contains(&trick)
     }
@@ -65,7 +65,7 @@ impl Plan {
         self.has(Trick::Censor) && self.against.contains(&Endpoint::Client(client))
     }
 
-    /// Draws the victims: some but not all of the other nodes, and one client.
+    /// Picks random victims: some but not all of the other nodes, and one client.
     pub(crate) fn victims(others: &[NodeId], clients: &[ClientId], rng: &mut Rng) -> Vec<Endpoint> {
         let mut pool = others.to_vec();
         let most = (pool.len() as u64).saturating_sub(1).max(1);
@@ -80,30 +80,28 @@ impl Plan {
     }
 }
 
-/// A message that leaves a liar.
+/// An outgoing message of a Byzantine node.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Outgoing<M> {
-    /// The receiver.
     pub(crate) to: NodeId,
-    /// The message.
     pub(crate) message: M,
-    /// The extra delay.
+    /// The delay added to the network latency.
     pub(crate) late: Span,
     /// Whether a twin's second copy sends it.
     pub(crate) second: bool,
 }
 
-/// A liar's means to build a lie.
+/// The context that an attack uses to forge messages: configuration, keys, randomness and message history.
 pub(crate) struct Attacker<'a, P: Protocol> {
     pub(crate) config: &'a P::Config,
     pub(crate) plan: &'a Plan,
     pub(crate) me: NodeId,
     pub(crate) rng: &'a mut Rng,
-    /// Messages that it sent, and proposals that it received.
+    /// Messages that the node sent, and proposals that it received.
     pub(crate) memory: &'a dyn Memory<P::Message>,
 }
 
-/// The messages that a liar remembers, oldest first.
+/// The messages that a Byzantine node has stored, oldest first.
 pub(crate) trait Memory<M> {
     /// The message at this position, if any.
     fn at(&self, place: usize) -> Option<&M>;
@@ -116,7 +114,7 @@ impl<M> Memory<M> for VecDeque<M> {
 }
 
 impl<P: Protocol> Attacker<'_, P> {
-    /// The node's signature if a liar has its key, else random bytes.
+    /// Signs `statement` as node `of` if a colluding node has that key. Otherwise returns random bytes.
     pub(crate) fn signature(&mut self, of: NodeId, statement: &Statement) -> Signature {
         match self.plan.signers.iter().find(|(node, _)| *node == of) {
             Some((_, signer)) => signer.sign(statement),
@@ -124,12 +122,12 @@ impl<P: Protocol> Attacker<'_, P> {
         }
     }
 
-    /// The liar's own signature.
+    /// Signs `statement` with the node's own key.
     pub(crate) fn sign(&mut self, statement: &Statement) -> Signature {
         self.signature(self.me, statement)
     }
 
-    /// A certificate that names a quorum. Only the liars' signatures in it are valid.
+    /// Forges a quorum certificate. Only the colluding nodes' signatures in it are valid.
     pub(crate) fn certificate(&mut self, statement: impl Fn(NodeId) -> Statement) -> Certificate {
         let quorum = self.plan.quorum.clone();
         let mut signed = Vec::new();
@@ -162,54 +160,54 @@ pub(crate) fn pick<'a, T>(rng: &mut Rng, list: &'a [T]) -> Option<&'a T> {
     list.get(place(rng, list.len()))
 }
 
-/// The lies of one protocol. A crash-tolerant protocol keeps the defaults, which never lie.
+/// The protocol-specific attacks. Crash-tolerant protocols keep the default methods, which do not attack.
 pub(crate) trait Deceive: Recordable {
-    /// The messages that replace one of the liar's own; `None` if the trick does not change it.
+    /// Returns the messages to send instead of `message`, or `None` if the attack does not apply to it.
     fn lie(_trick: Trick, _message: &Self::Message, _means: &mut Attacker<'_, Self>) -> Option<Vec<Self::Message>> {
         None
     }
 
-    /// The messages that the liar sends in response to one that it received.
+    /// Returns extra messages to send in response to a received one.
     fn retort(_trick: Trick, _heard: &Self::Message, _means: &mut Attacker<'_, Self>) -> Vec<(NodeId, Self::Message)> {
         Vec::new()
     }
 
-    /// The message without the requests of censored clients; `None` if nothing remains.
+    /// Removes the requests of censored clients from a message. Returns `None` if nothing remains.
     fn without(message: Self::Message, _censored: &dyn Fn(ClientId) -> bool) -> Option<Self::Message> {
         Some(message)
     }
 
-    /// Whether the liar keeps a received message for later lies.
+    /// Returns whether to store a received message for later attacks.
     fn is_memorable(_heard: &Self::Message) -> bool {
         false
     }
 
-    /// The message with some bits flipped; `None` unless it still decodes, to a different message.
+    /// Flips random bits in a message. Returns `None` unless the result decodes to a different message.
     fn corrupted(message: &Self::Message, rng: &mut Rng) -> Option<Self::Message> {
         generic::corrupt(message, rng)
     }
 }
 
-/// A node that lies.
+/// The adversary that controls a Byzantine node.
 #[derive(Clone, Debug)]
 pub(crate) struct Liar<P: Protocol> {
     pub(crate) plan: Arc<Plan>,
     me: NodeId,
     rng: Rng,
     memory: VecDeque<P::Message>,
-    /// The other half of a twin; `None` while the node is down.
+    /// A twin's second copy; `None` if the node is down or is not a twin.
     pub(crate) copy: Option<Copy<P>>,
-    /// Whether the node broke one of its own invariants. It is then silent.
+    /// Whether the node violated one of its own invariants. It then sends nothing.
     pub(crate) broken: bool,
 }
 
-/// A received message after the liar has filtered it.
+/// A received message after the adversary has filtered it.
 pub(crate) struct Incoming<M> {
     /// The message for the protocol; `None` if it was censored.
     pub(crate) message: Option<M>,
     /// Whether the second copy receives it.
     pub(crate) second: bool,
-    /// The liar's immediate responses.
+    /// Messages that the adversary sends in immediate response.
     pub(crate) retorts: Vec<Outgoing<M>>,
 }
 
@@ -218,12 +216,12 @@ impl<P: Deceive> Liar<P> {
         Self { plan, me, rng, memory: VecDeque::new(), copy: None, broken: false }
     }
 
-    /// Sets the voters that its forgeries name.
+    /// Updates the voters used in forged certificates.
     pub(crate) fn learns_voters(&mut self, voters: &[NodeId]) {
         Arc::make_mut(&mut self.plan).quorum = Byzantine::of(voters, false);
     }
 
-    /// Adopts the new sides if `plan` names the same twins with the same tricks. Returns whether it did.
+    /// Adopts `plan` if it has the same twins and attacks, so that only the partition changes. Returns whether it did.
     pub(crate) fn goes_on_with(&mut self, plan: &Arc<Plan>) -> bool {
         let same = self.plan.liars == plan.liars && self.plan.tricks == plan.tricks;
         let goes_on = same && self.plan.has(Trick::Twins);
@@ -233,12 +231,12 @@ impl<P: Deceive> Liar<P> {
         goes_on
     }
 
-    /// Whether this node and `other` are colluding twins. Their copies talk to each other, whatever the sides.
+    /// Returns whether this node and `other` are colluding twins, which communicate regardless of the partition.
     fn is_twin_of(&self, other: NodeId) -> bool {
         self.copy.is_some() && self.plan.liars.contains(&other)
     }
 
-    /// Passes a copy's message through the tricks and returns the messages to send. Calls `done` for each trick used.
+    /// Applies the attacks to an outgoing message and returns the messages to send. Calls `done` for each attack used.
     pub(crate) fn says(
         &mut self,
         config: &P::Config,
@@ -297,7 +295,7 @@ impl<P: Deceive> Liar<P> {
         Incoming { message, second, retorts }
     }
 
-    /// Whether the liar accepts this client's requests.
+    /// Returns whether the node accepts requests from `client`, rather than censoring them.
     pub(crate) fn takes(&self, client: ClientId) -> bool {
         !self.plan.censors(client)
     }

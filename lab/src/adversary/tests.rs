@@ -1,4 +1,4 @@
-//! Tests of the tricks and of their limits.
+//! Tests of the Byzantine attacks and their limits.
 
 use quorumscope_core::crypto::{Claim, Domain, Family, Identity, Statement};
 use quorumscope_core::quorum::Byzantine;
@@ -23,6 +23,7 @@ fn drawn(protocol: ProtocolName, liars: Liars, seed: u64) -> Scenario {
     generate(protocol, 4, seed, &plan, SHORTEST_RUN, &[])
 }
 
+/// With at most f Byzantine nodes no property is violated, and the runs exercise every attack.
 #[test]
 fn with_f_liars_of_every_kind_nothing_breaks_and_every_trick_is_done() {
     for protocol in PROTOCOLS {
@@ -36,7 +37,7 @@ fn with_f_liars_of_every_kind_nothing_breaks_and_every_trick_is_done() {
             let name = format!("lies: {}", trick.name());
             coverage.iter().any(|(counter, count)| counter == name && count > 0)
         };
-        // A trick that the mixed runs missed gets runs of its own.
+        // Run each attack that the mixed runs missed on its own.
         for trick in Trick::of(protocol).filter(|trick| sweep::is_whole() && !is_done(*trick, &coverage)) {
             let plan = Faults { tricks: vec![trick], ..Profile::Byzantine.plan() };
             let done = (0..60).any(|seed| {
@@ -86,7 +87,7 @@ fn a_run_with_liars_is_the_same_each_time_recorded_or_not_and_its_records_show_w
     }
 }
 
-/// A liar cannot sign for an honest node, because it lacks the key.
+/// A Byzantine node cannot sign for an honest node, because it lacks the key.
 #[test]
 fn what_a_liar_signs_for_another_does_not_hold() {
     let domain = Domain { cluster: 1, configuration: 0, instance: 0, family: Family::Pbft };
@@ -152,7 +153,7 @@ fn a_trick_that_nobody_knows_is_an_error_that_names_the_nearest() {
     }
 }
 
-/// A second step with the same twin changes its sides and does not create a new liar.
+/// A second step for the same twin changes its partition and does not create a new Byzantine node.
 #[test]
 fn twins_that_are_named_once_more_change_sides_and_live_on() {
     let text = r#"

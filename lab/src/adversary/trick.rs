@@ -1,23 +1,23 @@
-//! The list of tricks.
+//! The catalogue of Byzantine attacks.
 //!
-//! A scenario names tricks, and an exploration draws them. A coverage counter for each trick records how often it ran.
+//! Scenarios select attacks by name, and explorations pick them at random. Each attack has a coverage counter.
 
 use crate::protocols::ProtocolName;
 
-/// Defines each trick once, with its name in scenario files.
+/// Defines `Trick` from a list of variants and their names in scenario files.
 macro_rules! tricks {
     ($($(#[$doc:meta])* $trick:ident = $name:literal,)+) => {
-        /// One way to lie. A liar applies its tricks to each message, in order.
+        /// A Byzantine attack. A node applies its attacks to each message, in order.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum Trick {
             $($(#[$doc])* $trick,)+
         }
 
         impl Trick {
-            /// All tricks.
+            /// All attacks.
             pub const ALL: [Self; [$($name),+].len()] = [$(Self::$trick),+];
 
-            /// The names of their coverage counters, in the same order.
+            /// The names of the attacks' coverage counters, in the order of `ALL`.
             pub(crate) const COUNTERS: [&str; Self::ALL.len()] = [$(concat!("lies: ", $name)),+];
 
             /// The name in scenario files.
@@ -49,46 +49,47 @@ tricks! {
     Silent = "silent",
     /// Ignores a client's requests.
     Censor = "censor",
-    /// Claims views far ahead.
+    /// Claims view numbers far ahead of the current view.
     Inflate = "inflate",
     /// Sends certificates with forged signatures of other nodes.
     Forge = "forge",
     /// Sends false results to clients.
     FalseReply = "false-reply",
-    /// PBFT: a view change that omits what was prepared. Hybrid: votes and stop statements too.
+    /// PBFT: omits prepared requests from its view-change messages. Hybrid: also from votes and stop statements.
     HidePrepared = "hide-prepared",
-    /// PBFT: a new view that does not follow from its view changes.
+    /// PBFT: sends a new-view message that does not follow from the view-change messages.
     FalseNewView = "false-new-view",
-    /// Hybrid: an alarm without a threat.
+    /// Hybrid: raises an alarm although there is no threat.
     FalseAlarm = "false-alarm",
-    /// HotStuff: a block on a parent that is not the highest certified one.
+    /// HotStuff: proposes a block that does not extend the highest certified block.
     BadParent = "bad-parent",
-    /// HotStuff: votes for two blocks of one view.
+    /// HotStuff: votes for two blocks in the same view.
     VoteTwice = "vote-twice",
-    /// HotStuff: a vote for every proposal.
+    /// HotStuff: votes for every proposal.
     VoteAll = "vote-all",
-    /// HotStuff: a leader's block that extends the genesis block, and a certificate for it with forged signatures.
+    /// HotStuff: as leader, proposes a block that extends the genesis block, with a QC made of forged signatures.
     ForgeRival = "forge-rival",
-    /// HotStuff: the same, with a certificate that repeats the liar's signature to reach a quorum.
+    /// HotStuff: like `ForgeRival`, but the QC repeats the node's own signature to reach a quorum.
     SignThrice = "sign-thrice",
-    /// HotStuff: an old certificate under the number of a later view.
+    /// HotStuff: relabels an old QC with a later view number.
     Rename = "rename",
-    /// HotStuff: a block stamped with the beginning of time.
+    /// HotStuff: proposes a block with timestamp zero.
     FalseTime = "false-time",
     /// Hybrid: orders something other than stop statements at the start of PBFT.
     FalseOpening = "false-opening",
-    /// Hybrid: claims that PBFT has ended, with a state in which nothing has happened.
+    /// Hybrid: claims that PBFT has ended, with an empty state.
     FalseEnd = "false-end",
 }
 
 impl Trick {
-    /// The trick of this name.
+    /// Looks up an attack by its name in scenario files.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|trick| trick.name() == name)
     }
 
-    /// Whether this protocol supports the trick. Raft supports none: its nodes trust each other, so one liar breaks it.
+    /// Returns whether the attack applies to `protocol`. Crash-tolerant protocols such as Raft support none: their
+    /// nodes trust each other, so a single Byzantine node breaks them.
     #[must_use]
     pub fn fits(self, protocol: ProtocolName) -> bool {
         let only: &[ProtocolName] = match self {
@@ -117,7 +118,7 @@ impl Trick {
         protocol.signs() && only.contains(&protocol)
     }
 
-    /// The tricks of a protocol.
+    /// Returns the attacks that apply to `protocol`.
     pub fn of(protocol: ProtocolName) -> impl Iterator<Item = Self> {
         Self::ALL.into_iter().filter(move |trick| trick.fits(protocol))
     }

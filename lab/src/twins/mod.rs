@@ -1,14 +1,14 @@
 //! Twins: Byzantine scenarios from two copies of one node.
 //!
-//! After Bano and others, "Twins: BFT Systems Made Robust" (2021). One node runs as two honest copies with the same
-//! key. A scenario chooses that node and a two-way partition for each of the first views. Then the network heals. The
-//! search enumerates all scenarios, or samples them from a seed if there are too many. The protocol assigns leaders, so
-//! the choice of the twin decides which views it leads.
+//! Based on Bano et al., "Twins: BFT Systems Made Robust" (2021). One node runs as two honest copies with the same key.
+//! A scenario chooses that node and a two-way partition for each of the first views. Then the network heals. The search
+//! enumerates all scenarios, or samples them from a seed if there are too many. The protocol assigns leaders, so the
+//! choice of the twin decides which views it leads.
 //!
 //! A twin sends only messages that the honest protocol could send. `adversary` covers forged certificates and invalid
 //! new views.
 //!
-//! Read `world` for how one scenario is carried out.
+//! See `world` for the execution of one scenario.
 
 #[cfg(test)]
 mod tests;
@@ -27,10 +27,10 @@ use crate::protocols::ProtocolName;
 use crate::sim::{CLUSTER, Subject, signers_of};
 use world::World;
 
-/// Four nodes, one of which runs twice.
+/// The cluster size. One of the nodes runs as two copies.
 const NODES: u32 = 4;
 
-/// The random stream that samples scenarios.
+/// The RNG stream id for sampling scenarios.
 const CONCERN: u64 = 0x_7215;
 
 /// The bounds of the enumeration.
@@ -38,7 +38,7 @@ const CONCERN: u64 = 0x_7215;
 pub struct Bounds {
     /// The number of views with a partition.
     pub views: u32,
-    /// The most scenarios to run. If more exist, this many are sampled.
+    /// The maximum number of scenarios to run. If more exist, this many are sampled.
     pub scenarios: u64,
     /// The seed for sampling.
     pub seed: u64,
@@ -47,9 +47,9 @@ pub struct Bounds {
 /// The twin, and the partition in each view.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Schedule {
-    /// The node that runs twice. Its second copy comes last.
+    /// The node that runs as two copies. Its second copy has the highest bit in `sides`.
     pub twin: NodeId,
-    /// For each view the copies that are on the second side, a bit for each.
+    /// For each view, a bitmask of the node copies on the second side of the partition.
     pub sides: Vec<u32>,
 }
 
@@ -62,12 +62,12 @@ pub struct Report {
     pub run: u64,
     /// The number of scenarios that committed an entry.
     pub committed: u64,
-    /// The first scenario in which honest nodes disagreed, and how many had run by then.
+    /// The number of scenarios run up to the first one in which honest nodes disagreed, and that scenario.
     pub broken: Option<(u64, Schedule)>,
 }
 
-/// Runs scenarios until honest nodes disagree or none is left. Returns `None` if the protocol does not support twins
-/// here.
+/// Runs scenarios with the rules in `off` disabled, until honest nodes disagree or no scenario is left. Returns `None`
+/// for protocols other than PBFT and HotStuff.
 #[must_use]
 pub fn enumerate(protocol: ProtocolName, off: &[Rule], bounds: Bounds) -> Option<Report> {
     let rules = off.iter().fold(Switches::all_on(), |rules, rule| rules.without(*rule));
@@ -91,7 +91,7 @@ pub fn enumerate(protocol: ProtocolName, off: &[Rule], bounds: Bounds) -> Option
     }
 }
 
-/// How long a view may take.
+/// The view timeout.
 const VIEW: Span = Span::from_millis(100);
 
 /// PBFT's retransmission interval.
@@ -137,7 +137,7 @@ where
     report
 }
 
-/// The scenario with this number. The scenarios of the first twin come first.
+/// Decodes a scenario from its index. The scenarios of the first twin come first.
 fn parting(mut number: u64, twins: &[NodeId], each: &[Vec<u32>], views: u32) -> Option<Schedule> {
     for (twin, choices) in twins.iter().zip(each) {
         let base = choices.len() as u64;

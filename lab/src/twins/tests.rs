@@ -1,4 +1,4 @@
-//! Tests that twins break nothing with all rules on, and break agreement without certain rules.
+//! Tests that twins cause no violation with all rules enabled, and break agreement if certain rules are disabled.
 
 use quorumscope_core::rules::Rule;
 

@@ -22,7 +22,7 @@ use crate::adversary::Copy;
 use crate::keys::{Keys, Scheme};
 use crate::sim::{CLUSTER, MachineSetup, Subject};
 
-/// How long a message takes.
+/// The one-way message latency.
 const DELAY: Span = Span::from_millis(1);
 
 /// The clock offset of a twin's second copy, which makes the two copies propose different values.
@@ -31,7 +31,7 @@ const APART: Span = Span::from_millis(7);
 /// The number of clients.
 const CLIENTS: u64 = 3;
 
-/// The most events in one scenario: a broken protocol may never become idle.
+/// The maximum number of events per scenario, because a faulty protocol may never become idle.
 const MOST: u64 = 20_000;
 
 /// A message's arrival or a copy's deadline.
@@ -54,7 +54,7 @@ pub(super) struct World<P: Subject> {
 }
 
 impl<P: Subject> World<P> {
-    /// `first_view` is the first view of the protocol.
+    /// Creates the cluster and submits the client requests. `first_view` is the protocol's initial view number.
     pub(super) fn new(config: &P::Config, parting: &Schedule, first_view: Term) -> Self {
         let voters = P::voters(config).to_vec();
         let first = Membership::of(voters.clone());
