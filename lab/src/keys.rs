@@ -2,8 +2,8 @@
 //!
 //! [`Keys`] derives signers and verifiers from the run's seed. [`Scheme::Real`] is Ed25519. [`Scheme::Cheap`] speeds up
 //! explorations with a 128-bit SipHash-2-4 tag under a secret for each identity. A verifier could forge such tags, so
-//! the secrets never leave this module, and a liar gets only its own signers. The native node does not depend on this
-//! crate and cannot use the cheap scheme.
+//! the secrets never leave this module, and a Byzantine node gets only its own signers. The native node does not depend
+//! on this crate and cannot use the cheap scheme.
 
 use core::fmt;
 use core::hash::Hasher as _;
@@ -17,13 +17,13 @@ use quorumscope_core::types::{ClientId, NodeId};
 use serde::{Deserialize, Serialize};
 use siphasher::sip128::{Hasher128 as _, SipHasher24};
 
-/// How a run signs.
+/// The signature scheme of a simulation run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Scheme {
     /// Ed25519.
     Real,
-    /// SipHash tags under secrets that only the simulator knows.
+    /// SipHash tags, keyed with secrets that only the simulator knows.
     #[default]
     Cheap,
 }
@@ -50,13 +50,13 @@ pub struct Keys {
 }
 
 impl Keys {
-    /// The same keys for the same seed.
+    /// Derives the keys from `seed`. The same seed always yields the same keys.
     #[must_use]
     pub fn new(seed: u64, scheme: Scheme) -> Self {
         Self { seed, scheme }
     }
 
-    /// Signs for one identity, and for no other.
+    /// Returns a signer that can sign only as `identity`.
     #[must_use]
     pub fn signer(&self, identity: Identity) -> Arc<dyn Signer> {
         match self.scheme {
@@ -65,7 +65,7 @@ impl Keys {
         }
     }
 
-    /// A verifier for these nodes and clients.
+    /// Returns a verifier that knows the keys of `nodes` and `clients`.
     #[must_use]
     pub fn verifier(
         &self,
@@ -136,7 +136,7 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// Signs for one identity with tags. Only [`Keys`] makes one.
+/// Signs for one identity with SipHash tags. Only [`Keys`] can construct one.
 #[derive(Debug)]
 pub struct CheapSigner {
     identity: Identity,
@@ -153,7 +153,7 @@ impl Signer for CheapSigner {
     }
 }
 
-/// Verifies tags. Only [`Keys`] makes one.
+/// Verifies SipHash tags. Only [`Keys`] can construct one.
 #[derive(Debug)]
 pub struct CheapRing {
     secrets: LiteMap<Identity, Secret>,
@@ -249,7 +249,7 @@ mod tests {
         assert_eq!(shown(1), shown(2));
     }
 
-    /// The same in wasm: `wasm/tests/keys.rs`.
+    /// `wasm/tests/node/keys.rs` checks the same golden file in wasm.
     #[test]
     fn signatures_are_the_ones_that_are_written_down() {
         let signed = SCHEMES.map(|scheme| {

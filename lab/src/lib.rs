@@ -1,7 +1,7 @@
-//! The deterministic laboratory around the protocols.
+//! Deterministic simulation and checking of the consensus protocols.
 //!
-//! A [`Scenario`](scenario::Scenario) describes a cluster, its faults and what must hold. A [`Run`](scenario::Run) executes it
-//! in virtual time. The same scenario always gives the same run.
+//! A [`Scenario`](scenario::Scenario) describes a cluster, its faults and the expected outcome. A
+//! [`Run`](scenario::Run) executes it in virtual time. The same scenario always gives the same run.
 //!
 //! ```
 //! use quorumscope_lab::scenario::{Run, Scenario};

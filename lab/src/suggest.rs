@@ -2,7 +2,7 @@
 
 use core::cmp::Reverse;
 
-/// The known name that a misspelled one most likely means.
+/// Returns the known name closest to the misspelled `word`, or `None` if none is close enough.
 #[must_use]
 pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let word = word.to_lowercase();
@@ -12,7 +12,7 @@ pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Opti
             let lower = name.to_lowercase();
             // A matching prefix ranks above a short edit distance.
             let distance = strsim::damerau_levenshtein(&word, &lower);
-            // A letter is left out more often than added.
+            // Break ties in favour of the longer name: typos omit a letter more often than they add one.
             (!lower.starts_with(&word), distance, Reverse(name.len()), name)
         })
         .filter(|(differs, distance, _, name)| !differs || *distance <= name.len().max(word.len()) / 2)
@@ -20,7 +20,7 @@ pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Opti
         .map(|(.., name)| name)
 }
 
-/// "unknown …; did you mean …?", or the list of known names.
+/// Builds an "unknown …; did you mean …?" message. Lists all known names if none is close to `word`.
 #[must_use]
 pub fn unknown<'a>(what: &str, word: &str, known: impl IntoIterator<Item = &'a str> + Clone) -> String {
     match nearest(word, known.clone()) {

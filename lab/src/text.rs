@@ -1,7 +1,7 @@
 //! Text templates and value formatting.
 //!
 //! A sentence is a template with named placeholders (`{node}`) and is written where it is used. Templates pass through
-//! `fill`, so the English text can serve as a translation key. This module imports nothing else of the laboratory.
+//! `fill`, so the English text can serve as a translation key. This module does not depend on the rest of the crate.
 
 use core::fmt;
 
@@ -12,7 +12,7 @@ use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, Sequence, Span
 
 /// A value that can fill a placeholder of a template.
 pub(crate) trait Value {
-    /// The value as it reads in a sentence.
+    /// Formats the value for use in a sentence.
     fn text(&self) -> String;
 }
 
@@ -97,12 +97,12 @@ impl Value for Membership {
     }
 }
 
-/// Fills the placeholders of a template. One without a value stays as it is.
+/// Fills the placeholders of a template. Placeholders without a value are left unchanged.
 pub(crate) fn fill(template: &str, values: Values<'_>) -> String {
     substitute(template, &|name| values.iter().find(|(known, _)| *known == name).map(|(_, value)| value.text()))
 }
 
-/// Like [`fill`], for values that are text already.
+/// Like [`fill`], for values that are already strings.
 pub(crate) fn fill_texts(template: &str, values: &[(&'static str, String)]) -> String {
     substitute(template, &|name| values.iter().find(|(known, _)| *known == name).map(|(_, value)| value.clone()))
 }
@@ -143,22 +143,22 @@ impl Value for Count {
     }
 }
 
-/// An entry as position and term: `(7, t1)`.
+/// Formats an entry's index and term as a pair: `(7, t1)`.
 pub(crate) fn pair(index: LogIndex, term: Term) -> String {
     format!("({index}, {term})")
 }
 
-/// An entry in a sentence: `7 of term 1`.
+/// Formats an entry's index and term for a sentence: `7 of term 1`.
 pub(crate) fn of_term(index: LogIndex, term: Term) -> String {
     format!("{index} of term {}", term.within_instance().0)
 }
 
-/// `entry 6`, `entries 6–8`.
+/// Formats an inclusive index range: `entry 6`, `entries 6–8`.
 pub(crate) fn entries(first: LogIndex, last: LogIndex) -> String {
     if first == last { format!("entry {first}") } else { format!("entries {first}–{last}") }
 }
 
-/// `n1, n2, n4`; `nobody` if the list is empty.
+/// Formats a list of nodes: `n1, n2, n4`, or `nobody` if the list is empty.
 pub(crate) fn list(nodes: &[NodeId]) -> String {
     if nodes.is_empty() {
         return "nobody".into();
@@ -166,7 +166,7 @@ pub(crate) fn list(nodes: &[NodeId]) -> String {
     nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// `voters n1, n2; together with voters n3; learners n4; observers n5`.
+/// Formats a membership: `voters n1, n2; together with voters n3; learners n4; observers n5`.
 pub(crate) fn members(members: &Membership) -> String {
     let Membership { voters, outgoing, learners, observers, edges } = members;
     let part = |name: &str, nodes: &[NodeId]| (!nodes.is_empty()).then(|| format!("{name} {}", list(nodes)));
@@ -177,7 +177,7 @@ pub(crate) fn members(members: &Membership) -> String {
     parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
 
-/// An operator's request: `n1 is asked to change the members: add n4, remove n2`.
+/// Formats a membership change request: `n1 is asked to change the members: add n4, remove n2`.
 pub(crate) fn change_of_members(node: NodeId, change: &MembershipChange) -> String {
     let MembershipChange { add, promote, remove, observe, edge, demote } = change;
     let part = |verb: &str, nodes: &[NodeId]| (!nodes.is_empty()).then(|| format!("{verb} {}", list(nodes)));
@@ -189,18 +189,18 @@ pub(crate) fn change_of_members(node: NodeId, change: &MembershipChange) -> Stri
     format!("{node} is asked to change the members: {parts}")
 }
 
-/// The result of a client's operation, as records and scenario files spell it.
+/// The result of a client operation, in the text form used by records and scenario files.
 ///
-/// The spelling belongs to those file formats and is never translated.
+/// The text is part of those file formats and is never translated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Recorded<'a> {
     /// The operation returns no value.
     Done,
     /// The key had no value.
     Nothing,
-    /// The state machine refused, for this reason.
+    /// The state machine rejected the operation for the given reason.
     Refused(&'a str),
-    /// The value.
+    /// The operation returned this value.
     Value(&'a str),
 }
 
@@ -225,7 +225,7 @@ impl fmt::Display for Recorded<'_> {
     }
 }
 
-/// A recorded result as self-contained text.
+/// Formats a recorded result for display: `nothing` becomes `no value`.
 pub(crate) fn answered(result: &str) -> &str {
     if Recorded::parse(result) == Recorded::Nothing { "no value" } else { result }
 }

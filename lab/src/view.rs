@@ -1,7 +1,7 @@
 //! The state of a cluster at one instant, for display.
 //!
-//! A view is the fold of records up to a cursor, and of nothing else: a simulation, a live cluster and a trace file
-//! give the same view for the same records. It contains no layout. Read `timeline` next, for seek and step back.
+//! A view is built only by folding the records up to a cursor, so a simulation, a live cluster and a trace file give
+//! the same view for the same records. It contains no layout information. See `timeline` for seeking and stepping back.
 
 use litemap::LiteMap;
 use std::collections::{BTreeSet, VecDeque};
@@ -18,7 +18,7 @@ use quorumscope_core::types::{
     ClientId, Incarnation, LogIndex, Mono, NodeId, RecordId, RequestNumber, Term, Ticket, Time,
 };
 
-/// Everything that can be known at the cursor.
+/// The cluster state after all records up to the cursor.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct View {
     /// The time of the last folded record.
@@ -29,25 +29,25 @@ pub struct View {
     pub protocol: String,
     /// The name of the scenario or cluster.
     pub name: String,
-    /// The initial voters, or the current ones if voters change by epochs; empty if the records do not say.
+    /// The initial voters, or the current ones if the protocol uses epochs. Empty if the records do not list them.
     pub voters: Vec<NodeId>,
-    /// The newest epoch that an honest node has begun, if the protocol has epochs.
+    /// The newest epoch that an honest node has started, if the protocol has epochs.
     pub epoch: u64,
-    /// The nodes.
+    /// The state of each node.
     pub nodes: LiteMap<NodeId, NodeView>,
-    /// The clients.
+    /// The state of each client.
     pub clients: LiteMap<ClientId, ClientView>,
-    /// Messages that left and have not arrived, by the record that sent them and the copy's number (0 the first).
+    /// Messages in flight, keyed by the id of the send record and the copy number (0 for the original).
     pub messages: LiteMap<(RecordId, u32), MessageView>,
-    /// Links that are cut, each in one direction.
+    /// The cut links, as directed `(from, to)` pairs.
     pub cut: BTreeSet<(Endpoint, Endpoint)>,
     /// The nodes that the cluster has convicted, as reported by the first honest node to apply each conviction.
     pub convicted: LiteMap<NodeId, ConvictedView>,
-    /// The oracle's commits: index to term.
+    /// The term of each entry that the commit oracle considers committed, by index.
     pub decided: LiteMap<LogIndex, Term>,
-    /// Properties that were broken so far.
+    /// The property violations so far.
     pub violations: Vec<Violation>,
-    /// How many records are missing before the cursor. A gap of unknown size counts as one.
+    /// The number of records missing before the cursor. A gap of unknown size counts as one.
     pub gaps: u64,
     /// Whether the run has ended.
     pub ended: bool,
@@ -56,93 +56,93 @@ pub struct View {
 /// The conviction of a Byzantine node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConvictedView {
-    /// The verdict.
+    /// The convicted node, its offence and the hash of the evidence.
     pub conviction: Conviction,
-    /// When a node applied it first.
+    /// The time at which the conviction was first applied.
     pub at: Time,
-    /// The first node to apply it.
+    /// The first node that applied the conviction.
     pub by: NodeId,
 }
 
-/// Whether a node reacts.
+/// The lifecycle state of a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Liveness {
     /// Not started yet.
     #[default]
     Down,
-    /// Runs.
+    /// Running.
     Up,
-    /// Paused: holds its memory, does not react.
+    /// Paused: keeps its in-memory state but processes no input.
     Paused,
     /// Crashed.
     Crashed,
-    /// Stopped by itself: an invariant of its own does not hold.
+    /// Halted because one of its internal invariants was violated.
     Broken,
 }
 
-/// One node.
+/// The state of one node.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct NodeView {
-    /// Whether it reacts.
+    /// The node's lifecycle state.
     pub liveness: Liveness,
-    /// Whether it is Byzantine. If so, its reported state means nothing.
+    /// Whether the node is Byzantine. If so, its reported state cannot be trusted.
     pub lies: bool,
-    /// How often it has started.
+    /// The number of times the node has started.
     pub incarnation: Incarnation,
-    /// Whether its disk is new: never formatted, or the replacement of a lost one.
+    /// Whether the disk is blank: never formatted, or the replacement for a lost one.
     pub new_disk: bool,
-    /// Its clock: reading `mono` at global time `at`, and its rate in parts per million.
+    /// The node's clock relative to global time.
     pub clock: ClockView,
-    /// Role, term, commit index, timer, votes, progress. Empty while it is down.
+    /// Role, term, commit index, timer, votes and replication progress. Empty while the node is down.
     pub status: NodeStatus,
-    /// The last entry that was compacted away: `log` goes on after it.
+    /// The last compacted entry. `log` starts right after it.
     pub base: Base,
-    /// Its volatile log, or the durable one while it is down.
+    /// The in-memory log, or the durable log while the node is down.
     pub log: Vec<Arc<Entry>>,
-    /// The metadata of its newest snapshot, durable or not.
+    /// The metadata of the newest snapshot, which may not be durable yet.
     pub snapshot: Option<SnapshotMeta>,
-    /// The base of the log on its disk.
+    /// The last compacted entry of the log on disk.
     pub stored_base: Base,
-    /// The log on its disk; it differs from `log` while a truncation or a snapshot is being written.
+    /// The log on disk. It differs from `log` while a truncation or a snapshot is being written.
     pub stored: Vec<Arc<Entry>>,
-    /// The metadata of the snapshot on its disk.
+    /// The metadata of the snapshot on disk.
     pub stored_snapshot: Option<SnapshotMeta>,
-    /// Its hard state, durable or not; `None` before the first write.
+    /// The latest hard state, which may not be durable yet; `None` before the first write.
     pub hard: Option<AnyHard>,
     /// The durable hard state.
     pub durable_hard: Option<AnyHard>,
-    /// How many entries of the log are durable.
+    /// The highest index up to which `log` is durable.
     pub durable: LogIndex,
-    /// Writes that began and are not durable.
+    /// Writes that have started but are not yet durable.
     pub writing: VecDeque<Write<AnyHard>>,
     /// The time since which no pending write has completed; `None` if none is pending.
     pub writing_since: Option<Time>,
-    /// Messages that wait for a write, by the record that sent them.
+    /// Outgoing messages that are waiting for a write to become durable, keyed by the id of the send record.
     pub waiting: LiteMap<RecordId, WaitingMessage>,
-    /// The applied index and the digest of its state machine.
+    /// The applied index and the digest of the state machine at that index.
     pub state: Option<(LogIndex, quorumscope_core::types::Digest)>,
 }
 
 impl NodeView {
-    /// The entry at `index` of its log; `None` if it was compacted or is beyond the end.
+    /// Returns the log entry at `index`, or `None` if it was compacted or is past the end of the log.
     #[must_use]
     pub fn entry(&self, index: LogIndex) -> Option<&Arc<Entry>> {
         let position = index.0.checked_sub(self.base.index.0)?.checked_sub(1)?;
         self.log.get(usize::try_from(position).ok()?)
     }
 
-    /// The proofs that led to its epoch, in order; empty if the protocol has no epochs.
+    /// Returns the chain of proofs that leads to the node's epoch; empty if the protocol has no epochs.
     pub(crate) fn links(&self) -> &[Arc<EpochProof>] {
         self.hard.as_ref().and_then(AnyHard::epoch).map_or(&[], |epoch| &epoch.proofs)
     }
 
-    /// Its epoch; while it is down, the one that it will restart in.
+    /// Returns the node's epoch or, while it is down, the epoch that it will restart in.
     #[must_use]
     pub fn epoch(&self) -> u64 {
         self.links().len() as u64
     }
 
-    /// The term at `index` of its log; known for the last entry that was compacted away.
+    /// Returns the term of the entry at `index`. This also works for the last compacted entry.
     #[must_use]
     pub fn term_at(&self, index: LogIndex) -> Option<Term> {
         if index == self.base.index && index > LogIndex::ZERO {
@@ -151,7 +151,7 @@ impl NodeView {
         self.entry(index).map(|entry| entry.term)
     }
 
-    /// Index of the last entry of its log.
+    /// Returns the index of the last log entry.
     #[must_use]
     pub fn last_index(&self) -> LogIndex {
         LogIndex(self.base.index.0 + self.log.len() as u64)
@@ -163,9 +163,9 @@ impl NodeView {
 pub struct ClockView {
     /// Global time of the reading.
     pub at: Time,
-    /// The reading.
+    /// The node's monotonic clock at global time `at`.
     pub mono: Mono,
-    /// Parts per million of global time.
+    /// The clock rate in parts per million. 1,000,000 is the rate of global time.
     pub rate_ppm: u32,
 }
 
@@ -176,11 +176,11 @@ pub struct WaitingMessage {
     pub to: NodeId,
     /// The message.
     pub message: AnyMessage,
-    /// The write that it waits for.
+    /// The write that must be durable before the message is sent.
     pub after: Option<Ticket>,
 }
 
-/// A message on its way.
+/// A message in flight.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MessageView {
     /// The sender.
@@ -189,82 +189,82 @@ pub struct MessageView {
     pub to: Endpoint,
     /// The payload.
     pub content: Content,
-    /// When it left.
+    /// The time at which the message was sent.
     pub departed: Time,
     /// The arrival time, if known.
     pub arrives: Option<Time>,
-    /// Whether it was stopped by hand.
+    /// Whether a user or scenario has put the delivery on hold.
     pub held: bool,
 }
 
 /// The payload of a message in flight.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Content {
-    /// Between nodes.
+    /// A protocol message between nodes.
     Peer(AnyMessage),
-    /// From a client.
+    /// A request from a client.
     Request {
-        /// The client's number.
+        /// The client's request number.
         number: RequestNumber,
         /// The operation as text.
         operation: String,
     },
-    /// To a client.
+    /// A response to a client.
     Answer {
-        /// The client's number.
+        /// The number of the request that this responds to.
         number: RequestNumber,
-        /// The outcome.
+        /// The outcome of the request.
         outcome: Outcome,
     },
 }
 
-/// One client.
+/// The state of one client.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClientView {
-    /// Its operations, oldest first.
+    /// The client's operations, oldest first.
     pub operations: Vec<OperationView>,
 }
 
-/// One operation of a client.
+/// A client operation and its progress.
 #[derive(Clone, Debug, PartialEq)]
 pub struct OperationView {
-    /// The client's number.
+    /// The client's request number.
     pub number: RequestNumber,
     /// The operation as text.
     pub operation: String,
-    /// When it was first sent.
+    /// The time of the first attempt.
     pub asked: Time,
-    /// How often it was sent.
+    /// The number of attempts so far.
     pub attempts: u32,
-    /// The node it was last sent to.
+    /// The target node of the latest attempt.
     pub to: NodeId,
     /// The newest signed reply of each replica.
     pub heard: Vec<Heard>,
-    /// When the client accepted an outcome, and which; `None` while it waits.
+    /// The completion time, verdict and result text; `None` while the operation is pending.
     pub told: Option<(Time, Verdict, String)>,
-    /// The outcome, if it was answered early.
+    /// Whether the operation committed or was lost, if it was acknowledged before a quorum had it.
     pub early: Option<Fate>,
 }
 
 /// One replica's reply to a client. It proves nothing until enough replies match.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Heard {
-    /// The replica.
+    /// The replica that sent the reply.
     pub by: NodeId,
     /// The result as text.
     pub result: String,
-    /// How many matching replies the client had by then, including this one.
+    /// The number of matching replies that the client had received so far, including this one.
     pub equal: u32,
-    /// How many matching replies the client needs.
+    /// The number of matching replies that the client needs to accept the result.
     pub needed: u32,
 }
 
-/// A broken property.
+/// A violation of a checked property.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     /// The time of the violation.
     pub at: Time,
-    /// The node, if the violation is at one.
+    /// The node at which the violation occurred, if it is specific to one.
     pub node: Option<NodeId>,
     /// The property's name.
     pub property: String,
