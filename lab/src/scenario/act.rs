@@ -1,7 +1,7 @@
-//! Translates steps to commands.
+//! Translates scenario steps to simulator commands and back.
 //!
-//! A step names its targets by selectors; the simulator takes ids. This file translates both ways, so that an
-//! interactive command can become a step.
+//! A step names its targets with selectors, while the simulator takes IDs. The reverse translation lets an interactive
+//! command be recorded as a step.
 
 use quorumscope_core::few;
 use quorumscope_core::membership::MembershipChange;
@@ -43,10 +43,10 @@ impl Filter {
     }
 }
 
-/// Makes the command for one message.
+/// Builds the command for a single message.
 pub(super) type MessageCommand = fn(RecordId) -> Command;
 
-/// The pattern of a command on messages, and the command to apply to each match.
+/// Returns the pattern of a message command, and the command to apply to each matching message.
 pub(super) fn pattern_of(command: &StepCommand) -> Option<(&Pattern, MessageCommand)> {
     match command {
         StepCommand::Hold(MessageTarget::Pattern(pattern)) => Some((pattern, Command::Hold)),
@@ -57,7 +57,7 @@ pub(super) fn pattern_of(command: &StepCommand) -> Option<(&Pattern, MessageComm
     }
 }
 
-/// The commands that a step runs now.
+/// Resolves a step's command against the current simulation state.
 pub(super) fn commands(
     simulation: &Simulation,
     bindings: &Bindings,
@@ -195,7 +195,7 @@ impl Translate<Ids, Selectors> for ToSelectors {
     }
 }
 
-/// The endpoints that the lists name, ignoring `rest`.
+/// Resolves all selectors in `lists` except `rest`.
 fn named(simulation: &Simulation, bindings: &Bindings, lists: &[&Targets]) -> Vec<Endpoint> {
     let selectors = lists.iter().flat_map(|list| list.iter()).filter(|selector| **selector != Selector::Rest);
     selectors
@@ -204,7 +204,7 @@ fn named(simulation: &Simulation, bindings: &Bindings, lists: &[&Targets]) -> Ve
         .collect()
 }
 
-/// Every node is in one group; the unnamed nodes form one more.
+/// Resolves the groups of a partition. Fails if a node is in two groups. Unlisted nodes form an additional group.
 fn partition(simulation: &Simulation, bindings: &Bindings, groups: &[Targets]) -> Result<Vec<Vec<NodeId>>, String> {
     let named = named(simulation, bindings, &groups.iter().collect::<Vec<_>>());
     let groups =

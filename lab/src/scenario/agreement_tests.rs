@@ -2,14 +2,14 @@
 
 use crate::scenario::{Run, Scenario};
 
-/// Whether each expectation of a run held, and why not.
+/// Runs a scenario and returns, for each expectation, whether it held and the failure detail.
 fn judged(text: &str) -> Vec<(bool, String)> {
     let mut run = Run::new(&Scenario::from_toml(text).expect("a scenario")).expect("it can run");
     run.run_to_end();
     run.expectations().iter().map(|result| (result.held == Some(true), result.detail.clone())).collect()
 }
 
-/// Four nodes vote and n5 stands by, then n5 replaces n4. `rest` adds steps and expectations.
+/// Runs a cluster of four voters and the spare n5, which later replaces n4. `rest` adds steps and expectations.
 fn with_a_change(protocol: &str, rest: &str) -> Vec<(bool, String)> {
     judged(&format!(
         "protocol = \"{protocol}\"\nsigner = \"cheap\"\nnodes = 5\nvoters = 4\nuntil = \"6s\"\n\

@@ -83,6 +83,7 @@ fn settings_are_read_and_written_back_as_they_were() {
     }
 }
 
+/// Requests are ordered, executed by all replicas, and accepted by the client as a linearizable history.
 #[test]
 fn requests_are_ordered_executed_by_all_and_believed() {
     for text in [PBFT, HOTSTUFF, HYBRID] {
@@ -190,7 +191,7 @@ fn what_is_committed_in_the_two_rounds_keeps_its_place_in_pbft() {
     }
 }
 
-/// One liar more than PBFT tolerates breaks agreement. One liar alone does not.
+/// PBFT with four nodes tolerates one Byzantine node. Two can violate agreement.
 #[test]
 fn two_liars_of_four_break_agreement_and_one_of_them_alone_does_not() {
     let two = include_str!("../../../tests/scenarios/pbft-two-liars.toml");

@@ -1,4 +1,4 @@
-//! Do the scenarios about clocks hold under every protocol?
+//! Runs the clock-fault scenarios under every protocol.
 
 use quorumscope_core::rules::Rule;
 

@@ -7,7 +7,7 @@ use core::ops::Range;
 
 pub use crate::suggest::{nearest, unknown};
 
-/// A scenario that cannot run.
+/// The error returned for an invalid scenario.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct ScenarioError {
     /// The line in the document, counted from 1, if the error has one.

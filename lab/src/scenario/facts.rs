@@ -22,10 +22,11 @@ use crate::sim::{NodeFace, Simulation};
 use crate::text;
 use crate::view::{OperationView, Violation};
 
-/// The most steps of a linearizability search: far more than correct runs need, and less than a second.
+/// The step limit for the linearizability search. Correct runs need far fewer steps, and reaching the limit takes less
+/// than a second.
 pub const LINEARIZABILITY_BUDGET: u64 = 10_000_000;
 
-/// The message for a linearizability search that ended without an answer.
+/// The message for an inconclusive linearizability search.
 pub const UNDECIDED: &str =
     "nobody can tell: the search for an order that explains what clients saw ran out of its budget";
 
@@ -35,7 +36,7 @@ pub(super) struct Scene<'a> {
     pub(super) simulation: &'a Simulation,
     /// The targets of bound names.
     pub(super) bindings: &'a Bindings,
-    /// The calm after the last fault.
+    /// The fault-free period after the last fault.
     pub(super) calm: Calm,
 }
 
@@ -45,7 +46,7 @@ pub(super) enum Unmet {
     Contradiction(String),
     /// One of its selectors matches no node.
     NoMatch(String),
-    /// The linearizability search ran out of its budget.
+    /// The linearizability search exhausted its budget.
     Undecided,
 }
 
@@ -250,7 +251,7 @@ impl Scene<'_> {
         })
     }
 
-    /// A violation of this property; `None` matches any.
+    /// Describes a violation of `property`, if there is one. `None` matches any property.
     fn broken(&self, property: Option<&str>) -> Result<Option<String>, Unmet> {
         if property == Some(LINEARIZABILITY) {
             return match linearizable::check(self.simulation.history(), LINEARIZABILITY_BUDGET) {
@@ -346,7 +347,7 @@ impl Scene<'_> {
     }
 }
 
-/// Adds to a failure's detail that the node has lost its disk, if it has: that may be the cause.
+/// Appends a note to `detail` if the node has lost its disk, which may explain the failure.
 pub(super) fn with_disk(detail: String, node: NodeId, face: &NodeFace<'_>) -> String {
     if face.new_disk { format!("{detail}; the disk of {node} is new") } else { detail }
 }

@@ -14,36 +14,36 @@ use super::units::print_instant;
 /// The result of one expectation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExpectationResult {
-    /// The expectation in one line, as a scenario has it.
+    /// The expectation on one line, in scenario syntax.
     pub text: String,
     /// The expectation as a sentence.
     pub sentence: String,
-    /// Whether it held; `None` while it is open, or if no check could decide it.
+    /// Whether the expectation held; `None` while it is pending, or if the check was inconclusive.
     pub held: Option<bool>,
-    /// The contradiction, or the time at which it came true.
+    /// Why the expectation failed, or when it became true.
     pub detail: String,
-    /// When the result became known: at its instant, when it came true or was contradicted, or at the end of the run.
+    /// When the result became known: at the expectation's instant, when it passed or failed, or at the end of the run.
     pub settled: Option<Time>,
 }
 
 impl ExpectationResult {
-    /// Whether a check ran out of its budget, so that it neither passed nor failed.
+    /// Whether a check exhausted its budget, so that the expectation neither passed nor failed.
     #[must_use]
     pub fn is_undecided(&self) -> bool {
         self.held.is_none() && self.settled.is_some()
     }
 }
 
-/// Judges expectations while a run goes on.
+/// Evaluates expectations during a run.
 #[derive(Clone, Debug)]
 pub(super) struct Judge {
     results: Vec<ExpectationResult>,
-    /// The number of open expectations that are checked after every event.
+    /// The number of pending expectations that are checked after every event.
     watched: u32,
 }
 
 impl Judge {
-    /// A judge with all expectations open. The expectations of steps come last.
+    /// Creates a judge with all expectations pending. The expectations of steps come last.
     pub(super) fn new(scenario: &Scenario) -> Self {
         let open =
             |text, sentence| ExpectationResult { text, sentence, held: None, detail: String::new(), settled: None };
@@ -55,7 +55,7 @@ impl Judge {
         Self { results: own.chain(of_steps).collect(), watched: u32::try_from(watched).unwrap_or(u32::MAX) }
     }
 
-    /// Judges a step's expectation when the step runs.
+    /// Evaluates a step's expectation when the step runs.
     pub(super) fn step(&mut self, scenario: &Scenario, place: usize, facts: &[Fact], scene: &Scene<'_>) {
         let before = scenario.steps.iter().take(place).filter(|step| expected_by(step).is_some()).count();
         let Some(result) = self.results.get_mut(scenario.expect.len() + before) else { return };
@@ -75,12 +75,12 @@ impl Judge {
         self.watched > 0
     }
 
-    /// The next instant that is judged.
+    /// The earliest time at which a pending `at` expectation is due.
     pub(super) fn next_instant(&self, expect: &[Expect]) -> Option<Time> {
         expect.iter().zip(&self.results).filter_map(|(expect, result)| due_at(expect, result)).min()
     }
 
-    /// Judges the expectations for the instant `at`, after its last event.
+    /// Evaluates the expectations that are due at `at`, after the last event of that instant.
     pub(super) fn instant(&mut self, expect: &[Expect], at: Time, scene: &Scene<'_>) {
         for (expect, result) in expect.iter().zip(&mut self.results) {
             if due_at(expect, result) == Some(at) {
@@ -92,7 +92,7 @@ impl Judge {
         }
     }
 
-    /// Judges after an event.
+    /// Evaluates the `by` and `always` expectations after an event.
     pub(super) fn event(&mut self, expect: &[Expect], scene: &Scene<'_>) {
         if !self.is_watching() {
             return;
@@ -117,7 +117,7 @@ impl Judge {
         }
     }
 
-    /// Judges what is still open once the run has ended.
+    /// Settles the expectations that are still pending at the end of the run.
     pub(super) fn end(&mut self, expect: &[Expect], scene: &Scene<'_>) {
         let now = scene.simulation.now();
         let end = print_instant(now);
@@ -147,7 +147,7 @@ fn settle(result: &mut ExpectationResult, at: Time, held: Option<bool>, detail: 
     result.settled = Some(at);
 }
 
-/// The instant of an open `at` expectation.
+/// The time at which a pending `at` expectation is due.
 fn due_at(expect: &Expect, result: &ExpectationResult) -> Option<Time> {
     match expect.when {
         When::At(at) => Some(at).filter(|_| result.settled.is_none()),
@@ -165,7 +165,7 @@ fn is_watched(expect: &Expect) -> bool {
     }
 }
 
-/// All facts have to hold: a contradicted fact outweighs an undecided one.
+/// Checks that all facts hold. A failed fact takes precedence over an inconclusive one.
 fn holds(expect: &Expect, scene: &Scene<'_>) -> Result<(), Unmet> {
     all_hold(&expect.facts, scene)
 }

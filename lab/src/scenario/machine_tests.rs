@@ -19,6 +19,7 @@ fn run(text: &str) -> Run {
     run
 }
 
+/// A case can be read through the log, or with ReadIndex, which appends no entry.
 #[test]
 fn a_case_is_read_by_name_beside_the_log_and_through_it() {
     let whole = run(CASES);

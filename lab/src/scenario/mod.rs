@@ -98,10 +98,10 @@ impl Scenario {
         }
     }
 
-    /// Reads a document.
+    /// Parses a scenario from TOML.
     ///
     /// # Errors
-    /// One line with the location, the problem and its fix.
+    /// Returns a one-line error with the location, the problem and a suggested fix if the document is invalid.
     pub fn from_toml(text: &str) -> Result<Self, ScenarioError> {
         file::read(text)
     }

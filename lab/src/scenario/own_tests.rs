@@ -120,7 +120,7 @@ fn what_no_cluster_can_have_is_refused_with_its_line() {
     assert_eq!(error, "line 4: \"term\" of one node is for raft; in pbft a node may have its own disk, skew, drift");
 }
 
-/// The node whose timeout is the shortest campaigns first, whatever the seed.
+/// The node with the shortest election timeout campaigns first, regardless of the seed.
 #[test]
 fn one_node_has_settings_of_its_own() {
     for seed in 1..6 {
@@ -131,13 +131,13 @@ fn one_node_has_settings_of_its_own() {
     }
 }
 
-/// A cluster may need as long as its node with the longest timeout.
+/// Recovery may take as long as the longest election timeout of any node.
 #[test]
 fn the_bound_for_progress_follows_the_longest_timeout_and_the_slowest_clock() {
     let own = "[node.n1]\nelection_timeout = [\"1s\", \"2s\"]\n[node.n2]\ndrift = 0.5\n\
                [[step]]\nat = \"1s\"\nheal = true\n[[expect]]\nat = \"1900ms\"\nlive = true\n";
     let mut run = Run::new(&read(own)).expect("it can run");
     run.run_to_end();
-    // The expectation is judged at its own time, not at that of the last event.
+    // The expectation is evaluated at its own time, not at the time of the last event.
     assert_eq!(run.expectations()[0].detail, "it is 1900 ms, and the bound for progress ends at 41000 ms: look later");
 }

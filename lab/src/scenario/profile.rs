@@ -16,7 +16,7 @@ use crate::keys::Scheme;
 use crate::protocols::{Feature, ProtocolName, Settings};
 use crate::sim::Network;
 
-/// Shortest run of a profile.
+/// The minimum length of a generated run: 30 s of virtual time.
 pub const SHORTEST_RUN: Time = Time(30_000_000);
 
 /// The intensity of a run's faults.
@@ -24,15 +24,15 @@ pub const SHORTEST_RUN: Time = Time(30_000_000);
 pub enum Profile {
     /// Clients and no faults.
     None,
-    /// Some loss, a crash, a partition.
+    /// Some message loss, one crash and one partition.
     Light,
     /// All kinds of faults.
     Heavy,
-    /// All kinds of faults but jumps of wall clocks, and Byzantine nodes.
+    /// Byzantine nodes, plus all other faults except wall-clock jumps.
     Byzantine,
 }
 
-/// How many nodes of a run lie.
+/// The number of Byzantine nodes in a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Liars {
     /// All nodes are honest.
@@ -40,7 +40,7 @@ pub enum Liars {
     None,
     /// At least one, and at most f.
     UpToFaulty,
-    /// Exactly this many. More than f collude.
+    /// Exactly this many. If there are more than f, they collude.
     Exactly(u32),
 }
 
@@ -79,7 +79,7 @@ impl Profile {
                 drop_ppm: 50_000,
                 duplicate_ppm: 20_000,
                 latency: ROUGH_LATENCY,
-                // Clients give up some operations, and 200 are still answered.
+                // Clients abandon some operations, so issue enough that 200 still complete.
                 think: (Span::from_millis(80), Span::from_millis(320)),
                 operations: 250,
                 clients: 4,
@@ -113,7 +113,7 @@ impl Profile {
     }
 }
 
-/// A latency range so wide that messages overtake each other.
+/// A latency range wide enough to reorder messages.
 const ROUGH_LATENCY: (Span, Span) = (Span(1_000), Span(30_000));
 
 /// The latency of the WAN profile.
@@ -125,7 +125,7 @@ const MIXED_READS: [Option<ReadHow>; 4] = [None, Some(ReadHow::Index), Some(Read
 /// The workload and the number of faults of a run. The seed decides the rest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
-    /// Operations of all clients together.
+    /// The total number of operations across all clients.
     pub operations: u32,
     /// The number of clients.
     pub clients: u64,
@@ -141,11 +141,11 @@ pub struct Plan {
     pub duplicate_ppm: u32,
     /// One-way latency.
     pub latency: (Span, Span),
-    /// How long a sync takes on a healthy disk.
+    /// The fsync latency of a healthy disk.
     pub disk: (Span, Span),
-    /// How long a sync takes on a slow disk, and on the disk of a node that will crash.
+    /// The fsync latency of a slow disk, and of the disk of a node that is about to crash.
     pub slow_disk: (Span, Span),
-    /// Crashes, each with a restart.
+    /// The number of crashes. Each is followed by a restart.
     pub crashes: u32,
     /// How long a crashed node stays down.
     pub downtime: (Span, Span),
@@ -153,69 +153,72 @@ pub struct Plan {
     pub at_leader_percent: u64,
     /// The number of crashes that lose the disk.
     pub lost_disks: u32,
-    /// Whether a node that was never a member takes the place of one that lost its disk.
+    /// Whether a new node replaces one that lost its disk.
     pub replaced: bool,
-    /// Partitions, each with a heal.
+    /// The number of partitions. Each is healed later.
     pub partitions: u32,
-    /// Nodes that stop reacting for a while, and keep their memory.
+    /// The number of process pauses. A paused node keeps its memory.
     pub pauses: u32,
-    /// Cuts in one direction, each mended.
+    /// The number of one-way link cuts. Each is healed later.
     pub one_way_cuts: u32,
     /// How long a partition or a cut lasts.
     pub cut_time: (Span, Span),
-    /// Windows in which one disk is slow.
+    /// The number of periods in which one disk is slow.
     pub slow_disks: u32,
-    /// Disks that hang for a while.
+    /// The number of temporary disk hangs.
     pub hung_disks: u32,
-    /// Whether a disk hangs for ever once the other faults end, in a quarter of the seeds.
+    /// Whether a disk hangs permanently once the other faults end, in a quarter of the seeds.
     pub hangs_on: bool,
-    /// Rounds in which a node leaves the cluster, comes back as a learner and gets its vote again.
+    /// The number of rounds in which a node is removed, rejoins as a learner and is promoted again.
     pub changes: u32,
     /// Rounds in which a spare node replaces a voter, and the voter returns. They apply to protocols with epochs, in
     /// about half of the seeds.
     pub epochs: u32,
-    /// Whether only one node changes its part at a time.
+    /// Whether each membership change affects only one node.
     pub one_by_one: bool,
-    /// Rounds in which a node leaves the cluster and observes for a while. It votes again after the faults end.
+    /// The number of rounds in which a node is removed and temporarily rejoins as an observer. The node becomes a voter
+    /// again after the faults end.
     pub observers: u32,
-    /// Rounds in which a node that is no member joins as an edge, each time with other ranges; it stays after the
-    /// last one.
+    /// The number of rounds in which a non-member joins as an edge, each time with different key ranges. The edge stays
+    /// after the last round.
     pub edges: u32,
-    /// Whether every second node is in another zone and some zones are preferred for the leader, in about half
-    /// of the seeds.
+    /// Whether nodes alternate between two zones, with zone preferences for the leader, in about half of the seeds.
     pub zones: bool,
     /// The duration of an observer's or an edge's round.
     pub observing: (Span, Span),
-    /// Lasting changes of a clock's rate.
+    /// The number of permanent changes to a clock's rate.
     pub drifts: u32,
-    /// How far those rates may be from true time, in parts per million; leases hold up to Raft's own bound.
+    /// The maximum deviation of those rates from real time, in parts per million. Leases are safe only within Raft's
+    /// configured drift bound.
     pub drift_ppm: u32,
-    /// Clocks that jump forward.
+    /// The number of forward jumps of a monotonic clock.
     pub skews: u32,
     /// Whether wall clocks jump by hours, or all nodes are down for days, in half of the seeds.
     pub jumps: bool,
-    /// Election timers that are forced to fire.
+    /// The number of forced election timeouts.
     pub timeouts: u32,
-    /// Requests to transfer leadership.
+    /// The number of leadership transfer requests.
     pub transfers: u32,
-    /// The clients' read modes, assigned in turn. A clock jump breaks the bound that leases rely on, so a seed has
-    /// either lease reads or clock jumps.
+    /// The clients' read modes, assigned round-robin; `None` reads through the log. A clock jump breaks the drift bound
+    /// that leases rely on, so a seed has either lease reads or `skews`.
     pub reads: [Option<ReadHow>; 4],
-    /// The clients' retry limits, assigned in turn; 0 for none. The outcome of an unanswered operation stays unknown.
+    /// The clients' attempt limits, assigned round-robin; 0 means unlimited. The outcome of an abandoned operation
+    /// remains unknown.
     pub attempts: [u32; 4],
-    /// The clients' write classes, assigned in turn: whether a write may be answered before a quorum has it.
+    /// The clients' write classes, assigned round-robin. The class determines whether a write may be acknowledged
+    /// before it reaches a quorum.
     pub classes: [Class; 4],
     /// The settings of each protocol.
     pub settings: Settings,
     /// The signature scheme, if the protocol signs.
     pub signer: Scheme,
-    /// Whether the machine, sessions, times to live, classes, message limits and snapshot triggers vary by seed.
+    /// Whether the state machine, sessions, TTLs, write classes, message limits and snapshot triggers vary by seed.
     pub varied: bool,
-    /// Whether the clients compare and swap in half of the varied runs of the key-value store.
+    /// Whether clients use compare-and-swap in half of the varied runs of the key-value store.
     pub swaps: bool,
-    /// How many nodes lie.
+    /// The number of Byzantine nodes.
     pub liars: Liars,
-    /// The tricks of all liars. If this is empty, each liar draws its own.
+    /// The attacks that all Byzantine nodes use. If empty, attacks are chosen at random.
     pub tricks: Vec<Trick>,
     /// Additional rules to switch off, because they would mask the violation that the run looks for.
     pub rules_off: Vec<Rule>,
@@ -258,7 +261,8 @@ impl Plan {
         }
     }
 
-    /// The shortest run with room for the plan: a hundred election timeouts, or three liveness bounds if nodes may lie.
+    /// The minimum run length for the plan: 100 election timeouts, or three liveness bounds for a Byzantine protocol,
+    /// and at least `SHORTEST_RUN`.
     pub(super) fn shortest(&self, protocol: ProtocolName, nodes: u32) -> Time {
         let settings = self.settings.of(protocol);
         let timeout = settings.longest_timeout().0;

@@ -1,7 +1,7 @@
-//! Tests that the reference of scenario files matches the reader.
+//! Tests that the scenario reference matches the parser.
 //!
-//! The tests run the examples in `docs/scenarios.md`, and check that it lists every word that the reader knows. They do
-//! not check the prose.
+//! The tests run the examples in `docs/scenarios.md` and check that it lists every keyword that the parser accepts.
+//! They do not check the prose.
 
 use super::document::Selector;
 use super::file::{forms, setup, steps};

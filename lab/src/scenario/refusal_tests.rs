@@ -1,4 +1,4 @@
-//! Tests that the reader refuses other protocols' words and ineffective lies, at the right line.
+//! Tests that the parser rejects other protocols' names and ineffective Byzantine steps at the correct line.
 
 use core::ops::Range;
 
@@ -181,7 +181,7 @@ fn a_lie_that_can_do_nothing_is_refused_at_the_line_of_the_wrong_word() {
     assert!(raft.ends_with(": raft has no liars: it tolerates only crashes"), "{raft}");
 }
 
-/// A non-voter's messages do not count. With epochs, it may become a voter.
+/// A non-voter's messages do not count, but a membership change may make it a voter.
 #[test]
 fn a_spare_lies_only_where_it_may_get_a_vote() {
     let spare = "voters = 4\n[[step]]\nat = \"1s\"\n[step.byzantine]\nas = [\"silent\"]\nnode = [\"n1\",\n\"n5\"]\n";
@@ -252,7 +252,7 @@ fn what_makes_sense_alone_and_not_together_is_refused_with_its_line() {
     }
 }
 
-/// No key takes a date.
+/// Uses a date as the invalid value, because no key accepts one.
 #[test]
 fn every_key_with_a_wrong_value_is_named_with_its_line() {
     let tables: [(&str, &str, &[&str]); 12] = [

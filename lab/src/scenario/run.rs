@@ -30,9 +30,9 @@ use waiting::{Waiting, listens};
 pub struct Run {
     scenario: Arc<Scenario>,
     simulation: Simulation,
-    /// The first step that has not had its turn. Steps that wait for their predecessor have no turn of their own.
+    /// The index of the next step to start. A step that waits for its predecessor is started by that predecessor.
     next: usize,
-    /// Steps that wait.
+    /// The steps that are currently waiting for a condition.
     waiting: Vec<Waiting>,
     bindings: Bindings,
     lasting: Vec<ActivePattern>,
@@ -53,11 +53,11 @@ struct ActivePattern {
     until: Time,
 }
 
-/// A step that could not be carried out; the run ends there, unless it is [forgiving](Run::set_forgiving).
+/// A step that failed. The run ends at that step, unless it is [forgiving](Run::set_forgiving).
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("step {number} ({step}): {message}")]
 pub struct RunError {
-    /// The step's number, from 1, in the order of time.
+    /// The step's 1-based position in time order.
     pub number: u64,
     /// The step in one line.
     pub step: String,
@@ -66,15 +66,15 @@ pub struct RunError {
 }
 
 impl Run {
-    /// A run at time 0.
+    /// Creates a run at time 0.
     ///
     /// # Errors
-    /// The settings are invalid.
+    /// Fails if the scenario's settings are invalid.
     pub fn new(scenario: &Scenario) -> Result<Self, ScenarioError> {
         Self::by(Simulation::new, scenario)
     }
 
-    /// A run at time 0 whose simulation `make` builds.
+    /// Creates a run at time 0, using `make` to build the simulation.
     pub(crate) fn by(
         make: impl FnOnce(Setup) -> Result<Simulation, SetupError>,
         scenario: &Scenario,
@@ -123,7 +123,7 @@ impl Run {
         self.judge.results()
     }
 
-    /// The step that could not be carried out.
+    /// The failed step that ended the run, if any.
     #[must_use]
     pub fn error(&self) -> Option<&RunError> {
         self.error.as_ref()
@@ -135,19 +135,19 @@ impl Run {
         self.scenario.until
     }
 
-    /// The calm after the scenario's last fault.
+    /// The fault-free period after the scenario's last fault.
     #[must_use]
     pub fn calm(&self) -> Calm {
         self.calm
     }
 
-    /// Whether nothing more will happen.
+    /// Whether the run has reached its end or stopped on a failed step.
     #[must_use]
     pub fn finished(&self) -> bool {
         self.ended || self.error.is_some()
     }
 
-    /// Whether the run has ended, every expectation held and every step could be carried out.
+    /// Whether the run reached its end without a step error and every expectation held.
     #[must_use]
     pub fn succeeded(&self) -> bool {
         self.ended && self.error.is_none() && self.expectations().iter().all(|result| result.held == Some(true))
@@ -164,17 +164,17 @@ impl Run {
         self.forgiving = on;
     }
 
-    /// The steps that were skipped since the last call, and when.
+    /// Takes the steps skipped since the last call, each with the time at which it failed.
     pub fn take_skipped(&mut self) -> Vec<(Time, RunError)> {
         core::mem::take(&mut self.skipped)
     }
 
-    /// The records since the last call.
+    /// Takes the records produced since the last call.
     pub fn take_records(&mut self) -> Vec<Record> {
         self.simulation.take_records()
     }
 
-    /// When something happens next: an event, a step, or the end of the run.
+    /// The time of the next event, step or end of the run; `None` if the run has finished.
     #[must_use]
     pub fn next_at(&self) -> Option<Time> {
         if self.finished() {
@@ -255,7 +255,7 @@ impl Run {
     /// Executes an interactive command now and adds it to the scenario as a step.
     ///
     /// # Errors
-    /// The reason why the command cannot be carried out. The run is then unchanged.
+    /// Fails if the command cannot be executed in the current state. The run is then unchanged.
     pub fn command(&mut self, command: Command) -> Result<(), CommandError> {
         let now = self.simulation.now();
         let written = act::as_step(command).map_err(CommandError::Value)?;
@@ -273,7 +273,7 @@ impl Run {
         let scenario = Arc::make_mut(&mut self.scenario);
         scenario.steps.insert(self.next, step);
         self.next += 1;
-        // Only the old calm knows when the steps that waited ran.
+        // Only the previous `calm` accounts for the times at which waiting steps actually ran.
         let begins = self.calm.begins;
         self.calm = calm(scenario);
         self.calm.begins = self.calm.begins.max(begins);
@@ -282,8 +282,8 @@ impl Run {
         Ok(())
     }
 
-    /// How many steps have had their turn, including those that wait for one of them. An interactive step is the last
-    /// of these.
+    /// The number of steps started so far, including steps that wait for one of them. After an interactive command, its
+    /// step is the last of these.
     #[must_use]
     pub fn steps_done(&self) -> usize {
         self.next
@@ -298,7 +298,7 @@ impl Run {
         judge(&mut self.judge, &self.scenario.expect, &scene);
     }
 
-    /// Judges the expectations for instants before `next`, each at its own time. Those instants have no more events.
+    /// Evaluates the expectations due before `next`, each at its own time. No events remain at those instants.
     fn judge_instants(&mut self, next: Time) {
         while let Some(instant) = self.judge.next_instant(&self.scenario.expect).filter(|instant| *instant < next) {
             self.simulation.reach(instant);

@@ -13,15 +13,15 @@ use super::document::Selector;
 use crate::sim::{NodeFace, Simulation};
 use crate::view::Liveness;
 
-/// The targets of bound names.
+/// Maps each bound name to its endpoints.
 pub(super) type Bindings = LiteMap<String, Vec<Endpoint>>;
 
-/// The live leader of the highest term; the first one if a broken run has two in that term.
+/// The live leader with the highest term. If a safety violation left two leaders in that term, returns the first.
 pub(super) fn leader(simulation: &Simulation) -> Option<NodeId> {
     leaders(simulation).first().copied()
 }
 
-/// All live leaders of the highest term in which a live node leads.
+/// All live leaders in the highest term that has a live leader.
 ///
 /// A deposed leader of an older term does not count.
 pub(super) fn leaders(simulation: &Simulation) -> Vec<NodeId> {

@@ -37,7 +37,7 @@ pub(super) fn facts(facts: &[Fact]) -> String {
     facts.iter().map(fact).collect::<Vec<_>>().join("; ")
 }
 
-/// A span with a blank between number and unit.
+/// Formats a duration with a space between number and unit.
 pub(super) fn time_text(span: Span) -> String {
     let text = print_span(span);
     let unit = text.find(|letter: char| letter.is_ascii_alphabetic()).unwrap_or(text.len());
@@ -173,7 +173,7 @@ pub(super) fn message_text(pattern: &Pattern) -> String {
     format!("{kind}{}{}", side("from", &pattern.from), side("to", &pattern.to))
 }
 
-/// The name of an early answer's outcome.
+/// The name of the outcome of an early acknowledgement.
 pub(super) fn fate_name(fate: Fate) -> &'static str {
     match fate {
         Fate::Open => "open",

@@ -1,9 +1,9 @@
 //! Share links, which encode a whole run.
 //!
 //! A link is `#v1.` followed by deflated postcard data in base64url. The data holds the scenario with all interactive
-//! steps, the engine's version, the cursor, the layout, the branch and the run's expected digest. An optional second
-//! part carries more, and older builds skip it. Decoding is total: any text yields a link or a one-line error, in
-//! bounded memory.
+//! steps, the engine version, the cursor, the layout, the branch and the run's expected digest. An optional extension,
+//! which older builds ignore, holds the position and the note. Decoding never panics and uses bounded memory: any input
+//! yields a link or a one-line error.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -20,13 +20,13 @@ pub const ENGINE: &str = env!("CARGO_PKG_VERSION");
 /// The prefix of every link of this version.
 pub const PREFIX: &str = "#v1.";
 
-/// Longest link that is read: browsers hold far less.
+/// The maximum link length that `decode` accepts. Browsers support far less.
 const MAX_LINK_BYTES: usize = 1 << 20;
 
-/// Largest content that is unpacked: the largest document, plus room for the other fields.
+/// The maximum decompressed size: the largest scenario document plus the other fields.
 const MAX_CONTENT_BYTES: usize = MAX_DOCUMENT_BYTES + 4_096;
 
-/// Longest note, in characters: two sentences that can be read at a glance.
+/// The maximum length of a note in characters, enough for two short sentences.
 pub const MAX_NOTE: usize = 280;
 
 /// The compression level, from 0 to 10.
@@ -37,7 +37,7 @@ const COMPRESSION: u8 = 9;
 pub struct Link {
     /// The scenario, including interactive steps.
     pub scenario: Scenario,
-    /// The engine that ran it.
+    /// The version of the engine that produced the run.
     pub engine: String,
     /// The cursor's time.
     pub cursor: Time,
@@ -45,7 +45,7 @@ pub struct Link {
     pub position: Option<u64>,
     /// A note to the reader of the link: plain text, at most [`MAX_NOTE`] characters.
     pub note: String,
-    /// The page's layout, in a format that the page defines.
+    /// The web UI's layout, in a format that the UI defines.
     pub layout: String,
     /// The branch of the timeline.
     pub branch: u32,
@@ -53,7 +53,7 @@ pub struct Link {
     pub digest: Option<Digest>,
 }
 
-/// A link that cannot be read.
+/// The error returned when a link cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LinkError {
     /// The text is not a share link.
@@ -73,7 +73,7 @@ pub enum LinkError {
     Scenario(#[from] ScenarioError),
 }
 
-/// The content as it is packed. Fields are only added, with a new version.
+/// The serialized content of a link. Fields may only be added, and only with a new link version.
 #[derive(Serialize, Deserialize)]
 struct Packed {
     scenario: String,
@@ -141,7 +141,7 @@ impl Link {
     }
 }
 
-/// The link as the fragment of a page's address.
+/// Encodes a link as a URL fragment, including the leading `#`.
 #[must_use]
 pub fn encode(link: &Link) -> String {
     let mut packed = Packed {
@@ -164,10 +164,10 @@ pub fn encode(link: &Link) -> String {
     format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(deflated))
 }
 
-/// Reads a link, ignoring everything before its `#`.
+/// Decodes a link, ignoring everything before its `#`.
 ///
 /// # Errors
-/// One line with the problem and its fix.
+/// Fails if the text is not a link, is too long or corrupt, has an unsupported version or holds an invalid scenario.
 pub fn decode(text: &str) -> Result<Link, LinkError> {
     let text = text.trim();
     if text.len() > MAX_LINK_BYTES {

@@ -1,7 +1,7 @@
-//! A protocol's interface for sweeps over seeds.
+//! The interface that a protocol provides to seed sweeps.
 //!
-//! Each protocol's `explore.rs` supplies settings that make rare paths common, the counters that a sweep must raise,
-//! and the faults that expose a missing rule.
+//! Each protocol's `explore.rs` supplies settings that make rare code paths common, the coverage counters that a sweep
+//! must hit, and the faults that expose a disabled rule.
 
 use quorumscope_core::protocols::raft;
 use quorumscope_core::rules::Rule;
@@ -13,10 +13,10 @@ use crate::adversary::Trick;
 use crate::protocols::{ProtocolName, Settings};
 use crate::sim::Coverage;
 
-/// For each of [`Profile::ALL`], the counters that it adds to those of the profile before it.
+/// For each of [`Profile::ALL`], the required coverage counters in addition to those of the previous profiles.
 pub(crate) type Covers = [&'static [&'static str]; 4];
 
-/// The counters that every protocol must raise.
+/// The coverage counters that every protocol must hit.
 const COMMON: Covers = [
     &["messages delivered", "messages reordered", "syncs", "commits", "entries applied", "client operations ok"],
     &["crashes", "restarts", "messages dropped", "partitions", "client retries"],
@@ -58,15 +58,15 @@ pub(crate) trait Explore {
         false
     }
 
-    /// Whether the protocol promises progress when messages take this long.
+    /// Whether the protocol guarantees liveness at this message latency.
     fn promises_progress(&self, _latency: Span) -> bool {
         true
     }
 
-    /// The counters that a sweep must raise, beyond the common ones.
+    /// The coverage counters that a sweep must hit in addition to the common ones.
     fn covers(&self) -> Covers;
 
-    /// The plan that is most likely to expose the absence of a rule.
+    /// The plan that is most likely to cause a violation if `rule` is disabled.
     fn hunt(&self, rule: Rule) -> Plan;
 }
 
@@ -106,7 +106,7 @@ macro_rules! dispatch {
 quorumscope_core::with_protocols!(dispatch);
 
 impl Profile {
-    /// The counters that a sweep with this profile must raise. A counter at zero shows an untested path.
+    /// The coverage counters that a sweep with this profile must hit. A counter at zero indicates an untested path.
     #[must_use]
     pub fn must_cover(self, protocol: ProtocolName) -> Vec<&'static str> {
         let own = Settings::default().sweep(protocol).covers();

@@ -1,20 +1,20 @@
-//! How are times and rates written?
+//! Parses and formats durations and rates.
 //!
-//! Durations as `"2s"`, `"150ms"`, `"40us"`; rates as decimals (`0.05` is five in
-//! a hundred). Both are read digit by digit: no float takes part.
+//! Durations are written as `"2s"`, `"150ms"` or `"40us"`, and rates as decimals (`0.05` is 5 %). Both are parsed
+//! exactly, without floating point.
 
 use quorumscope_core::types::{Span, Time, scaled_decimal};
 
-/// The units that are written, with their microseconds, longest first.
+/// The output units with their lengths in microseconds, largest first.
 const UNITS: [(&str, u64); 3] = [("s", 1_000_000), ("ms", 1_000), ("us", 1)];
 
-/// Longest duration that is read: a year. Runs end long before it.
+/// The maximum accepted duration in microseconds: one year, far longer than any run.
 const MAX_SPAN: u64 = 366 * 24 * 3_600 * 1_000_000;
 
-/// Reads a duration, as `1.5s`, `150ms`, `40us`.
+/// Parses a duration such as `1.5s`, `150ms` or `40us`.
 ///
 /// # Errors
-/// One line that says what is wrong with it.
+/// Returns a one-line message if the text is malformed or the duration exceeds a year.
 pub fn read_span(text: &str) -> Result<Span, String> {
     match text.parse::<Span>() {
         Ok(span) if span.0 > MAX_SPAN => Err(format!("\"{text}\" is longer than a year")),
@@ -22,7 +22,7 @@ pub fn read_span(text: &str) -> Result<Span, String> {
     }
 }
 
-/// Writes a duration in the longest unit that needs no decimals.
+/// Formats a duration in the largest unit that needs no decimals.
 #[must_use]
 pub fn print_span(span: Span) -> String {
     let (unit, micros) = UNITS
@@ -32,24 +32,24 @@ pub fn print_span(span: Span) -> String {
     format!("{}{unit}", span.0 / micros)
 }
 
-/// Writes an instant as every report does: in milliseconds, with what is left over, as `5082.469 ms`.
+/// Formats an instant in fractional milliseconds, such as `5082.469 ms`. All reports use this format.
 #[must_use]
 pub fn print_instant(at: Time) -> String {
     let decimals = format!(".{:03}", at.0 % 1_000);
     format!("{}{} ms", at.0 / 1_000, decimals.trim_end_matches('0').trim_end_matches('.'))
 }
 
-/// Reads a rate in parts per million, as `0.05` or `1`.
+/// Parses a rate such as `0.05` or `1` into parts per million.
 ///
 /// # Errors
-/// One line that says what is wrong with it.
+/// Returns a one-line message if the text is malformed, out of range or has more than six decimals.
 pub fn read_ppm(text: &str) -> Result<u32, String> {
     scaled_decimal(text, 1_000_000)
         .and_then(|ppm| u32::try_from(ppm).ok())
         .ok_or_else(|| format!("{text} is not a rate; write it as 0.05, with at most six decimals"))
 }
 
-/// Writes a rate.
+/// Formats a rate in parts per million as a decimal number.
 #[must_use]
 pub fn print_ppm(ppm: u32) -> String {
     let decimals = format!("{:06}", ppm % 1_000_000);

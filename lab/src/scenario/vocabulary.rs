@@ -63,10 +63,10 @@ pub fn rule(word: &str) -> Result<Rule, String> {
     Rule::named(word).ok_or_else(|| unknown("rule", word, Rule::ALL.map(Rule::name)))
 }
 
-/// The protocol's property with this name.
+/// Looks up a property of `protocol` by name.
 ///
 /// # Errors
-/// Names the nearest property, or lists all.
+/// If the protocol has no such property, the error suggests the nearest name or lists the valid ones.
 pub fn property(protocol: ProtocolName, word: &str) -> Result<&'static str, String> {
     let its = || properties_of(protocol);
     match properties::named(word) {
@@ -82,7 +82,7 @@ pub fn property(protocol: ProtocolName, word: &str) -> Result<&'static str, Stri
     }
 }
 
-/// The properties by which a run of this protocol is judged, as scenarios write them.
+/// The properties that are checked for this protocol, spelled as in scenario files.
 pub fn properties_of(protocol: ProtocolName) -> impl Iterator<Item = String> {
     properties::all().filter(move |property| has_property(protocol, property)).map(properties::slug)
 }
@@ -92,8 +92,8 @@ fn missing<'a>(protocol: ProtocolName, what: &str, word: &str, its: impl Iterato
     format!("{} has no {what} \"{word}\"; it has: {}", protocol.name(), its.join(", "))
 }
 
-/// Whether a property applies to this protocol: its own properties, those judged at the end of every run, and the
-/// simulator's contracts.
+/// Whether a property applies to this protocol. That includes its own properties, those checked at the end of every
+/// run, and the simulator's contracts.
 fn has_property(protocol: ProtocolName, name: &str) -> bool {
     let is_of_one = ProtocolName::ALL.into_iter().any(|protocol| property::of(protocol).contains(&name));
     property::of(protocol).contains(&name) || !is_of_one
@@ -116,7 +116,7 @@ const BYZANTINE_COUNTERS: &[&str] = &[
     "voters retired",
 ];
 
-/// Whether a counter can rise in a run of this protocol.
+/// Whether a run of this protocol can increment `counter`.
 fn has_counter(protocol: ProtocolName, counter: &str) -> bool {
     if let Some(trick) = counter.strip_prefix("lies: ").and_then(Trick::named) {
         return trick.fits(protocol);
@@ -140,7 +140,7 @@ mod tests {
     use crate::scenario::{Run, is_kind};
     use crate::view::Content;
 
-    /// A protocol must list every counter that its runs raise.
+    /// A protocol must list every counter that its runs increment.
     #[test]
     fn no_run_raises_a_counter_that_its_protocol_is_said_not_to_have() {
         for protocol in ProtocolName::ALL {
@@ -155,7 +155,7 @@ mod tests {
         }
     }
 
-    /// A scenario could neither hold nor wait for a message that matches none of its protocol's kinds.
+    /// A scenario cannot hold or wait for a message that matches none of its protocol's kinds.
     #[test]
     fn every_message_of_a_run_is_of_a_kind_that_its_protocol_has() {
         for protocol in ProtocolName::ALL {
@@ -189,7 +189,7 @@ mod tests {
         assert!(!has_property(ProtocolName::Raft, property::AGREEMENT));
     }
 
-    /// A file is written with the common name of each role, so every protocol must read that name.
+    /// The writer uses the generic name of each role, so every protocol must accept that name.
     #[test]
     fn every_role_is_read_as_it_is_written() {
         for protocol in ProtocolName::ALL {

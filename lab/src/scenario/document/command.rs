@@ -38,7 +38,7 @@ pub enum Groups {
     Bridge(Selector),
 }
 
-/// A change of members.
+/// A membership change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Change {
@@ -73,10 +73,10 @@ impl Links {
     }
 }
 
-/// The targeted messages.
+/// The messages that a command applies to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MessageTarget {
-    /// The message of this record.
+    /// The message that was sent in the record with this sequence number.
     Id(u64),
     /// All matching messages in flight, and optionally those sent for a while afterwards.
     Pattern(Pattern),
@@ -95,12 +95,12 @@ pub struct Pattern {
     /// The kind of message.
     #[serde(deserialize_with = "forms::kind")]
     pub kind: Option<String>,
-    /// For how long the command also applies to messages sent later.
+    /// How long the command keeps applying to newly sent messages.
     #[serde(rename = "for", with = "forms::optional_duration")]
     pub lasting: Option<Span>,
 }
 
-/// The missing feature that a command needs.
+/// Describes the feature that `command` needs and `protocol` lacks. Returns `None` if the command is supported.
 pub(crate) fn unsupported(command: &StepCommand, protocol: ProtocolName) -> Option<&'static str> {
     let needs = |feature, what| (!protocol.supports(feature)).then_some(what);
     match command {

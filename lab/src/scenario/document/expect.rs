@@ -20,7 +20,7 @@ pub struct Expect {
     pub facts: Vec<Fact>,
 }
 
-/// When something is expected to hold.
+/// When an expectation must hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum When {
     /// At this instant, after all its events.
@@ -37,9 +37,9 @@ pub enum When {
 pub enum Fact {
     /// This many live nodes are leaders in the highest term among live nodes.
     Leaders(u32),
-    /// This node leads.
+    /// This node is the leader.
     Leader(Selector),
-    /// Another node leads.
+    /// There is a leader, and it is not this node.
     NotLeader(Selector),
     /// These nodes have this role.
     Role {
@@ -59,7 +59,7 @@ pub enum Fact {
         #[serde(with = "forms::candidate")]
         is: Option<Selector>,
     },
-    /// The oracle has committed this entry.
+    /// This entry is committed, according to the simulator's oracle.
     Committed(#[serde(with = "forms::commit")] Commit),
     /// This entry is not committed.
     NotCommitted(#[serde(with = "forms::commit")] Commit),
@@ -70,13 +70,13 @@ pub enum Fact {
         /// The value; `None` if the key is absent.
         #[serde(rename = "*", with = "forms::stored")]
         value: Option<String>,
-        /// On these nodes; empty for all live ones.
+        /// The nodes to check; empty for all live honest nodes.
         #[serde(default)]
         on: Targets,
     },
     /// The active configuration.
     Members {
-        /// At these nodes; empty for the leader.
+        /// The nodes whose configuration is checked; empty for the leader.
         #[serde(default)]
         at: Targets,
         /// The voters; in a joint configuration, the incoming half.
@@ -95,31 +95,31 @@ pub enum Fact {
     Agree(#[serde(with = "forms::nodes_or_all")] Targets),
     /// All live nodes have the same applied index and the same state.
     AppliedEqual,
-    /// This property was not broken; `None` for any.
+    /// This property was not violated. With `None`, no property was.
     Invariant(#[serde(with = "forms::property")] Option<String>),
-    /// This property was broken; `None` for any.
+    /// This property was violated. With `None`, at least one property was.
     Violation(#[serde(with = "forms::property")] Option<String>),
     /// The clients' history is linearizable.
     Linearizable,
     /// After the last fault, there is a leader and a commit within the liveness bound.
     Live,
-    /// Every request that a client sent got an answer that the client accepted.
+    /// Every client request received a response that the client accepted.
     AllAnswered,
     /// A bound on the last index of each node's durable snapshot; 0 if it has none.
     Snapshot(Comparison),
     /// The state machines of all honest live nodes record convictions of exactly these nodes.
     Convicted(#[serde(with = "forms::nodes_or_nobody")] Targets),
-    /// A client that sent this operation got this answer.
+    /// The client that sent this operation received this response.
     Told {
-        /// The operation: `get x (lease)`.
+        /// The operation as displayed, for example `get x (lease)`.
         operation: String,
-        /// The answer.
+        /// The expected response.
         #[serde(rename = "*")]
         is: ExpectedAnswer,
     },
-    /// A request that was answered before a quorum had it has this outcome.
+    /// A request that was acknowledged before it reached a quorum has this outcome.
     Early {
-        /// The operation: `set x = 1`.
+        /// The operation as displayed, for example `set x = 1`.
         operation: String,
         /// The outcome.
         is: Fate,
@@ -135,24 +135,24 @@ pub enum Fact {
     },
 }
 
-/// A client's expected answer.
+/// The response that a client is expected to have received.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ExpectedAnswer {
-    /// No answer yet.
+    /// No response yet.
     Nothing,
-    /// This answer, as displayed: `1 (by lease)`.
+    /// This response as displayed, for example `1 (by lease)`.
     #[serde(rename = "is")]
     Text(String),
-    /// The operation has not happened and will not.
+    /// The operation did not take effect and never will.
     Failed,
-    /// The outcome is unknown: the operation may have happened, or may still happen.
+    /// The outcome is unknown: the operation may have taken effect, or may still do so.
     Unknown,
-    /// An early answer from one node, and nothing since.
+    /// An early acknowledgement from one node, with no final response yet.
     Early,
 }
 
-/// A bound on a number that each node has.
+/// A bound on a per-node value, such as the term.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Comparison {
     /// The nodes; empty for the whole cluster.

@@ -19,10 +19,10 @@ pub use crate::protocols::ProtocolName;
 use crate::protocols::Settings;
 use crate::sim::{ClientSetup, MachineSetup, Network, NodeSetup};
 
-/// Most nodes that one run may have: quorums and pictures beyond that teach nothing new.
+/// The maximum number of nodes in a run. Larger clusters show nothing new.
 pub const MAX_NODES: u32 = 99;
 
-/// Most clients that one run may have.
+/// The maximum number of clients in a run.
 pub const MAX_CLIENTS: u64 = 999;
 
 /// The description of a run.
@@ -46,7 +46,7 @@ pub struct Scenario {
     pub until: Time,
     /// The network's latency, loss and duplication.
     pub network: Network,
-    /// How long a sync takes, uniform between two values.
+    /// The fsync latency, sampled uniformly from this range.
     pub disk: (Span, Span),
     /// The replicated state machine.
     pub machine: MachineSetup,
@@ -58,7 +58,7 @@ pub struct Scenario {
     pub own: Vec<NodeSetup>,
     /// The initial logs are committed up to this index.
     pub committed: LogIndex,
-    /// Rules that are switched off, sorted.
+    /// The disabled protocol rules, sorted.
     pub rules_off: Vec<Rule>,
     /// The clients.
     pub clients: Vec<ClientSetup>,
@@ -71,14 +71,14 @@ pub struct Scenario {
 /// One action in a run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Step {
-    /// The step's time; its earliest time if it waits.
+    /// The time at which the step runs, or the earliest such time if it has a `wait`.
     pub at: Time,
     /// The number of events that precede the step, to order it within one microsecond. Interactive steps set this.
     pub after: Option<u64>,
     /// The step's condition. If the previous step has the same `at`, the wait begins once that step has run. Otherwise
     /// it begins at this step's `at`.
     pub wait: Option<Wait>,
-    /// Names for this step and later ones.
+    /// Names bound to selectors, for use in this step and later ones.
     pub bind: Vec<(String, Selector)>,
     /// The command; `None` if the step only binds, waits or expects.
     pub command: Option<StepCommand>,
@@ -120,13 +120,13 @@ pub enum Selector {
     Client(ClientId),
     /// The live leader of the highest term.
     Leader,
-    /// The leader, under its name in protocols with views.
+    /// An alias of `Leader` for protocols with views.
     Primary,
     /// The live followers.
     Followers,
     /// The first of the live followers.
     AnyFollower,
-    /// The live leader, else the live node of the highest term: it matches as long as any node runs.
+    /// The live leader, or else the live node with the highest term. Matches as long as any node is running.
     Foremost,
     /// Nodes that are down.
     Down,

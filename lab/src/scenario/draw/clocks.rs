@@ -1,6 +1,7 @@
-//! Draws wall clocks that jump, and days of downtime.
+//! Generates wall-clock jumps and multi-day downtime.
 //!
-//! Half of the seeds have one of four faults. They have their own random stream, so the other faults of a seed stay.
+//! Half of the seeds get one of four clock faults. These use a separate RNG stream, so they do not affect a seed's
+//! other faults.
 
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{Span, Time};
@@ -14,20 +15,20 @@ const HOURS: (Span, Span) = (Span::from_secs(3_600), Span::from_secs(12 * 3_600)
 const DAYS: (Span, Span) = (Span::from_secs(86_400), Span::from_secs(30 * 86_400));
 
 impl Draw<'_> {
-    /// This comes after all other faults, because it replaces the random stream.
+    /// Must be called after all other faults are generated, because it replaces the RNG stream.
     pub(super) fn clocks(&mut self, seed: u64) {
         self.rng = Rng::new(seed, CONCERN);
         let (fault, back, by) = (self.rng.below(8), self.rng.below(2) == 0, self.rng.span(HOURS));
         let (begin, end) = self.window(0, 1, self.plan.cut_time);
         let node = match fault {
-            // One clock is wrong for a moment, or for good.
+            // One clock is wrong, temporarily or permanently.
             0 | 1 => self.target(),
-            // All clocks are wrong for a moment.
+            // All clocks are temporarily wrong.
             2 => Selector::All,
             3 => return self.downtime(),
             _ => return,
         };
-        // A run begins at 0, so its clocks need room to jump back.
+        // Clocks start at 0, so advance them first to allow a backward jump.
         self.push(Time(0), StepCommand::Jump { node: vec![Selector::All], by: DAYS.0, back: false });
         let name = String::from("wrong-clock");
         let wrong = || vec![Selector::Bound(name.clone())];
@@ -38,7 +39,8 @@ impl Draw<'_> {
         }
     }
 
-    /// All first voters crash, and start days later. That happens between two other crashes, while all of them are up.
+    /// Crashes all initial voters and restarts them with clocks that are days ahead. This is scheduled between two
+    /// other crashes, while all voters are up.
     fn downtime(&mut self) {
         let slots = u64::from((self.plan.crashes + self.plan.pauses).max(1));
         let at = Time(self.from.0 + (self.calm - self.from).0 / slots * (1 + self.rng.below(slots)) - 1);

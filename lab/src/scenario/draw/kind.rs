@@ -1,7 +1,7 @@
 //! The settings that vary from seed to seed.
 //!
-//! Each choice is drawn independently, so every combination occurs: zones with leases, a lost disk with short sessions.
-//! All are drawn in a fixed order, even those that the plan does not use.
+//! Each choice is sampled independently, so every combination occurs, such as zones with leases or a lost disk with
+//! short sessions. All choices are sampled in a fixed order, even those that the plan does not use.
 
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::rng::Rng;
@@ -9,47 +9,47 @@ use quorumscope_core::types::Span;
 
 use crate::scenario::document::Scenario;
 
-/// These choices have their own random stream.
+/// The RNG stream for these choices.
 const CONCERN: u64 = 0x_0C0D;
 
-/// So has the choice of compare-and-swap.
+/// The RNG stream that decides whether clients use compare-and-swap.
 const SWAP_CONCERN: u64 = 0x_0CA5;
 
-/// The choices drawn for a seed.
+/// The random choices for one seed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Kind {
-    /// Zones, some of them preferred.
+    /// Whether nodes are placed in zones, some of them preferred.
     pub(crate) zones: bool,
-    /// Lease reads, which exclude clock jumps.
+    /// Whether clients use lease reads, which rules out monotonic clock jumps.
     pub(super) leases: bool,
-    /// A node loses its disk, and another node takes its place.
+    /// Whether a node loses its disk and is replaced by another node.
     pub(super) loses_disk: bool,
-    /// A disk that hangs for ever once the other faults have ended.
+    /// Whether a disk hangs permanently once the other faults have ended.
     pub(super) hangs: bool,
     /// The state machine: the key-value store in half of the runs.
     machine: MachineKind,
-    /// Sessions that expire soon.
+    /// A short session timeout, if any.
     session_timeout: Option<Span>,
-    /// Values that expire.
+    /// The range of TTLs for written values, if they expire.
     ttl: Option<(Span, Span)>,
-    /// Clients that draw the class of each write.
+    /// Whether clients choose the class of each write at random.
     mixed: bool,
-    /// Clients that compare and swap.
+    /// Whether clients use compare-and-swap.
     swaps: bool,
-    /// The message limits that are tight.
+    /// Which message limits are set low.
     pub(crate) limits: Limits,
     /// The trigger for snapshots.
     pub(crate) snapshots: Cause,
 }
 
-/// The message limits that are tight.
+/// Which message limits are set low.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Limits {
     /// All limits in bytes. A command has about 20 bytes.
     Bytes,
     /// The limits in entries.
     Entries,
-    /// The limits of one append, so that a backlog takes several appends.
+    /// The limits per append message, so that a backlog needs several messages.
     Append,
 }
 
@@ -62,7 +62,7 @@ pub(crate) enum Cause {
 }
 
 impl Kind {
-    /// Draws the choices for a seed.
+    /// Samples the choices for a seed.
     pub(super) fn of(seed: u64) -> Self {
         let mut rng = Rng::new(seed, CONCERN);
         let mut one_in = |many: u64| rng.below(many) == 0;

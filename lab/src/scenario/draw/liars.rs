@@ -1,7 +1,7 @@
-//! Random Byzantine behaviour for explorations.
+//! Generates random Byzantine behaviour for explorations.
 //!
-//! A run normally has at most f liars, which act alone or collude. If the plan asks for more, all are colluding twins,
-//! including the first primary, and a temporary partition separates the two honest sides.
+//! A run normally has at most f Byzantine nodes, which act alone or collude. If the plan requests more, they are all
+//! colluding twins and include the first primary, and a temporary partition splits the honest nodes in two.
 
 use quorumscope_core::quorum::Byzantine;
 use quorumscope_core::rng::Rng;
@@ -11,13 +11,13 @@ use crate::adversary::Trick;
 use crate::scenario::document::{Links, Scenario, Selector, Step, StepCommand};
 use crate::scenario::profile::{Liars, Plan};
 
-/// Liars have their own random stream.
+/// The RNG stream for Byzantine behaviour.
 const CONCERN: u64 = 0x_11A5;
 
-/// Most tricks of one liar.
+/// The maximum number of attacks per Byzantine node.
 const TRICKS: u64 = 3;
 
-/// The steps in which nodes begin to lie, before `calm` and early enough to matter.
+/// Generates the steps that turn nodes Byzantine. They fall into the first half of the time before `calm`.
 pub(super) fn draw(scenario: &Scenario, plan: &Plan, seed: u64, calm: Time) -> Vec<Step> {
     let quorum = Byzantine::of(&scenario.voters, false);
     let bearable = u64::from(quorum.faulty());
@@ -52,7 +52,7 @@ pub(super) fn draw(scenario: &Scenario, plan: &Plan, seed: u64, calm: Time) -> V
         .collect()
 }
 
-/// Makes all liars twins. Each half of the honest nodes forms a quorum with them.
+/// Turns all Byzantine nodes into twins. Each half of the honest nodes forms a quorum with them.
 fn conspiracy(liars: &[NodeId], honest: &[NodeId]) -> Vec<Step> {
     let named = |nodes: &[NodeId]| nodes.iter().copied().map(Selector::Node).collect::<Vec<_>>();
     let (one, other) = honest.split_at(honest.len() / 2);

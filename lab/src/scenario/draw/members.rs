@@ -10,7 +10,7 @@ use super::{Draw, crashed, reconfigure};
 use crate::scenario::document::{Change, Scenario, Selector, Step, StepCommand};
 use crate::scenario::profile::Plan;
 
-/// Changes of voters have their own random stream.
+/// The RNG stream for voter changes.
 const CONCERN: u64 = 0x_E70C;
 
 /// Whether voters change in this seed's run, if its protocol has epochs.
@@ -18,9 +18,9 @@ pub(super) fn swaps(seed: u64) -> bool {
     Rng::new(seed, CONCERN).below(2) == 0
 }
 
-/// The spare node replaces a voter, and the voter returns, as often as the plan says. In about half of the seeds with
-/// liars, that voter is a liar. Each request is sent three times, because a fault may lose the first. A request for an
-/// epoch that has ended has no effect.
+/// Generates `plan.epochs` rounds in which the spare node replaces a voter and the voter then returns. In about half of
+/// the seeds with Byzantine nodes, the replaced voter is Byzantine. Each request is sent three times, because a fault
+/// may drop the first. A request for a past epoch has no effect.
 pub(super) fn epochs(scenario: &Scenario, plan: &Plan, seed: u64, calm: Time, liars: &[Step]) -> Vec<Step> {
     let mut rng = Rng::new(seed, CONCERN);
     let _ = rng.below(2);
@@ -57,8 +57,8 @@ pub(super) fn epochs(scenario: &Scenario, plan: &Plan, seed: u64, calm: Time, li
 }
 
 impl Draw<'_> {
-    /// The first node that lost its disk is removed, and a node that was never a member takes its place (thesis §4.4).
-    /// Each request is repeated, because a fault may lose the first.
+    /// Removes the first node that lost its disk and replaces it with a new node (thesis §4.4). Each request is
+    /// repeated, because a fault may drop the first.
     pub(super) fn replacement(&mut self, spare: NodeId) {
         let lost = vec![Selector::Bound(crashed(0))];
         let restarts = Some(StepCommand::Restart(lost.clone()));
@@ -104,7 +104,7 @@ impl Draw<'_> {
         }
     }
 
-    /// One or two nodes leave and then observe for a while. Some requests are sent twice.
+    /// One or two nodes leave and temporarily rejoin as observers. Some requests are sent twice.
     pub(super) fn observers(&mut self) {
         let count = if self.nodes.len() > 1 { self.plan.observers } else { 0 };
         for number in 0..count {
@@ -126,8 +126,8 @@ impl Draw<'_> {
         }
     }
 
-    /// A spare node joins as an edge, crashes, restarts and leaves, with newly drawn keys in each round. It stays after
-    /// the last round. Each request is repeated, because a fault may lose the first.
+    /// A spare node joins as an edge, crashes, restarts and leaves, with new random keys in each round. The node stays
+    /// after the last round. Each request is repeated, because a fault may drop the first.
     pub(super) fn edges(&mut self, edge: NodeId) {
         let count = self.plan.edges;
         let node = vec![Selector::Node(edge)];
@@ -154,7 +154,7 @@ impl Draw<'_> {
         }
     }
 
-    /// Draws one node, or two if enough remain and the plan allows it.
+    /// Picks one node, or two if enough remain and the plan allows it.
     fn one_or_two(&mut self) -> Vec<Selector> {
         let mut node = vec![Selector::Node(self.node())];
         let other = Selector::Node(self.node());

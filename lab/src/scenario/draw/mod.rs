@@ -1,9 +1,8 @@
-//! Random fault schedules for explorations.
+//! Generates random fault schedules for explorations.
 //!
-//! The seed determines the schedule. The result is a scenario with one step for each fault, so a user can inspect,
-//! share and shrink a failed run. Faults occur in the first six tenths of a run. The rest is calm, so that progress can
-//! be checked. `members` draws membership changes and joining nodes, and the plan (`profile`) sets the number of
-//! faults.
+//! The seed determines the schedule. The result is a scenario with one step per fault, so a user can inspect, share and
+//! shrink a failed run. Faults occur in the first 60 % of a run. The rest is fault-free, so that liveness can be
+//! checked. `members` generates membership changes, and the plan (see `profile`) sets the number of faults.
 
 mod clocks;
 pub(super) mod kind;
@@ -29,7 +28,7 @@ use super::profile::{Liars, Plan};
 use crate::protocols::Feature;
 use crate::sim::{ClientSetup, HANGS, Network, Workload};
 
-/// Faults have their own random stream.
+/// The RNG stream for faults.
 const CONCERN: u64 = 0x_FA17;
 
 /// The duration of a temporary disk hang: up to many default election timeouts.
@@ -76,7 +75,7 @@ pub fn generate(
     let mut draw = Draw {
         rng: Rng::new(seed, CONCERN),
         nodes: nodes_drawn,
-        // By then a leader exists.
+        // Leave time to elect a leader before the first fault.
         from: Time(scenario.until.0.min(shortest.0) / 30),
         calm,
         until: scenario.until,
@@ -89,7 +88,7 @@ pub fn generate(
         draw.clocks(seed);
     }
     let mut steps = draw.steps;
-    // Without learners, a node joins by its promotion alone.
+    // Drop unsupported steps. In a protocol without learners, the promotion alone adds a node.
     steps.retain(|step| step.command.as_ref().is_none_or(|command| unsupported(command, protocol).is_none()));
     let liars = liars::draw(&scenario, plan, seed, calm);
     if swaps {
@@ -101,8 +100,8 @@ pub fn generate(
     scenario
 }
 
-/// Draws only the plan's partitions, one-way cuts and pauses, between two times. A step that begins a fault is
-/// followed by the step that ends it.
+/// Generates only the plan's partitions, one-way cuts and pauses, between `from` and `calm`. Each step that starts a
+/// fault is followed by the step that ends it.
 pub(crate) fn cuts_and_pauses(nodes: u32, seed: u64, plan: &Plan, from: Time, calm: Time) -> Vec<Step> {
     let (rng, nodes) = (Rng::new(seed, CONCERN), (1..=nodes).map(NodeId).collect());
     let mut draw = Draw { rng, nodes, from, calm, until: calm, steps: Vec::new(), machine: MachineKind::Kv, plan };
@@ -135,7 +134,8 @@ fn configure(scenario: &mut Scenario, plan: &Plan, drawn: &Kind) {
     }
 }
 
-/// A run either loses a disk or removes members: both together could leave no quorum. Two nodes cannot spare a disk.
+/// A run either loses a disk or removes members, because both together could destroy the quorum. A two-node cluster
+/// cannot tolerate a lost disk.
 fn settle_disks(plan: &Plan, nodes: u32, drawn: &Kind) -> Plan {
     let mut plan = plan.clone();
     if plan.lost_disks > 0 && plan.changes + plan.observers > 0 {
@@ -149,7 +149,8 @@ fn settle_disks(plan: &Plan, nodes: u32, drawn: &Kind) -> Plan {
     plan
 }
 
-/// A disk may hang for ever only if the cluster can spare its node: no other node is away for long, and no node lies.
+/// Allows a permanent disk hang only if the cluster can tolerate losing that node: no other node is absent for long,
+/// and no node is Byzantine.
 fn settle_hanging(plan: Plan, protocol: ProtocolName, nodes: u32, drawn: &Kind) -> Plan {
     let spare = if protocol.signs() { faulty(nodes) } else { nodes.saturating_sub(1) / 2 };
     if !plan.hangs_on || !drawn.hangs || spare == 0 || plan.liars != Liars::None {
@@ -200,7 +201,7 @@ fn clients(plan: &Plan) -> Vec<ClientSetup> {
         .collect()
 }
 
-/// The first or second command that is proposed after the faults have ended.
+/// Returns the first or second command to propose in the fault-free period.
 fn asked_in_calm(machine: MachineKind, number: u64) -> AnyCommand {
     let text = match (machine, number) {
         (MachineKind::Kv, _) => String::new(),
@@ -212,17 +213,17 @@ fn asked_in_calm(machine: MachineKind, number: u64) -> AnyCommand {
     AnyCommand::read(machine, &text).unwrap_or_else(|_| set())
 }
 
-/// Asks the leader for a change of members.
+/// Builds a membership change request for the leader.
 fn reconfigure(change: Change) -> StepCommand {
     StepCommand::Reconfigure { node: Selector::Foremost, change }
 }
 
-/// The name that a crash binds its victim to.
+/// The name bound to the node that crash `number` targets.
 fn crashed(number: u32) -> String {
     format!("crashed-{}", number + 1)
 }
 
-/// Draws faults.
+/// The state of the fault generator.
 struct Draw<'a> {
     rng: Rng,
     nodes: Vec<NodeId>,
@@ -235,7 +236,7 @@ struct Draw<'a> {
 }
 
 impl Draw<'_> {
-    /// Draws all faults. Changing the order changes every seed's run.
+    /// Generates all faults. Changing the order changes every seed's run.
     fn faults(&mut self, spare: Option<NodeId>) {
         self.crashes();
         self.pauses();
@@ -282,7 +283,7 @@ impl Draw<'_> {
         self.steps.push(Step::new(at, command));
     }
 
-    /// Draws crashes with restarts, one after the other. The victim's disk slows down first, so that writes are lost.
+    /// Generates non-overlapping crashes and restarts. The node's disk is slowed first, so that the crash loses writes.
     fn crashes(&mut self) {
         let Plan { crashes, pauses, .. } = *self.plan;
         for number in 0..crashes {
@@ -303,7 +304,7 @@ impl Draw<'_> {
         }
     }
 
-    /// Draws pauses. They lie between the crashes, because a crashed node cannot resume.
+    /// Generates pauses. They are scheduled between the crashes, because a crashed node cannot resume.
     fn pauses(&mut self) {
         let Plan { crashes, pauses, .. } = *self.plan;
         for number in 0..pauses {
@@ -316,7 +317,7 @@ impl Draw<'_> {
         }
     }
 
-    /// Draws partitions and one-way cuts, one after the other, because a partition replaces all cuts.
+    /// Generates partitions and one-way cuts. They do not overlap, because a partition replaces all existing cuts.
     fn cuts(&mut self) {
         let count = self.plan.partitions + self.plan.one_way_cuts;
         for number in 0..count {
@@ -345,7 +346,7 @@ impl Draw<'_> {
         }
     }
 
-    /// Draws one side of a partition: at most half of the nodes, with the leader if the fault targets it.
+    /// Picks one side of a partition: at most half of the nodes, including the leader if the fault targets it.
     fn group(&mut self) -> Vec<Selector> {
         let most = (self.nodes.len() as u64 / 2).max(1);
         let size = 1 + self.rng.below(most);
@@ -363,7 +364,7 @@ impl Draw<'_> {
         group
     }
 
-    /// Draws slow disks, clock faults, timeouts and transfers.
+    /// Generates slow disks, clock faults, forced timeouts and leadership transfers.
     fn conditions(&mut self) {
         let plan = self.plan;
         for number in 0..plan.slow_disks {
@@ -396,7 +397,7 @@ impl Draw<'_> {
         }
     }
 
-    /// Draws disks that hang during a sync, for a while or for ever.
+    /// Generates disks that hang during a sync, temporarily or permanently.
     fn hanging_disks(&mut self) {
         let plan = self.plan;
         for number in 0..plan.hung_disks {
@@ -418,7 +419,7 @@ impl Draw<'_> {
         node
     }
 
-    /// Ends all faults, and sends two requests that test progress.
+    /// Ends all faults and sends two requests to test liveness.
     fn calm(&mut self) {
         let calm = self.calm;
         if self.plan.drop_ppm > 0 {

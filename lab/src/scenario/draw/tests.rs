@@ -85,7 +85,7 @@ fn a_node_takes_the_place_of_one_that_lost_its_disk_and_nobody_else_leaves_in_th
         let scenario = heavy(seed);
         let lost = |step: &Step| matches!(step.command, Some(StepCommand::LoseDisk(_)));
         let loses = scenario.steps.iter().filter(|step| lost(step)).count();
-        // If a disk hangs for ever, no node loses its disk: too few voters would remain.
+        // If a disk hangs permanently, no node loses its disk, because too few voters would remain.
         let drawn = Kind::of(seed);
         let loses_disk = drawn.loses_disk && !drawn.hangs;
         assert_eq!((loses, scenario.nodes.len()), (usize::from(loses_disk), 6));

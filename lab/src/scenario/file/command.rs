@@ -12,8 +12,8 @@ use super::value::{Result, Value};
 use super::{forms, liar};
 use crate::scenario::{Change, Groups, Links, MessageTarget, Pattern, Selector, StepCommand, Targets};
 
-/// The key and the value of each command. No value has this type: serde reads and writes a [`StepCommand`] by it, and the
-/// compiler checks that both have the same variants.
+/// The TOML key and value of each command. This is a serde remote definition for [`StepCommand`] and is never
+/// constructed. The compiler checks that both have the same variants.
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "StepCommand", rename_all = "kebab-case")]
 enum Syntax {
@@ -146,7 +146,7 @@ pub(super) fn keys() -> Vec<&'static str> {
     [variants(|probe| Syntax::deserialize(probe)), &["bridge", "propose", "read"]].concat()
 }
 
-/// Reads the command that this value's key names.
+/// Parses the command named by the key of `value`.
 pub(super) fn read(value: Value<'_>) -> Result<StepCommand> {
     if value.name == "byzantine" {
         liar::check_tricks(value)?;
@@ -176,7 +176,7 @@ pub(super) fn read(value: Value<'_>) -> Result<StepCommand> {
     check(value, &command).map(|()| command)
 }
 
-/// Refuses a command whose parts do not fit together.
+/// Rejects a command with inconsistent arguments.
 fn check(value: Value<'_>, command: &StepCommand) -> Result<()> {
     match command {
         StepCommand::Partition(Groups::Listed(groups)) => {
@@ -195,7 +195,7 @@ fn check(value: Value<'_>, command: &StepCommand) -> Result<()> {
     }
 }
 
-/// The line of a command.
+/// Formats a command as one line of TOML.
 pub(super) fn write(command: &StepCommand) -> String {
     let (client, to, operation, class, how) = match command {
         StepCommand::Propose { to, operation } => (None, to, operation, None, None),
@@ -205,7 +205,7 @@ pub(super) fn write(command: &StepCommand) -> String {
         StepCommand::Partition(Groups::Bridge(node)) => return format!("bridge = {}", line(node)),
         _ => return entries(&Syntax::serialize(command, Line).unwrap_or_default()).into(),
     };
-    // A run refuses such an operation, and so does the reader.
+    // An undecodable operation is written in a form that the parser rejects, just as a run would reject it.
     let Some(operation) = AnyCommand::decode(operation) else { return "propose = {}".into() };
     if how.is_none() {
         return format!("propose = {}", line(&Propose { client, to: to.clone(), operation: operation.into(), class }));

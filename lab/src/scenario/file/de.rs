@@ -102,7 +102,7 @@ impl<'a> Fields<'a> {
             INLINE | BARE => Some((*key, Value { outer: keys, ..table })),
             key => Some((key, table.get(key)?)),
         };
-        // An inline field checks the keys: only it knows all of them.
+        // If there is an inline field, it validates the keys, because only it knows all of them.
         if !keys.contains(&INLINE) && keys != [BARE] {
             table.table(table.name, keys)?;
         }
@@ -126,7 +126,7 @@ impl<'de> de::MapAccess<'de> for Fields<'_> {
 pub(super) struct Variant<'a>(&'a str, Value<'a>);
 
 impl<'a> Variant<'a> {
-    /// One entry of a table, to read as the variant that its key names.
+    /// Wraps a table entry so that it deserializes as the variant named by its key.
     pub(super) fn entry(value: Value<'a>) -> de::value::EnumAccessDeserializer<Self> {
         de::value::EnumAccessDeserializer::new(Self(value.name, value))
     }
@@ -184,7 +184,7 @@ pub(super) fn variants<T>(deserialize: impl FnOnce(Probe<'_>) -> Result<T>) -> K
     names
 }
 
-/// Notes the variants that a type asks for, and reads nothing.
+/// A deserializer that only records the variant names of an enum.
 pub(super) struct Probe<'a>(&'a mut Keys);
 
 impl<'de> Deserializer<'de> for Probe<'_> {

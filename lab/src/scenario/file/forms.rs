@@ -21,10 +21,11 @@ use crate::scenario::{
     Bound, Commit, Comparison, Groups, Links, MessageTarget, Selector, Targets, properties, vocabulary,
 };
 
-/// No convicted node, or no vote.
+/// The keyword for "no node is convicted" and "no vote was cast".
 pub(crate) const NOBODY: &str = "nobody";
 
-/// Checks a value against a form. Returns a number if that represents the value; otherwise serde reads the value.
+/// Validates `value` against the named form. Returns `Some` if the value is represented by a number, and `None` if
+/// serde should deserialize it.
 pub(super) fn check(value: Value<'_>, form: &str) -> value::Result<Option<u64>> {
     let (names, toml) = (value.names, value.toml());
     let is_empty = toml.as_array().is_some_and(|list| list.is_empty());
@@ -103,7 +104,7 @@ fn number<'de, D: Deserializer<'de>>(from: D, form: &'static str) -> Result<u64,
     Ok(number)
 }
 
-/// Defines a module for `#[serde(with)]`: how to read the type, and its TOML.
+/// Defines a `#[serde(with)]` module from a parsing expression and a TOML formatting expression.
 macro_rules! form {
     ($name:ident, $type:ty, |$from:ident| $read:expr, |$value:ident| $write:expr) => {
         pub(crate) mod $name {

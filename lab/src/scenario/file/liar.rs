@@ -1,7 +1,7 @@
-//! Refuses `byzantine` steps that can have no effect.
+//! Rejects `byzantine` steps that cannot have any effect.
 //!
-//! The reader refuses a trick of another protocol, victims that no trick targets, and a liar without a vote. The
-//! simulator checks selectors such as `leader` when the step runs (`sim::fault::liar`).
+//! The parser rejects attacks that belong to another protocol, victims that no attack targets, and Byzantine nodes that
+//! are not voters. The simulator checks selectors such as `leader` when the step runs (`sim::fault::liar`).
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
@@ -41,7 +41,7 @@ pub(super) fn check_victims(
         problem.map_or(Ok(()), |message| Err(value.error(&message)))?;
     }
     let Some(liars) = liars.iter().map(id).collect::<Option<Vec<_>>>() else { return Ok(()) };
-    // If voters change, a node that has no vote yet may hear the first twin.
+    // After a membership change, a node that is not yet a voter may receive messages from the first twin.
     let others: Vec<NodeId> = step.names.nodes.iter().filter(|node| !liars.contains(node)).copied().collect();
     let mut victims = Vec::new();
     for victim in against {
@@ -55,7 +55,7 @@ pub(super) fn check_victims(
     is_idle(&tricks, &liars, &others, &victims).map_or(Ok(()), |message| Err(value.error(&message)))
 }
 
-/// Each liar is a voter, or a step may promote it.
+/// Checks that each Byzantine node is a voter or may be promoted by a step.
 pub(super) fn check_votes(step: Value<'_>, scenario: &Scenario) -> Result<()> {
     for value in step.need("node")?.items() {
         let Selector::Node(node) = Selector::named(value.text()?) else { continue };

@@ -29,7 +29,7 @@ use super::{ProtocolName, Scenario, ScenarioError};
 use names::Names;
 use value::Value;
 
-/// The size of the longest file that is read: far beyond any written or generated run.
+/// The maximum size of a scenario file, far above that of any hand-written or generated run.
 pub const MAX_DOCUMENT_BYTES: usize = 4 << 20;
 
 const INLINE: &str = "*";
@@ -49,7 +49,7 @@ pub(super) fn read(text: &str) -> Result<Scenario, ScenarioError> {
     })
 }
 
-/// Parses TOML, hands its root to `read`, and gives each error its line.
+/// Parses TOML, passes the root table to `read`, and adds line numbers to errors.
 pub(crate) fn read_document<T>(
     text: &str,
     read: impl FnOnce(Value<'_>) -> value::Result<T>,

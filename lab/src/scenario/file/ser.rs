@@ -1,7 +1,6 @@
 //! A serde serializer that writes a value as one line of TOML.
 //!
-//! The `toml` crate's serializer would spread a step over several tables. Here an empty text stands for a value that is
-//! left out.
+//! The `toml` crate's serializer would spread a step over several tables. An empty string represents an omitted value.
 
 use core::fmt::{Error, Write as _};
 
@@ -11,15 +10,15 @@ use super::{BARE, INLINE};
 
 type Result<T> = core::result::Result<T, Error>;
 
-/// Writes one value.
+/// Serializes a single value.
 pub(super) struct Line;
 
-/// A value as TOML.
+/// Formats a value as TOML.
 pub(super) fn line(value: &impl Serialize) -> String {
     value.serialize(Line).unwrap_or_default()
 }
 
-/// An inline table without its braces.
+/// Strips the braces from an inline table.
 pub(super) fn entries(table: &str) -> &str {
     table.strip_prefix("{ ").and_then(|rest| rest.strip_suffix(" }")).unwrap_or_default()
 }
@@ -32,7 +31,7 @@ pub(super) fn list(items: impl Iterator<Item = String>) -> String {
     format!("[{}]", items.collect::<Vec<_>>().join(", "))
 }
 
-/// A text as TOML writes it on one line.
+/// Quotes and escapes `text` as a single-line TOML string.
 pub(super) fn quote(text: &str) -> String {
     let mut quoted = String::with_capacity(text.len() + 2);
     quoted.push('"');
@@ -89,7 +88,7 @@ impl Serializer for Line {
         Ok(quote(text))
     }
 
-    /// Bytes are text that is TOML already.
+    /// Bytes hold preformatted TOML and are written verbatim.
     fn serialize_bytes(self, toml: &[u8]) -> Result<String> {
         String::from_utf8(toml.to_vec()).map_err(|_| Error)
     }

@@ -15,7 +15,7 @@ use crate::protocols::{Feature, Field, ProtocolName, Settings};
 use crate::scenario::{Scenario, Selector, vocabulary};
 use crate::sim::{Between, ClientSetup, Network, NodeSetup, SetupError, Workload};
 
-/// Longest run: an hour of virtual time.
+/// The maximum length of a run: one hour of virtual time.
 const MAX_UNTIL: Span = Span::from_secs(3_600);
 
 pub(crate) const KEYS: [&str; 21] = [
@@ -65,7 +65,7 @@ pub(crate) fn node_keys(protocol: ProtocolName) -> Vec<&'static str> {
     ["disk", "skew", "drift", "term", "voted_for"].into_iter().chain(settings).collect()
 }
 
-/// Reads all but steps and expectations, over the defaults in `scenario`.
+/// Reads everything except steps and expectations, overriding the defaults in `scenario`.
 pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
     document.table(document.name, &KEYS)?;
     scenario.protocol = document.need("protocol")?.parse(vocabulary::protocol)?;
@@ -115,7 +115,7 @@ pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
     })
 }
 
-/// The value that causes an error of the whole setup.
+/// Finds the TOML value that caused a setup validation error.
 fn culprit<'a>(document: Value<'a>, scenario: &Scenario, error: &SetupError) -> Option<Value<'a>> {
     match error {
         SetupError::UnknownVoter(_) => document.get("voters"),
@@ -193,7 +193,7 @@ fn network(value: Value<'_>, zones: usize) -> Result<Network> {
     })
 }
 
-/// Applies a table to settings.
+/// Overrides the settings in `all` with the entries of `table`.
 fn settings(table: Value<'_>, mut all: Settings) -> Result<Settings> {
     let settings = all.of_mut(table.names.protocol);
     if let Some(profile) = table.read("profile", Deserialize::deserialize)? {

@@ -21,10 +21,10 @@ pub(crate) const ANY: &str = "any";
 /// The keys of `after`, if it names a message.
 pub(crate) const MESSAGE: [&str; 4] = ["sent", "arrived", "from", "to"];
 
-/// The keys of a step that say when it runs and what it binds.
+/// The keys for a step's timing and name bindings.
 const TIMING: [&str; 6] = ["at", "when", "after", "within", "delay", "bind"];
 
-/// The keys of an expectation that say when it holds.
+/// The keys for an expectation's timing.
 pub(crate) const TIMES: [&str; 3] = ["at", "by", "always"];
 
 /// All keys of a step.
@@ -37,8 +37,8 @@ pub(crate) fn fact_keys() -> &'static [&'static str] {
     variants(|probe| Fact::deserialize(probe))
 }
 
-/// Reads the steps in the order of time, so that each knows the names that earlier steps bind. A step without a time
-/// has that of the step above it.
+/// Reads the steps in time order, so that each can use the names bound by earlier steps. A step without `at` inherits
+/// the time of the preceding step in the file.
 pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
     let (keys, mut names) = (keys(), Names::of(scenario));
     let (mut tables, mut at) = (Vec::new(), Time(0));
@@ -64,7 +64,7 @@ pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
     Ok(())
 }
 
-/// The key `at`, which must lie within the run.
+/// Reads the key `at`, which must not be later than `until`.
 fn time(table: Value<'_>, until: Time) -> Result<Option<Time>> {
     match table.read("at", Value::duration)? {
         Some(at) if at.0 > until.0 => {
@@ -124,7 +124,7 @@ fn expect(value: Value<'_>, until: Time) -> Result<Expect> {
     Ok(Expect { when, facts: facts(table, table.name)? })
 }
 
-/// The facts of a table, at least one.
+/// Reads the facts of a table. At least one is required.
 fn facts(value: Value<'_>, name: &str) -> Result<Vec<Fact>> {
     let present = value.table(name, fact_keys())?.present(fact_keys());
     if present.is_empty() {
@@ -169,7 +169,7 @@ fn awaited(value: Value<'_>) -> Result<Vec<Fact>> {
         return Err(value.error_at(name, &message));
     }
     let facts = facts(value, "what a step waits for")?;
-    // A search of the clients' history after every event would take hours.
+    // Checking linearizability after every event would take hours.
     if facts.iter().any(|fact| matches!(fact, Fact::Violation(Some(property)) if property == LINEARIZABILITY)) {
         let message = "a \"violation\" of linearizability is found once a run is over, and a step cannot wait for it";
         return Err(value.error_at("violation", message));

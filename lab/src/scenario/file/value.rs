@@ -28,7 +28,7 @@ pub(crate) type Result<T> = core::result::Result<T, Error>;
 #[derive(Clone, Copy)]
 pub(crate) struct Value<'a> {
     pub(super) tree: &'a Spanned<DeValue<'a>>,
-    /// Its name in errors: its key, or a description of a table.
+    /// The name to use in errors: the value's key, or a description of a table.
     pub(super) name: &'a str,
     pub(super) names: &'a Names,
     /// The keys of this table that an enclosing type reads.
@@ -40,7 +40,7 @@ impl<'a> Value<'a> {
         self.tree.get_ref()
     }
 
-    /// An error at this value. It starts with the key, unless the message has it.
+    /// Builds an error at this value. The message is prefixed with the key unless it already mentions it.
     pub(crate) fn error(self, message: &str) -> Error {
         let key = self.name;
         let has_key = message.contains(&format!("\"{key}\"")) || message.contains(&format!("unknown {key} "));
@@ -62,7 +62,7 @@ impl<'a> Value<'a> {
         self.error(&format!("expected {what}, found {}", self.toml().type_str()))
     }
 
-    /// Gives this value's position to an error that has none.
+    /// Adds this value's position to an error that has none.
     pub(super) fn locate(self, error: Error) -> Error {
         match error.at {
             Some(_) => error,
@@ -71,7 +71,7 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// This value as a table that has no other keys than these.
+    /// Checks that this value is a table with no keys other than `keys` and those in `outer`.
     pub(crate) fn table(self, name: &'a str, keys: &[&str]) -> Result<Self> {
         let known: Vec<&str> = self.outer.iter().chain(keys).copied().filter(|key| *key != super::INLINE).collect();
         match self.entries()?.iter().find(|entry| !known.contains(&entry.name)) {
@@ -116,7 +116,7 @@ impl<'a> Value<'a> {
         self.get(key).ok_or_else(|| self.error(&format!("{} needs \"{key}\"", self.name)))
     }
 
-    /// The values of those keys that the table has.
+    /// Returns the values of those `keys` that are present in the table.
     pub(super) fn present(self, keys: &[&str]) -> Vec<Self> {
         keys.iter().filter_map(|key| self.get(key)).collect()
     }
@@ -135,7 +135,7 @@ impl<'a> Value<'a> {
         parse(self.text()?).map_err(|message| self.error(&message))
     }
 
-    /// The index of this text in a closed list.
+    /// Returns the index of this string in `known`, or an error if it is not listed.
     pub(crate) fn one_of(self, what: &str, known: Vec<&str>) -> Result<usize> {
         self.parse(|word| known.iter().position(|name| *name == word).ok_or_else(|| unknown(what, word, known)))
     }
@@ -162,7 +162,7 @@ impl<'a> Value<'a> {
         if self.toml().is_str() { self.parse(units::read_span) } else { Err(self.expected("a duration as \"150ms\"")) }
     }
 
-    /// Two durations, or one for both ends.
+    /// Parses a range: two durations, or a single one for both bounds.
     pub(super) fn range(self) -> Result<(Span, Span)> {
         let (low, high) = match self.items()[..] {
             [_] if self.toml().is_str() => (self.duration()?, self.duration()?),
@@ -172,7 +172,7 @@ impl<'a> Value<'a> {
         if low <= high { Ok((low, high)) } else { Err(self.error("write the shorter duration first")) }
     }
 
-    /// A decimal in parts per million.
+    /// Parses a decimal number into parts per million.
     fn ppm(self) -> Result<u32> {
         let text = match self.toml() {
             DeValue::Integer(number) => number.as_str(),
@@ -194,7 +194,7 @@ impl<'a> Value<'a> {
         Some(self.ppm()?).filter(|ppm| *ppm <= 1_000_000).ok_or_else(|| self.error("a chance is at most 1"))
     }
 
-    /// A number of nodes, or their names; sorted.
+    /// Parses a node count or a list of node names into sorted IDs.
     pub(super) fn nodes(self) -> Result<Vec<NodeId>> {
         if self.toml().is_integer() {
             return match self.count()? {
@@ -215,7 +215,7 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// Disjoint lists of the scenario's nodes.
+    /// Parses zones, which are disjoint lists of the scenario's nodes.
     pub(super) fn zones(self) -> Result<Vec<Vec<NodeId>>> {
         let shape = "zones as [[\"n1\", \"n2\"], [\"n3\"]]";
         let mut zones: Vec<Vec<NodeId>> = Vec::new();

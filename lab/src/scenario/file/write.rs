@@ -32,7 +32,7 @@ impl File {
         self.text.extend([core::mem::take(&mut self.header).as_str(), line, "\n"]);
     }
 
-    /// Writes a key, unless its value is left out.
+    /// Writes a key, unless `value` is empty.
     fn put(&mut self, key: &str, value: String) {
         self.put_if(!value.is_empty(), key, value);
     }
@@ -71,7 +71,7 @@ impl File {
         self.put_if(network.duplicate_ppm > 0, "duplicate", print_ppm(network.duplicate_ppm));
     }
 
-    /// The settings that differ from `base`.
+    /// Writes the settings that differ from `base`.
     fn settings(&mut self, protocol: ProtocolName, mut settings: Settings, mut base: Settings) {
         let (settings, base) = (settings.of_mut(protocol), base.of_mut(protocol));
         if let Some(profile) = settings.profile().filter(|profile| Some(*profile) != base.profile()) {
@@ -131,7 +131,7 @@ impl File {
         self.put_if(!mixed && client.class != default.class, "class", line(&client.class));
     }
 
-    /// A step that waits inherits the time of the step `before` it.
+    /// Writes a step. A waiting step omits `at` if it equals `before`, the time of the previous step.
     fn step(&mut self, step: &Step, before: Time) {
         self.table("[step]");
         self.put_if(step.wait.is_none() || step.at != before, "at", span(Span(step.at.0)));

@@ -1,6 +1,6 @@
-//! The end of the faults, and the deadline for progress after it.
+//! Computes the fault-free period at the end of a run and its liveness deadline.
 //!
-//! The calm begins when the last fault ends. `check::liveness` judges progress.
+//! The period begins when the last fault ends. `check::liveness` checks progress within it.
 
 use quorumscope_core::types::{Span, Time};
 
@@ -17,8 +17,8 @@ fn byzantine_within(scenario: &Scenario, view_timer: Span) -> Span {
     byzantine_bound(nodes, view_timer, retry, latencies.max().unwrap_or_default())
 }
 
-/// The calm after the last fault. Its bound uses the longest election timeout of any node, on the slowest clock. For a
-/// step that waits, only its earliest time is known here.
+/// Computes the fault-free period after the last fault. Its liveness bound uses the longest election timeout of any
+/// node, on the slowest clock. For a waiting step, only its earliest time is known here.
 pub(super) fn calm(scenario: &Scenario) -> Calm {
     let disturbed = |step: &Step| step.command.as_ref().and_then(|command| disturbs(command, step.at));
     let begins = scenario.steps.iter().filter_map(disturbed).max().unwrap_or_default();

@@ -1,8 +1,8 @@
 //! Steps that wait for a condition.
 //!
-//! A step starts to wait after the previous step, or at its own time if it has one. The run checks its condition after
-//! every event, against states and messages but never notes. The step runs at that instant, or after its delay, before
-//! any other event. Waiting steps do not delay timed steps.
+//! A step starts waiting after the previous step, or at its own time if it has one. The run checks the condition after
+//! every event, against node states and messages but never against protocol events (notes). The step runs at that
+//! instant, or after its delay, before any other event. Waiting steps do not delay timed steps.
 
 use quorumscope_core::types::Time;
 
@@ -17,7 +17,7 @@ use crate::sim::MessageEvent;
 /// A step that waits.
 #[derive(Clone)]
 pub(super) struct Waiting {
-    /// Its index in the scenario's steps.
+    /// The index in `Scenario::steps`.
     place: usize,
     since: Time,
     /// When its trigger fired.
