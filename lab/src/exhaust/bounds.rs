@@ -8,22 +8,22 @@ use quorumscope_core::types::NodeId;
 /// The limits of an exhaustive search.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bounds {
-    /// How many nodes, all of them voters.
+    /// The number of nodes, 1 to 5. All are voters.
     pub nodes: u8,
-    /// No election begins a term above this one.
+    /// The highest term that an election may start, 1 to 7.
     pub terms: u8,
     /// The maximum number of client commands.
     pub commands: u8,
     /// The maximum number of crashes. A restart follows each.
     pub crashes: u8,
-    /// The maximum number of crashes that lose the store.
+    /// The maximum number of crashes that lose the node's disk. At most `crashes`.
     pub lost_stores: u8,
-    /// The capacity of each link. A further message is lost or replaces another.
+    /// The capacity of each link in messages, 1 to 4. On a full link, a new message is lost or replaces an older one.
     pub in_flight: u8,
     /// The maximum number of pending writes at a node. A node at the limit waits. With 0, each write completes before
     /// the node's next input, unless the node crashes.
     pub pending: u8,
-    /// At most this many entries in one append.
+    /// The maximum number of entries per `AppendEntries`, 1 to 15.
     pub batch: u8,
     /// The disabled rules.
     pub rules_off: Vec<Rule>,
@@ -79,28 +79,28 @@ impl Bounds {
     }
 }
 
-/// A bound that is too low, or too high for a state to hold.
+/// The error returned for a bound that is out of range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{name} is {least} to {most}, and {found} was asked for")]
 pub struct BoundsError {
-    /// Which bound.
+    /// The name of the bound.
     pub name: &'static str,
-    /// The lowest value that makes sense.
+    /// The minimum allowed value.
     pub least: u8,
-    /// The highest value that a state can hold.
+    /// The maximum allowed value.
     pub most: u8,
     /// The requested value.
     pub found: u8,
 }
 
 impl Bounds {
-    /// Checks that every bound is in its range.
+    /// Checks that every bound is in range.
     ///
     /// # Errors
-    /// The first bound that is out of its range.
+    /// Returns the first bound that is out of range.
     pub fn validate(&self) -> Result<(), BoundsError> {
         let ranges = [
-            // States are compared under every order of the nodes: 120 orders for five.
+            // States are compared under every permutation of the nodes, and five nodes have 120.
             ("nodes", 1, 5, self.nodes),
             ("terms", 1, 7, self.terms),
             ("commands", 0, 15, self.commands),

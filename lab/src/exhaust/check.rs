@@ -11,7 +11,7 @@ use crate::check::property::{
     ELECTION_SAFETY, LEADER_APPEND_ONLY, LEADER_COMPLETENESS, LOG_MATCHING, STATE_MACHINE_SAFETY,
 };
 
-/// A node stopped on a broken invariant.
+/// The property name reported if a node halts on one of its internal invariants.
 pub const OWN_INVARIANT: &str = "Own invariant";
 
 /// A violation: the property and a description.

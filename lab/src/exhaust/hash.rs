@@ -1,9 +1,8 @@
 //! State hashing and lookup.
 //!
-//! A state is known by 128 bits of a hash of its projection. Among a hundred million states the chance that two
-//! different ones share them is about one in 10²². The hash is two chains of multiplications with different constants;
-//! it is not cryptographic. `Index` numbers hashes in the order in which they came: sixteen bytes for each, and four
-//! for each slot of its table.
+//! A state is identified by a 128-bit hash of its projection. Among 100 million states, the probability of a collision
+//! is about one in 10²². The hash consists of two multiplicative chains with different constants and is not
+//! cryptographic. `Index` numbers hashes in insertion order, using 16 bytes per hash and 4 per table slot.
 
 use std::hash::{Hash, Hasher};
 
@@ -22,7 +21,7 @@ impl Hash128 {
         self.1 = (self.1.rotate_left(31) ^ word).wrapping_mul(0xD1B5_4A32_D192_ED03).wrapping_add(word);
     }
 
-    /// Takes in another hash.
+    /// Mixes in a 128-bit value.
     #[inline]
     pub(super) fn wide(&mut self, hash: u128) {
         self.word(hash as u64); // the lower half
@@ -64,8 +63,8 @@ impl Hasher for Hash128 {
 #[derive(Debug)]
 pub(super) struct Index {
     keys: Vec<u128>,
-    /// Numbers + 1, found from a hash's lower bits on; 0 is free. A power of two long, and never more than three
-    /// quarters full.
+    /// An open-addressing table, probed from the low bits of a hash. Each slot holds a key's number + 1, or 0 if free.
+    /// The length is a power of two, and the load factor is at most 3/4.
     slots: Vec<u32>,
 }
 

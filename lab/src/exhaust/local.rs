@@ -47,15 +47,15 @@ pub(super) fn small(number: u64) -> u8 {
 /// An input to a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum NodeInput {
-    /// Its timer fires.
+    /// The node's timer fires.
     TimesOut,
-    /// A client's command reaches it.
+    /// A client command arrives.
     Command(u8),
-    /// Its oldest pending write becomes durable.
+    /// The oldest pending write becomes durable.
     Syncs,
-    /// It crashes with this many of its pending writes on the disk, and starts again.
+    /// The node crashes and restarts. The first `kept` pending writes reach the disk.
     Crashes { kept: u8 },
-    /// It crashes, its store is lost, and it starts again.
+    /// The node crashes and restarts with an empty disk.
     LosesStore,
     /// A message arrives.
     Receives { from: NodeId, message: Message },
@@ -102,24 +102,24 @@ pub(super) struct Local {
 /// The effects of an input that other nodes or the properties can observe.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Outcome {
-    /// Messages that left.
+    /// The messages sent.
     pub(super) sends: Vec<(NodeId, Message)>,
-    /// It was elected in this term.
+    /// The term in which the node became leader.
     pub(super) elected: Option<u8>,
-    /// The entries that it committed as leader.
+    /// The entries that the node committed as leader.
     pub(super) committed: Vec<(LogIndex, Brief)>,
-    /// The entries that it applied.
+    /// The entries that the node applied.
     pub(super) applied: Vec<(LogIndex, Brief)>,
-    /// It led, and removed entries of its own log from this index on.
+    /// The index from which the node truncated its own log while leader.
     pub(super) overwrote: Option<LogIndex>,
-    /// An invariant of its own does not hold.
+    /// The internal invariant that the node violated.
     pub(super) broken: Option<&'static str>,
-    /// How many writes a disk in lockstep has finished.
+    /// The number of writes completed by a `Disk::Lockstep` disk.
     pub(super) syncs: u8,
 }
 
 impl Local {
-    /// A node with a store that bootstrap has formatted.
+    /// A node with a freshly bootstrapped disk.
     pub(super) fn fresh(config: &Config<Switches>, node: NodeId) -> Self {
         Self::start(config, node, DiskImage::formatted(1, node, Membership::of(config.voters.clone())), Mono(0))
     }
@@ -133,12 +133,12 @@ impl Local {
         Self { raft, image, writes, durable: 0, waiting, apply_asked: LogIndex::ZERO, mono }
     }
 
-    /// How many writes wait for the disk.
+    /// The number of pending writes.
     pub(super) fn pending(&self) -> u8 {
         small(self.writes.len() as u64)
     }
 
-    /// The entries of its log, in memory.
+    /// The entries of the in-memory log.
     pub(super) fn log(&self) -> Vec<Brief> {
         self.raft.log().iter().map(Brief::of).collect()
     }
@@ -199,7 +199,7 @@ impl Local {
         self.step(Input::Written(write.ticket), outcome);
     }
 
-    /// One step of the protocol, and of the state machine, which applies at once.
+    /// Runs one protocol step. The state machine applies committed entries immediately.
     fn step(&mut self, input: Input<Message>, outcome: &mut Outcome) {
         let led = (self.raft.role() == Role::Leader).then(|| self.raft.current_term());
         let committed = self.raft.commit_index();
@@ -266,7 +266,7 @@ impl Local {
         }
     }
 
-    /// The hash of its projection after renaming: `names` holds each node's new name.
+    /// Hashes the node's projection after renaming the nodes. `names` holds each node's new name.
     pub(super) fn projection(&self, status: &NodeStatus, names: &[u8]) -> u128 {
         let name = |node: NodeId| usize::try_from(node.0 - 1).ok().and_then(|at| names.get(at)).map_or(0, |n| n + 1);
         let name_of = |node: Option<NodeId>| u64::from(node.map_or(0, name));

@@ -1,15 +1,16 @@
-//! Exhaustive state search for small Raft clusters.
+//! Exhaustive state search (model checking) for small Raft clusters.
 //!
-//! A search starts from a cluster with empty logs and takes every step that is possible: any timer fires, any message
-//! arrives or is lost, any disk finishes a write, any node crashes with any part of its unfinished writes, a client's
-//! command reaches any leader. It ends when all states within the bounds were seen, or with a shortest counterexample.
+//! The search starts from a cluster with empty logs and takes every enabled transition: a timer fires, a message is
+//! delivered or lost, a disk completes a write, a node crashes with any prefix of its pending writes on disk, or a
+//! leader receives a client command. The search ends after visiting all states within the bounds, or with a shortest
+//! counterexample.
 //!
-//! The search does not use `crate::sim`, because a state must not contain time, queues, records or generators. A state
+//! The search does not use `crate::sim`, because a state must not contain time, queues, records or RNGs. A state
 //! consists of nodes with their disks (`local`) and messages in flight (`cluster`). `moves` encodes each transition as
 //! a number.
 //!
-//! Left out: leases, check-quorum and pre-vote, which need time; reads, transfers, snapshots and membership changes.
-//! Messages are delivered once.
+//! Not modelled: leases, check-quorum and pre-vote, which need time; reads, leadership transfers, snapshots, membership
+//! changes and message duplication.
 
 mod bounds;
 mod check;

@@ -8,10 +8,10 @@ use super::local::small;
 /// A transition between two states.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Move {
-    /// The position of the node.
+    /// The 0-based index of the node.
     pub(super) node: u8,
     pub(super) act: Act,
-    /// The position in the state of the message that was delivered.
+    /// The index in the state of the slot that held the delivered message.
     pub(super) slot: Option<u8>,
 }
 
@@ -51,7 +51,7 @@ impl Act {
     }
 }
 
-/// The used part of the bounds, and the terms that had a leader.
+/// The counts of bounded events so far, and a bit set of the terms that had a leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Used {
     pub(super) crashes: u8,

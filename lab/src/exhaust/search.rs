@@ -16,35 +16,35 @@ use super::tell;
 pub enum SearchStatus {
     /// There is more to explore.
     Running,
-    /// Every state within the bounds was seen, and no property breaks.
+    /// Every state within the bounds was visited without a violation.
     Exhausted,
-    /// A property breaks.
+    /// A property is violated.
     Violated,
 }
 
 /// The statistics of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Figures {
-    /// Different states.
+    /// The number of distinct states.
     pub states: u64,
     /// Transitions taken, including those to known states.
     pub transitions: u64,
-    /// All states up to this many steps from the first were explored.
+    /// The search depth: all states up to this many steps from the initial state have been explored.
     pub depth: u64,
     /// Unexplored states of the current level and the next.
     pub waiting: u64,
-    /// Different states of a single node.
+    /// The number of distinct single-node states.
     pub node_states: u64,
-    /// Different steps of a single node.
+    /// The number of distinct single-node transitions.
     pub node_steps: u64,
-    /// The approximate memory use.
+    /// The approximate memory use in bytes.
     pub bytes: u64,
 }
 
 /// A shortest path to a violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Counterexample {
-    /// Which property.
+    /// The name of the violated property.
     pub property: &'static str,
     /// A description of the violation.
     pub detail: String,
@@ -72,10 +72,10 @@ pub struct Search {
 }
 
 impl Search {
-    /// A search that has not begun.
+    /// Creates a search at the initial state.
     ///
     /// # Errors
-    /// A bound that is out of its range.
+    /// Fails if a bound is out of range.
     pub fn new(bounds: Bounds) -> Result<Self, BoundsError> {
         bounds.validate()?;
         let mut model = Model::new(bounds);
@@ -104,7 +104,7 @@ impl Search {
         self.model.keeps_idle = true;
     }
 
-    /// Explores at least `states` more states, or to the end.
+    /// Explores `states` more states, stopping early if the search ends.
     pub fn advance(&mut self, states: u32) -> SearchStatus {
         for _ in 0..states {
             if self.found.is_some() {

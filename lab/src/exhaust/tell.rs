@@ -43,7 +43,7 @@ pub(super) fn step(model: &Model, before: &[u32], taken: Move, after: &[u32]) ->
     text
 }
 
-/// The step that breaks a property.
+/// Describes the final step, which violates a property.
 pub(super) fn last(model: &Model, before: &[u32], taken: Move) -> String {
     let mut text = happens(model, before, taken);
     if let Some(is) = model.reached(before[usize::from(taken.node)], taken.act) {

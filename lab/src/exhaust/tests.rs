@@ -34,7 +34,7 @@ fn small_worlds() -> [Bounds; 4] {
     ]
 }
 
-/// For each disabled rule: the smallest bounds that expose it, the broken property, and the number of steps.
+/// For each disabled rule: the smallest bounds that expose it, the violated property, and the number of steps.
 fn broken_worlds() -> [(Bounds, &'static str, usize); 10] {
     let small = |rule| Bounds { terms: 1, commands: 0, rules_off: vec![rule], ..Bounds::default() };
     let two = |rule| Bounds { terms: 2, commands: 1, ..small(rule) };
@@ -74,7 +74,7 @@ fn a_missing_rule_is_found_by_a_shortest_counterexample() {
     }
 }
 
-/// Figure 8 of the Raft paper takes four terms, and no crash and no command: no-ops suffice.
+/// Figure 8 of the Raft paper needs four terms, but no crashes or commands: no-op entries suffice.
 #[test]
 fn figure_8_is_found_within_four_terms() {
     let rules_off = vec![Rule::CommitOwnTermOnly];
@@ -99,7 +99,7 @@ fn worlds_that_keep_idle_messages_break_alike_and_hold_alike() {
     assert_eq!(finish(&mut search), SearchStatus::Exhausted);
 }
 
-/// States with one key have the same successors: node names and the fields that the key omits decide nothing.
+/// States with equal keys have the same successors, so node names and the fields omitted from the key are irrelevant.
 #[test]
 fn worlds_with_one_key_have_the_same_futures() {
     let bounds = Bounds { terms: 3, commands: 1, crashes: 1, pending: 2, in_flight: 2, ..Bounds::default() };
@@ -124,7 +124,7 @@ fn worlds_with_one_key_have_the_same_futures() {
             };
             assert_eq!(sorted(keys.clone()), sorted(other_keys.clone()), "seed {seed}");
             if keys.is_empty() {
-                break; // All terms are used up and nothing is under way.
+                break; // All terms are used up and nothing is in flight.
             }
             let chosen = rng.below(keys.len() as u64) as usize;
             let alike = other_keys.iter().rposition(|key| *key == keys[chosen]).expect("the keys are the same");
@@ -136,8 +136,8 @@ fn worlds_with_one_key_have_the_same_futures() {
     assert!(renamed > 1_000, "only {renamed} pairs were different");
 }
 
-/// The fields that a projection omits decide nothing: nodes with one projection react alike to every input, however
-/// they were reached.
+/// Nodes with equal projections react identically to every input, however they were reached, so the fields omitted from
+/// the projection are irrelevant.
 #[test]
 fn nodes_with_one_projection_behave_alike() {
     let config = Bounds { terms: 3, ..Bounds::default() }.config();
@@ -159,7 +159,7 @@ fn nodes_with_one_projection_behave_alike() {
                 }
             }
             if outcome.broken.is_some() {
-                continue; // These messages come in any order and from any term: not all could be sent.
+                continue; // Messages come in any order and from any term, so some inputs are impossible.
             }
             match known.get(&key(&next)) {
                 None => {

@@ -1,4 +1,4 @@
-//! Which part of a list does a shrink try to drop next?
+//! Chooses which part of a list the shrinker tries to remove next.
 
 use core::ops::Range;
 
@@ -10,12 +10,13 @@ pub(crate) struct Halves {
 }
 
 impl Halves {
-    /// Begins with the whole list.
+    /// Starts with the whole list as the first part.
     pub(crate) fn of(items: usize) -> Self {
         Self { start: 0, length: items }
     }
 
-    /// The next part of a list that now has this many items. The caller drops it, or calls [`keep`](Self::keep).
+    /// Returns the next part, given the current length of the list. The caller either removes that part or calls
+    /// [`keep`](Self::keep).
     pub(crate) fn next(&mut self, items: usize) -> Option<Range<usize>> {
         while self.length > 0 && self.start >= items {
             *self = Self { start: 0, length: self.length / 2 };
@@ -23,7 +24,7 @@ impl Halves {
         (self.length > 0).then(|| self.start..items.min(self.start + self.length))
     }
 
-    /// Moves past a part that has to stay.
+    /// Skips the current part, which cannot be removed.
     pub(crate) fn keep(&mut self) {
         self.start += self.length;
     }

@@ -1,8 +1,8 @@
-//! Fault plans that are likely to expose a disabled rule.
+//! Fault plans for targeted searches, which try to expose a disabled rule.
 //!
-//! Other rules often mask a missing rule, and some rules matter only after rare, well-timed faults. For each rule, the
-//! protocol lists the masking rules to switch off too, and how to bias the faults. The witness scenarios prove that
-//! each rule is needed. A hunt measures how long a random search takes to find a violation.
+//! Other rules often mask a disabled rule, and some rules matter only after rare, well-timed faults. For each rule, the
+//! protocol lists the masking rules to disable as well, and how to bias the faults. The witness scenarios prove that
+//! each rule is needed. A targeted search measures how long random testing takes to find a violation.
 
 use quorumscope_core::entry::Class;
 use quorumscope_core::rules::Rule;
@@ -12,17 +12,17 @@ use crate::adversary::Trick;
 use crate::protocols::{ProtocolName, Settings};
 use crate::scenario::profile::{Liars, Plan, Profile};
 
-/// A sync that takes longer than a round of messages.
+/// An fsync latency that is longer than a message round trip.
 pub(crate) const SLOW_DISK: (Span, Span) = (Span::from_millis(10), Span::from_millis(50));
 
-/// The fault plan that hunts for the absence of `rule`.
+/// The fault plan most likely to cause a violation if `rule` is disabled.
 #[must_use]
 pub fn plan(rule: Rule) -> Plan {
     Settings::default().sweep(ProtocolName::of_rule(rule)).hunt(rule)
 }
 
-/// Heavy faults, without those that hide bugs: a removed node breaks nothing, snapshots shorten logs, and an operation
-/// that its client gave up fits any order.
+/// Heavy faults, except those that mask bugs: a removed node cannot cause a violation, snapshots truncate logs, and an
+/// abandoned operation fits any linearization.
 pub(crate) fn heavy() -> Plan {
     Plan {
         operations: 200,
@@ -46,27 +46,27 @@ pub(crate) fn heavy() -> Plan {
     }
 }
 
-/// The same with many more operations.
+/// Like `heavy`, with many more operations.
 pub(crate) fn busy() -> Plan {
     Plan { think: (Span::from_millis(5), Span::from_millis(60)), operations: 600, ..heavy() }
 }
 
-/// All faults, and liars that use these tricks.
+/// The Byzantine profile, restricted to these attacks.
 pub(crate) fn lie(tricks: &[Trick]) -> Plan {
     Plan { tricks: tricks.to_vec(), ..Profile::Byzantine.plan() }
 }
 
-/// Many partitions and no liar: a rule can fail only at an honest replica.
+/// Many partitions and no Byzantine nodes, for rules that only honest replicas apply.
 pub(crate) fn cuts() -> Plan {
     Plan { liars: Liars::None, partitions: 8, one_way_cuts: 0, ..Profile::Byzantine.plan() }
 }
 
-/// Liars on a network that loses many messages.
+/// Byzantine nodes on a network with high message loss.
 pub(crate) fn lossy() -> Plan {
     Plan { drop_ppm: 150_000, partitions: 6, ..Profile::Byzantine.plan() }
 }
 
-/// Disks that are slower than a round of messages, and crashes that last no longer.
+/// Adds disks that are slower than a message round trip, and frequent crashes with quick restarts.
 pub(crate) fn forgetful(plan: Plan) -> Plan {
     Plan {
         disk: SLOW_DISK,
@@ -109,7 +109,7 @@ mod tests {
     use crate::scenario::profile::{SHORTEST_RUN, generate};
     use crate::sweep;
 
-    /// The hunt for a safety rule may lose progress, because it may switch off rules that liveness needs, such as the
+    /// The plan for a safety rule may violate liveness, because it may disable rules that liveness needs, such as the
     /// pre-vote that keeps removed nodes from disrupting the cluster.
     #[test]
     fn every_hunt_can_run_and_finds_nothing_while_its_rule_is_on() {

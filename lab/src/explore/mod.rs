@@ -1,7 +1,7 @@
 //! Random exploration and shrinking of failed runs.
 //!
-//! These are pure functions of a scenario. The command line and the page each own their loop over seeds. Read
-//! `one_seed`, then `shrink`. `hunt` chooses faults that are likely to expose a disabled rule.
+//! These are pure functions of a scenario. The CLI and the web UI each have their own loop over seeds. Read `one_seed`,
+//! then `shrink`. `hunt` chooses faults that are likely to expose a disabled rule.
 
 mod halves;
 pub mod hunt;

@@ -1,9 +1,9 @@
-//! Running and checking one seed.
+//! Runs and checks one seed.
 //!
 //! The simulator checks the protocol's properties after every event. This module checks those that need the whole run:
-//! progress once the calm has lasted long enough, and linearizability. It skips the progress check if the run is too
-//! short or its timeouts are too close together. If the linearizability search ends without an answer, the run is
-//! *undecided*: it neither passes nor fails.
+//! liveness in the final fault-free period, and linearizability. The liveness check is skipped if the run is too short
+//! or its timeouts are too close together. If the linearizability search is inconclusive, the run is *undecided*: it
+//! neither passes nor fails.
 
 use quorumscope_core::types::{Digest, Time};
 
@@ -20,11 +20,11 @@ pub struct Outcome {
     pub violations: Vec<Violation>,
     /// Whether the linearizability search ran out of budget.
     pub undecided: bool,
-    /// How many events happened.
+    /// The number of simulated events.
     pub events: u64,
-    /// How long the run was in virtual time.
+    /// The length of the run in virtual time.
     pub virtual_time: Time,
-    /// How many entries the oracle counts as committed.
+    /// The number of committed entries, according to the oracle.
     pub committed: u64,
     /// The digest of the run.
     pub digest: Digest,
@@ -37,26 +37,26 @@ pub struct Outcome {
 /// The first violation of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// Which property.
+    /// The name of the violated property.
     pub property: String,
     /// The time of the violation.
     pub at: Time,
 }
 
 impl Outcome {
-    /// Whether something was broken.
+    /// Whether any property was violated.
     #[must_use]
     pub fn failed(&self) -> bool {
         !self.violations.is_empty()
     }
 
-    /// The first property that was broken.
+    /// The first violation, if any.
     #[must_use]
     pub fn first(&self) -> Option<Finding> {
         self.violations.first().map(|found| Finding { property: found.property.clone(), at: found.at })
     }
 
-    /// Whether this property was broken.
+    /// Whether this property was violated.
     #[must_use]
     pub fn breaks(&self, property: &str) -> bool {
         self.violations.iter().any(|found| found.property == property)
@@ -66,7 +66,7 @@ impl Outcome {
 /// Runs a scenario with all checks.
 ///
 /// # Errors
-/// Settings that cannot run.
+/// Fails if the scenario's settings are invalid.
 pub fn explore(scenario: &Scenario) -> Result<Outcome, ScenarioError> {
     let mut run = Run::new(scenario)?;
     run.set_recording(false);
@@ -99,7 +99,7 @@ pub fn explore(scenario: &Scenario) -> Result<Outcome, ScenarioError> {
         Verdict::Undecided => undecided = true,
     }
     let mut violations = simulation.violations().to_vec();
-    // After a violation, a step that cannot be carried out is not a separate finding.
+    // A step that fails after a violation is not reported as a separate finding.
     if let Some(error) = run.error().filter(|_| violations.is_empty()) {
         at_the_end.push(Violation { at: now, node: None, property: UNPLAYABLE.into(), detail: error.to_string() });
     }
@@ -116,10 +116,10 @@ pub fn explore(scenario: &Scenario) -> Result<Outcome, ScenarioError> {
     })
 }
 
-/// The first violation of `property` in a scenario's run.
+/// Runs a scenario and returns the first violation of `property`.
 ///
-/// [`explore`] checks linearizability at the end of a run. Here that violation has the time of the first answer that no
-/// order explains.
+/// [`explore`] reports a linearizability violation at the end of the run. This function instead dates it to the first
+/// response that makes the history non-linearizable.
 #[must_use]
 pub fn violation_of(scenario: &Scenario, property: &str) -> Option<Violation> {
     let mut found = explore(scenario).ok()?.violations.into_iter().find(|found| found.property == property)?;
@@ -142,7 +142,7 @@ pub fn violation_of(scenario: &Scenario, property: &str) -> Option<Violation> {
     Some(found)
 }
 
-/// A scenario with a step that cannot be carried out.
+/// The property name under which a failed scenario step is reported.
 pub const UNPLAYABLE: &str = "steps can be carried out";
 
 #[cfg(test)]

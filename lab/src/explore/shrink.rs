@@ -1,9 +1,10 @@
-//! Shrinks a scenario while it still breaks the same property.
+//! Shrinks a scenario while it still violates the same property.
 //!
-//! Steps are dropped in halves, quarters and so on down to one, then in pairs (a crash goes with its restart), clients
-//! and their operations are reduced, and what happens after the violation is cut off. A candidate counts only if all
-//! its steps can be carried out and the same property breaks. For a liveness failure, a candidate must leave no
-//! additional fault active. So a step that heals a partition can be removed only together with the partition.
+//! The shrinker removes steps in halves, quarters and so on down to single steps, and then in pairs, such as a crash
+//! and its restart. It also reduces clients and operations, and truncates the run after the violation. A candidate is
+//! accepted only if all its steps can be executed and it violates the same property. For a liveness failure, a
+//! candidate must not leave any additional fault active, so a heal step can only be removed together with its
+//! partition.
 
 use quorumscope_core::types::Time;
 
@@ -13,19 +14,19 @@ use crate::check::property;
 use crate::scenario::Scenario;
 use crate::sim::ActiveFaults;
 
-/// The most runs that one shrink may take.
+/// The maximum number of candidate runs per shrink.
 const MAX_RUNS: u32 = 1_000;
 
-/// A shrunken scenario.
+/// The result of shrinking a scenario.
 #[derive(Clone, Debug)]
 pub struct Shrunk {
-    /// The shortest found.
+    /// The smallest failing scenario found.
     pub scenario: Scenario,
-    /// How many runs it took.
+    /// The number of candidates that were run.
     pub runs: u32,
 }
 
-/// Shortens a scenario that breaks `property`.
+/// Shrinks a scenario that violates `property`.
 #[must_use]
 pub fn shrink(scenario: &Scenario, property: &str) -> Shrunk {
     let mut shrinking = Shrinking::new(scenario, property);
@@ -60,16 +61,16 @@ enum Attempt {
     Client(usize),
     /// Halve the operations of this client.
     Operations(usize),
-    /// Lose no messages.
+    /// Disable message loss.
     Loss,
-    /// Duplicate no messages.
+    /// Disable message duplication.
     Duplicates,
     /// Nothing is left to try.
     Done,
 }
 
 impl Shrinking {
-    /// Begins to shorten a scenario that breaks `property`.
+    /// Starts shrinking a scenario that violates `property`.
     #[must_use]
     pub fn new(scenario: &Scenario, property: &str) -> Self {
         let of_progress = [property::LIVENESS, property::SOMEBODY_ASKS].contains(&property);
@@ -78,13 +79,13 @@ impl Shrinking {
         Self { best, property, in_calm, next: Attempt::Tail, improved: false, runs: 0, events: 0 }
     }
 
-    /// The shortest scenario so far. It breaks the property.
+    /// The smallest scenario so far that violates the property.
     #[must_use]
     pub fn best(&self) -> &Scenario {
         &self.best
     }
 
-    /// The property that every candidate has to break.
+    /// The property that a candidate must violate.
     #[must_use]
     pub fn property(&self) -> &str {
         &self.property
@@ -149,7 +150,7 @@ impl Shrinking {
         self.next != Attempt::Done
     }
 
-    /// Accepts a change if the scenario still breaks the same property.
+    /// Applies `change` and keeps it if the scenario still violates the same property.
     fn takes(&mut self, change: &dyn Fn(&mut Scenario)) -> bool {
         let mut candidate = self.best.clone();
         change(&mut candidate);
@@ -167,7 +168,7 @@ impl Shrinking {
         counts
     }
 
-    /// Ends the run right after the violation. A lack of progress has no such moment.
+    /// Ends the run right after the violation. Liveness failures are skipped, because they have no single instant.
     fn cut_tail(&mut self) {
         if [property::LIVENESS, property::SOMEBODY_ASKS].contains(&self.property.as_str()) {
             return;

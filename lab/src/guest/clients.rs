@@ -1,4 +1,4 @@
-//! The clients of the `lin-kv` workload: who waits for which answer, and what is left to ask after the faults.
+//! The clients of the `lin-kv` workload: their pending requests, and the final requests after the faults.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -9,7 +9,7 @@ use super::wire::INIT_ID;
 /// Maelstrom's error for a key that does not exist.
 const NO_SUCH_KEY: u64 = 20;
 
-/// Each client waits for one request at a time. A request takes the first client that is free.
+/// Each client has at most one pending request. A new request goes to the first idle client.
 #[derive(Default)]
 pub(super) struct Clients {
     waiting: Vec<Option<(u64, Operation)>>,
@@ -17,7 +17,7 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    /// Gives a request its client and its `msg_id`.
+    /// Assigns a client and a `msg_id` to a request.
     pub(super) fn begin(&mut self, operation: Operation) -> (Client, u64) {
         self.requests += 1;
         let id = INIT_ID + self.requests;
@@ -29,7 +29,7 @@ impl Clients {
         (Client(free as u32), id)
     }
 
-    /// Ends a request, if its client still waits for it.
+    /// Completes a request and returns its operation, if the client is still waiting for it.
     pub(super) fn end(&mut self, client: Client, id: u64) -> Option<Operation> {
         let request = self.waiting.get_mut(client.0 as usize)?.take_if(|(awaited, _)| *awaited == id);
         request.map(|(_, operation)| operation)

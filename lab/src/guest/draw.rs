@@ -1,7 +1,8 @@
-//! Which requests and faults does a seed give?
+//! Generates requests and faults from a seed.
 //!
-//! The requests are known before the run. Cuts and pauses are drawn at the first success, because their length follows
-//! the time that the nodes needed for it. Their victims are chosen when they begin, because most aim at the leader.
+//! Requests are generated before the run. Cuts and pauses are generated when the first request succeeds, because their
+//! length scales with the time that this took. Their targets are chosen when they begin, because most target the
+//! leader.
 
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{Span, Time};
@@ -11,19 +12,19 @@ use super::scenario::{Action, Scenario, Step};
 use crate::scenario::profile::Plan;
 use crate::scenario::{self as laboratory, Groups, Selector, StepCommand, cuts_and_pauses};
 
-/// The requests have their own random stream.
+/// The RNG stream for requests.
 const CONCERN: u64 = 0x_6E57;
 
 /// The number of keys.
 const KEYS: usize = 10;
 
-/// The pause between two requests: 15 requests a second.
+/// The pause between two requests, for an average of 15 requests per second.
 const THINK: (Span, Span) = (Span(1), Span(133_333));
 
 /// The range of a run's latency.
 const LATENCY_MS: (u64, u64) = (1, 20);
 
-/// The range in which the time to the first success counts as the time of an election.
+/// The time to the first successful request, clamped to this range, serves as an estimate of the election time.
 const PACE: (Span, Span) = (Span::from_millis(200), Span::from_secs(3));
 
 /// The intensity of a run's faults.
@@ -31,9 +32,9 @@ const PACE: (Span, Span) = (Span::from_millis(200), Span::from_secs(3));
 pub enum Faults {
     /// Every message arrives, in order.
     None,
-    /// Links are cut, both ways and one way.
+    /// Links are cut in one or both directions.
     Light,
-    /// Links are cut, nodes pause, and messages are lost or late.
+    /// Links are cut, nodes are paused, and messages are lost or delayed.
     Heavy,
 }
 
@@ -41,7 +42,7 @@ impl Faults {
     /// All intensities.
     pub const ALL: [Self; 3] = [Self::None, Self::Light, Self::Heavy];
 
-    /// Its name on the command line.
+    /// The name used on the command line.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -53,7 +54,7 @@ impl Faults {
 }
 
 impl Scenario {
-    /// The requests of a seed, without faults. Each written value is unique.
+    /// Generates the requests for a seed, without faults. Each written value is unique.
     #[must_use]
     pub fn drawn(nodes: u32, seed: u64, until: Time) -> Self {
         let mut rng = Rng::new(seed, CONCERN);
@@ -79,14 +80,14 @@ impl Scenario {
     }
 }
 
-/// A cut or a pause whose victims are still open.
+/// A cut or pause whose targets have not been chosen yet.
 #[derive(Clone, Debug)]
 pub(super) struct Aimed {
     step: laboratory::Step,
     lasts: Span,
 }
 
-/// Draws the cuts and pauses of a run that had its first success at this time.
+/// Generates the cuts and pauses of a run whose first request succeeded at `first_success`.
 pub(super) fn aimed(scenario: &Scenario, faults: Faults, first_success: Time) -> Vec<(Time, Aimed)> {
     let pace = first_success.0.clamp(PACE.0.0, PACE.1.0);
     let cuts = ((scenario.until - first_success).0 / (pace * 3)) as u32;
@@ -107,7 +108,7 @@ pub(super) fn aimed(scenario: &Scenario, faults: Faults, first_success: Time) ->
 }
 
 impl Aimed {
-    /// Chooses the victims.
+    /// Chooses the targets, given the current leader.
     pub(super) fn resolve(&self, nodes: u32, leader: Node) -> Option<Action> {
         let named = |selectors: &[Selector]| -> Vec<Node> {
             let bound = self.step.bind.iter().map(|(_, selector)| selector);
@@ -132,7 +133,7 @@ impl Aimed {
                 Some(cut(&|from, to| side.contains(from) == is_mute && side.contains(to) != is_mute))
             }
             StepCommand::Pause(_) if named(&[]) == [leader] => Some(Action::Pause(vec![leader], self.lasts)),
-            // Nodes that resume together find their timers expired together, and campaign in the same term.
+            // Nodes that resume together all time out at once and campaign in the same term.
             StepCommand::Pause(_) => Some(Action::Pause((0..nodes).map(Node).collect(), self.lasts)),
             _ => None,
         }

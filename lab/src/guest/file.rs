@@ -1,4 +1,4 @@
-//! The TOML form of a [`Scenario`]. The laboratory's reader checks each key and gives each error its line.
+//! The TOML form of a [`Scenario`]. The parser for simulator scenarios validates keys and adds line numbers to errors.
 
 use quorumscope_core::types::{Span, Time};
 
@@ -7,25 +7,25 @@ use super::scenario::{Action, MAX_NODES, MAX_UNTIL, Mishap, Scenario, Step};
 use crate::scenario::value::{Result, Value};
 use crate::scenario::{ScenarioError, print_span, read_document};
 
-/// The only workload. Its key tells this file from a scenario of the laboratory.
+/// The only supported workload. The `workload` key distinguishes this format from a simulator scenario.
 const WORKLOAD: &str = "lin-kv";
 
-/// The keys of which a step has exactly one.
+/// The action keys. A step has exactly one of them.
 const ACTIONS: [&str; 7] = ["read", "write", "cas", "cut", "pause", "lose", "delay"];
 
-/// JavaScript holds larger numbers inexactly.
+/// The largest integer that JavaScript represents exactly.
 const MAX_NUMBER: u64 = (1 << 53) - 1;
 
 impl Scenario {
-    /// Reads a file.
+    /// Parses a scenario from TOML.
     ///
     /// # Errors
-    /// One line with the location, the problem and its fix.
+    /// Returns a one-line error with the location, the problem and a suggested fix if the document is invalid.
     pub fn from_toml(text: &str) -> core::result::Result<Self, ScenarioError> {
         read_document(text, read_scenario)
     }
 
-    /// Writes the file.
+    /// Formats the scenario as TOML.
     #[must_use]
     pub fn to_toml(&self) -> String {
         let Self { nodes, seed, until, latency, steps } = self;

@@ -1,37 +1,37 @@
-//! The record of one run of a user's program: messages, requests, faults and the nodes' own words.
+//! The record of one run of a user's program: messages, requests, faults and stderr output.
 //!
-//! The run writes a [`Journal`] and judges nothing. `quorumscope_story::journal` checks it, reads it back and draws it.
+//! The runner only writes a [`Journal`]. `quorumscope_story::journal` parses, checks and renders it.
 //!
-//! A journal's `Display` is its file: JSON lines, the header first and then one line for each entry. Times are
-//! microseconds since the start of the run. The same journal always gives the same bytes.
+//! A journal's `Display` output is its file format: JSON lines, with the header first and then one line per entry.
+//! Times are microseconds since the start of the run. Serialization is deterministic.
 
 use std::fmt::{self, Display, Formatter};
 
 use quorumscope_core::types::Time;
 use serde_json::Value;
 
-/// The version of the file's format. It is the value of the header's first key, `quorumscope_journal`.
+/// The file format version, stored under the header's first key, `quorumscope_journal`.
 pub const VERSION: u64 = 1;
 
-/// One run.
+/// The record of one run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Journal {
-    /// What ran.
+    /// The run's parameters.
     pub header: Header,
-    /// What happened, in order. Times never fall. The checks order requests and outcomes by their places here.
+    /// The events in order. Times never decrease. The checkers order requests and outcomes by their index in this list.
     pub entries: Vec<Entry>,
 }
 
-/// What ran.
+/// The parameters of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Header {
-    /// How many nodes ran. They are `n0`, `n1`, …
+    /// The number of nodes. They are named `n0`, `n1`, …
     pub nodes: u32,
     /// The seed of the run.
     pub seed: u64,
     /// The user's program and its arguments.
     pub command: Vec<String>,
-    /// True in virtual time, false in real time.
+    /// Whether the run used virtual time rather than real time.
     pub is_virtual: bool,
 }
 
@@ -46,45 +46,45 @@ pub struct Client(pub u32);
 /// One line of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// When it happened. For a message, this is when its sender wrote it.
+    /// The time of the event. For a message, this is when it was sent.
     pub at: Time,
-    /// What happened.
+    /// The event.
     pub event: Event,
 }
 
-/// What can happen in a run. `init` and `init_ok` are not recorded.
+/// An event in a run. `init` and `init_ok` are not recorded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// A node wrote a line for a node. A client's request that a node forwards is such a message, too.
+    /// A node sent a message to a node. This includes forwarded client requests.
     Message(Message),
-    /// A client gave a request to a node.
+    /// A client sent a request to a node.
     Request {
-        /// The client. The picture gives each client a lane, so it should wait for one request at a time.
+        /// The client. Each client has one lane in the diagram, so it should have only one request pending.
         client: Client,
         /// The request's `msg_id`. A client uses each id once.
         id: u64,
-        /// The node that got the request.
+        /// The node that received the request.
         node: Node,
-        /// What the client asks for.
+        /// The requested operation.
         operation: Operation,
     },
-    /// A request ended. Only its first outcome counts. A request without an outcome may take effect or not.
+    /// A request completed. Only its first outcome counts. A request without an outcome may or may not take effect.
     Outcome {
         /// The client of the request.
         client: Client,
         /// The `msg_id` of the request.
         id: u64,
-        /// The process that wrote the answer. `None` for [`Answer::Timeout`].
+        /// The node that sent the response. `None` for [`Answer::Timeout`].
         node: Option<Node>,
-        /// The answer.
+        /// The response.
         answer: Answer,
     },
-    /// A fault began, or a single fault ended. A lost or late message needs no such entry: its [`Fate`] tells.
+    /// A single fault began or ended. Message loss and delay are recorded in the message's [`Fate`] instead.
     Fault(Fault),
-    /// All faults ended for good: every link works, every node runs, and no further message is lost or late.
+    /// All faults ended permanently: every link works, every node runs, and no more messages are lost or delayed.
     ///
-    /// The check of progress demands that a request from here on succeeds, so leave the nodes time for some elections
-    /// and go on with requests. A run without this entry only needs one success at any time.
+    /// The liveness check requires a request to succeed after this entry, so a writer should keep sending requests long
+    /// enough for several elections. A run without this entry only needs one success at any time.
     Heal,
     /// A node wrote a line to stderr.
     Stderr {
@@ -93,45 +93,47 @@ pub enum Event {
         /// The line without its line feed. The writer bounds its length.
         text: String,
     },
-    /// A node broke the protocol: it exited, hung, flooded, or wrote a line that is no message. This fails the run.
+    /// A node violated the Maelstrom protocol: it exited, hung, flooded its output, or wrote a line that is not a
+    /// message. This fails the run.
     Misbehaviour {
         /// The node.
         node: Node,
-        /// Whole sentences that name the node and say what to do. The report shows them as they are.
+        /// Complete sentences that name the node and suggest a fix. The report shows them verbatim.
         text: String,
     },
-    /// The run ended. This is the last entry. A journal without it counts as cut off, and its progress is not judged.
+    /// The run ended. This is the last entry. A journal without it is treated as truncated and is not checked for
+    /// liveness.
     End,
 }
 
-/// A line from one node to another.
+/// A message from one node to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Message {
-    /// The process that wrote the line, whatever its `src` says.
+    /// The node that wrote the line, regardless of its `src` field.
     pub from: Node,
     /// The line's `dest`.
     pub to: Node,
-    /// The line's `body`: a valid JSON object without a line break, as `Value::to_string` writes it. The file holds it
-    /// as it is.
+    /// The line's `body`: a valid single-line JSON object, as produced by `Value::to_string`. It is written to the file
+    /// verbatim.
     pub body: String,
-    /// What became of it. [`Journal::settle`] sets it later.
+    /// The delivery status. [`Journal::settle`] updates it later.
     pub fate: Fate,
-    /// True for a copy that the network made. A copy is an entry of its own, right after its original.
+    /// Whether this is a duplicate made by the network. A duplicate has its own entry, directly after the original.
     pub is_copy: bool,
 }
 
-/// What became of a message.
+/// The delivery status of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// It was still on its way, or waited for a paused node, when the run ended.
+    /// The message was still in flight, or queued for a paused node, when the run ended.
     InFlight,
-    /// The receiver got it at this time.
+    /// The message was delivered at this time.
     Delivered(Time),
-    /// The network lost it.
+    /// The network dropped the message.
     Lost,
-    /// Its link was cut.
+    /// The link was cut.
     Cut,
-    /// Its receiver was down.
+    /// The receiver was down.
     Down,
 }
 
@@ -150,7 +152,7 @@ pub enum Operation {
         /// The new value.
         value: u64,
     },
-    /// Compares and sets.
+    /// Compare-and-swap.
     Cas {
         /// The key.
         key: u64,
@@ -161,7 +163,7 @@ pub enum Operation {
     },
 }
 
-/// What a client got. The checks decide what an error code means.
+/// The response that a client received. The checkers interpret the error codes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// `read_ok` with its `value` as JSON text on one line. It is `null` if the value is null or absent.
@@ -170,19 +172,19 @@ pub enum Answer {
     Ok,
     /// `error`.
     Error {
-        /// Its `code`.
+        /// The error's `code`.
         code: u64,
-        /// Its `text`, or nothing. The writer bounds its length.
+        /// The error's `text`, empty if absent. The writer bounds its length.
         text: String,
     },
-    /// The client stopped waiting.
+    /// The request timed out.
     Timeout,
 }
 
-/// A change of the faults.
+/// The start or end of a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// From now on exactly these links are cut, each from its first node to its second. An empty list mends all links.
+    /// Replaces the set of cut links. Each link is a pair of sender and receiver. An empty list heals all links.
     Cut(Vec<(Node, Node)>),
     /// The node takes no steps until it resumes, or until [`Event::Heal`].
     Pause(Node),
@@ -206,7 +208,7 @@ impl Journal {
         self.entries.len() - 1
     }
 
-    /// Sets the fate of the message at this index. Any other entry stays as it is.
+    /// Sets the fate of the message at this index. Does nothing if that entry is not a message.
     pub fn settle(&mut self, index: usize, fate: Fate) {
         if let Some(Entry { event: Event::Message(message), .. }) = self.entries.get_mut(index) {
             message.fate = fate;

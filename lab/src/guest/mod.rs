@@ -1,10 +1,11 @@
-//! Runs a program of the user as the nodes of a cluster.
+//! Runs a user's program as the nodes of a cluster.
 //!
-//! The program speaks Maelstrom's JSON lines. This module does no I/O: it reaches each process through [`Guest`].
-//! [`run()`] plays the network and the clients, and writes a [`journal`]. It judges nothing but the form of the lines.
-//! A run records its requests and faults as a [`Scenario`], which [`shrink()`] shortens.
+//! The program speaks Maelstrom's JSON-lines protocol. This module does no I/O and accesses each process through
+//! [`Guest`]. [`run()`] simulates the network and the clients and writes a [`journal`]. It only checks that the output
+//! is well-formed. A run records its requests and faults as a [`Scenario`], which [`shrink()`] minimizes.
 //!
-//! Left out: crashes and duplicates, because these nodes have no disk and their clients have no sessions.
+//! Crashes and duplicated messages are not simulated, because these nodes have no disk and their clients have no
+//! sessions.
 
 mod clients;
 mod draw;
@@ -26,7 +27,7 @@ pub use run::{CannotJudge, Ran, run};
 pub use scenario::{Action, MAX_NODES, MAX_UNTIL, Mishap, Scenario, Step};
 pub use shrink::{Trial, shrink};
 
-/// The most bytes that a node may write in one step or in one second. A [`Guest`] need not keep more.
+/// The maximum number of bytes that a node may write in one step or in one second. A [`Guest`] need not buffer more.
 pub const FLOOD_BYTES: usize = 32 << 20;
 
 /// One process of the user's program.
@@ -34,14 +35,14 @@ pub trait Guest {
     /// Moves the node's clock to `now`, gives it the input, and returns what it has written since the last step.
     fn step(&mut self, now: Time, input: Input<'_>) -> Output;
 
-    /// Stops or continues a node that also runs between its steps. A paused node gets no steps.
+    /// Suspends or resumes a node that also runs between steps. `step` is not called on a paused node.
     fn set_paused(&mut self, _paused: bool) {}
 }
 
-/// What a step gives to a node.
+/// The input to one step of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Input<'a> {
-    /// Only the time.
+    /// No input. Only the clock advances.
     Nothing,
     /// A line for stdin, without its line feed.
     Line(&'a str),
@@ -49,32 +50,33 @@ pub enum Input<'a> {
     End,
 }
 
-/// What a step of a node yields.
+/// The output of one step of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Output {
     /// New bytes on stdout. They may end inside a line.
     pub stdout: Vec<u8>,
     /// New bytes on stderr. They may end inside a line.
     pub stderr: Vec<u8>,
-    /// When the node needs a step even without input.
+    /// The time at which the node must be stepped again, even without input.
     pub next: Option<Time>,
-    /// Why the node can take no further step.
+    /// The failure that stopped the node, if any.
     pub trouble: Option<Trouble>,
 }
 
-/// Why a node can take no further step.
+/// A failure that stops a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Trouble {
-    /// It exited with this code.
+    /// The process exited with this code.
     Exited(i32),
-    /// This signal ended it.
+    /// The process was killed by this signal.
     Killed(i32),
-    /// It computed for this many seconds of CPU time, and never waited or read a clock.
+    /// The process used this many seconds of CPU time without blocking or reading a clock.
     Loops(u64),
-    /// It made this many system calls in one step, and never waited.
+    /// The process made this many system calls in one step without blocking.
     NeverWaits(u64),
-    /// It wrote more than [`FLOOD_BYTES`] in one step.
+    /// The process wrote more than [`FLOOD_BYTES`] in one step.
     Floods,
-    /// It does what virtual time cannot follow. The text continues a sentence that begins with the node's name.
+    /// The process did something that is not supported in virtual time. The text completes a sentence that begins with
+    /// the node's name.
     Unsupported(String),
 }

@@ -1,7 +1,7 @@
-//! What becomes of a message between two nodes?
+//! Decides whether a message between two nodes is delivered, delayed or lost.
 //!
-//! The laboratory's links decide about cuts and losses. Each drawn loss and delay is recorded as a step, so that a
-//! scenario repeats it without drawing.
+//! The simulator's links decide cuts and losses. Each random loss and delay is recorded as a step, so that the scenario
+//! replays it without randomness.
 
 use std::collections::BTreeMap;
 
@@ -14,33 +14,33 @@ use super::journal::{Fate, Node};
 use super::scenario::{Action, Mishap, Scenario, Step};
 use crate::sim::{self, Links};
 
-/// The random streams of losses and of delays.
+/// The RNG streams for losses and for delays.
 const CONCERNS: (u64, u64) = (0x_1057, 0x_1A7E);
 
-/// Under heavy faults, this many of a million messages are lost.
+/// The loss rate under heavy faults, in parts per million.
 const LOSS_PPM: u32 = 30_000;
 
-/// Under heavy faults, this many of a million messages are late.
+/// The share of delayed messages under heavy faults, in parts per million.
 const LATE_PPM: u32 = 70_000;
 
-/// How late such a message is.
+/// The maximum extra delay of a message.
 const DELAY_MS: u64 = 1_500;
 
 type Link = (Node, Node);
 
-/// The links between the nodes. Its times are those of the scenario.
+/// The links between the nodes. All times are relative to the start of the scenario.
 pub(super) struct Network {
     links: Links<()>,
     latency: Span,
-    /// Draws the delays, if the run has any.
+    /// The RNG for delays; `None` if the run has no random delays.
     delays: Option<Rng>,
-    /// How many faults cut each link now.
+    /// The number of active faults that cut each link.
     cuts: BTreeMap<Link, u32>,
-    /// The scenario's losses and delays that have met no message yet, in the order of their times.
+    /// The scenario's losses and delays that have not been applied to a message yet, sorted by time.
     planned: Vec<(Time, Mishap)>,
     /// When each link was last used, and by how many messages at that instant.
     used: BTreeMap<Link, (Time, u32)>,
-    /// The losses and delays that were drawn.
+    /// The randomly generated losses and delays.
     pub(super) drawn: Vec<Step>,
 }
 
@@ -74,7 +74,8 @@ impl Network {
         self.cuts.keys().copied().collect()
     }
 
-    /// How long a message takes, or why it never arrives. `now` is `None` before the faults begin and after they end.
+    /// Returns a message's latency, or the reason why it is dropped. `now` is `None` before the faults begin and after
+    /// they end.
     pub(super) fn send(&mut self, now: Option<Time>, link: Link) -> Result<Span, Fate> {
         let Some(now) = now.filter(|_| link.0 != link.1) else { return Ok(self.latency) };
         let skip = self.count(now, link);
@@ -91,7 +92,7 @@ impl Network {
         }
     }
 
-    /// Counts a message. Returns how many took the same link at this instant before it.
+    /// Counts a message and returns the number of earlier messages on the same link at this instant.
     fn count(&mut self, now: Time, link: Link) -> u32 {
         let before = self.used.get(&link).filter(|(at, _)| *at == now).map_or(0, |(_, count)| *count);
         self.used.insert(link, (now, before + 1));

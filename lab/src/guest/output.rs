@@ -1,4 +1,4 @@
-//! Splits what a node writes into lines, bounds it, and says in words what went wrong with the node.
+//! Splits a node's output into lines, enforces size limits, and formats messages for node failures.
 
 use quorumscope_core::types::{Span, Time};
 
@@ -6,16 +6,16 @@ use super::journal::Node;
 use super::wire::shortened;
 use super::{FLOOD_BYTES, Trouble};
 
-/// The most lines that a node may write to stdout in one second. A leader of eight followers needs a few hundred.
+/// The maximum number of stdout lines per node and second. A leader with eight followers needs a few hundred.
 const FLOOD_LINES: usize = 20_000;
 
-/// The most bytes of one line of stderr that the journal keeps.
+/// The maximum length of a stderr line in the journal.
 const LOG_LINE_BYTES: usize = 4_096;
 
-/// The most bytes of one node's stderr that the journal keeps. Each line also counts [`ENTRY_BYTES`].
+/// The maximum size of one node's stderr in the journal. Each line is also charged [`ENTRY_BYTES`].
 const LOG_BYTES: usize = 16 << 20;
 
-/// About what an entry of the journal takes beside its text.
+/// The approximate size of a journal entry, excluding its text.
 pub(super) const ENTRY_BYTES: usize = 100;
 
 /// The stdout and stderr of one node.
@@ -32,7 +32,7 @@ pub(super) struct Streams {
 }
 
 impl Streams {
-    /// The lines that these bytes of stdout complete, or `None` for a flood.
+    /// Appends bytes from stdout and returns the completed lines, or `None` if the node exceeded its output limit.
     pub(super) fn lines(&mut self, now: Time, bytes: &[u8]) -> Option<Vec<String>> {
         if now - self.second.0 >= Span::from_secs(1) {
             self.second = (now, 0, self.unfinished.len());
@@ -52,7 +52,7 @@ impl Streams {
         Some(lines)
     }
 
-    /// The lines that these bytes of stderr complete. After the node's last step, the rest counts as a line.
+    /// Appends bytes from stderr and returns the completed lines. If `is_last`, a partial line is returned too.
     pub(super) fn log(&mut self, bytes: &[u8], is_last: bool) -> Vec<String> {
         let mut lines = Vec::new();
         for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
@@ -84,7 +84,7 @@ impl Streams {
         }
     }
 
-    /// Says why a node can take no further step.
+    /// Describes the failure that stopped a node.
     pub(super) fn trouble(&self, node: Node, trouble: &Trouble) -> String {
         let what = match trouble {
             Trouble::Exited(code) => format!("exited with code {code}. A node must run until its stdin ends"),
@@ -104,7 +104,7 @@ impl Streams {
         format!("{node} {what}.{}", self.last_words())
     }
 
-    /// Says why a node has not answered `init`. `at_exit` is what it wrote after its stdin ended.
+    /// Describes why a node did not respond to `init`. `at_exit` is its output after stdin was closed.
     pub(super) fn silence(&self, node: Node, seconds: u64, at_exit: &[u8]) -> String {
         let first_line = |bytes| shortened(String::from_utf8_lossy(bytes).lines().next().unwrap_or_default());
         if !self.unfinished.is_empty() {

@@ -1,7 +1,7 @@
-//! The loop of one run: one queue of events in the order of their times.
+//! The event loop of one run.
 //!
-//! A run has three parts. All nodes answer `init`. The scenario's requests and faults follow. Then the faults end, and
-//! one client repeats the closing requests until each has succeeded or its patience ends.
+//! A run has three phases. First, all nodes respond to `init`. Next come the scenario's requests and faults. Finally
+//! the faults end, and one client retries the closing requests until all have succeeded or `PATIENCE` has elapsed.
 
 use std::collections::VecDeque;
 use std::hash::Hasher as _;
@@ -20,41 +20,41 @@ use super::scenario::{Action, Scenario, Step};
 use super::wire::{self, Dest, INIT_ID};
 use super::{Guest, Input, Trouble};
 
-/// How many seconds a node has for `init_ok`, as in Maelstrom.
+/// The timeout for `init_ok`, as in Maelstrom.
 const INIT_SECONDS: u64 = 10;
 
-/// How long a client waits for an answer, as in Maelstrom.
+/// The timeout for a client request, as in Maelstrom.
 const CLIENT_TIMEOUT: Span = Span::from_secs(1);
 
-/// How long the closing requests may take: many elections, even with timeouts of several seconds.
+/// The timeout for all closing requests. It allows many elections, even with election timeouts of several seconds.
 const PATIENCE: Span = Span::from_secs(60);
 
 /// The pause before each closing request.
 const CLOSING_PAUSE: Span = Span::from_millis(50);
 
-/// The most bytes of messages in a journal. Each core holds one.
+/// The maximum total size of the messages in a journal. Each CPU core keeps one journal in memory.
 const JOURNAL_BYTES: usize = 256 << 20;
 
 /// A finished run.
 #[derive(Clone, Debug)]
 pub struct Ran {
-    /// What happened.
+    /// The recorded events.
     pub journal: Journal,
-    /// The requests and all faults that were drawn. With [`Faults::None`] it gives the same run again.
+    /// The requests and all generated faults. Running this with [`Faults::None`] reproduces the run.
     pub scenario: Scenario,
 }
 
-/// A run that ended without fault of the nodes, and without a verdict.
+/// The error for a run that ended without a verdict, although no node misbehaved.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct CannotJudge(String);
 
-/// Runs a scenario on one guest for each node, and draws further faults on top of its steps.
+/// Runs a scenario with one guest per node, adding random faults of intensity `faults` to its steps.
 ///
-/// A node that breaks the protocol ends the run, and the journal says how.
+/// If a node violates the Maelstrom protocol, the run ends and the journal records the violation.
 ///
 /// # Errors
-/// A node does what virtual time cannot follow, or the journal outgrows its bound.
+/// Fails if a node does something that is not supported in virtual time, or if the journal exceeds its size limit.
 pub fn run<G: Guest>(header: Header, scenario: &Scenario, faults: Faults, guests: Vec<G>) -> Result<Ran, CannotJudge> {
     let mut run = Run {
         members: guests.into_iter().map(Member::new).collect(),
@@ -104,11 +104,12 @@ struct Run<G> {
     queue: Queue<Due>,
     journal: Journal,
     scenario: Scenario,
-    /// The intensity of the cuts and pauses, until they are drawn.
+    /// The intensity of the cuts and pauses; `None` once they have been generated.
     faults: Option<Faults>,
     phase: Phase,
     now: Time,
-    /// The sender of entries with the highest term. Without such messages, the last node that served a client.
+    /// The presumed leader and its term: the node that sent entries with the highest term or, without such messages,
+    /// the last node that served a client.
     leader: (Option<u64>, Node),
     /// The size of the journal's messages.
     bytes: usize,
@@ -120,16 +121,16 @@ struct Member<G> {
     streams: Streams,
     has_started: bool,
     deadline: Option<Time>,
-    /// How many faults pause it now.
+    /// The number of active faults that pause the node.
     pauses: u32,
-    /// What has arrived during its pause.
+    /// The lines that arrived while the node was paused.
     held: Vec<Delivery>,
 }
 
 /// A line for a node.
 struct Delivery {
     line: String,
-    /// Its place in the journal, if it is a message of a node.
+    /// The index of the journal entry, if the line is a message from a node.
     entry: Option<usize>,
 }
 
@@ -274,7 +275,7 @@ impl<G: Guest> Run<G> {
             self.on_init_ok(node);
             return Ok(());
         }
-        // An answer after the client's timeout is no error.
+        // A response after the client's timeout is ignored and is not an error.
         let Some(operation) = self.clients.end(client, id) else { return Ok(()) };
         let answer = wire::answer(&line.body, operation).map_err(blame)?;
         self.conclude(client, id, operation, Some(node), answer)
@@ -285,7 +286,7 @@ impl<G: Guest> Run<G> {
         self.member(node).has_started = true;
         if self.members.iter().all(|member| member.has_started) {
             self.phase = Phase::Playing { origin: self.now };
-            // Steps are urgent, so a fault has the same place in its instant whether it was drawn or read.
+            // Queue steps as urgent, so that generated and replayed faults have the same order within an instant.
             for step in &self.scenario.steps {
                 self.queue.push_urgent(self.now + Span(step.at.0), Due::Begin(step.action.clone()));
             }
@@ -330,7 +331,7 @@ impl<G: Guest> Run<G> {
         self.deliver(node, Delivery { line, entry: None })
     }
 
-    /// Records the outcome of a request, and what follows from it.
+    /// Records the outcome of a request. In the closing phase, also schedules the next request.
     fn conclude(
         &mut self,
         client: Client,
@@ -363,7 +364,7 @@ impl<G: Guest> Run<G> {
         }
     }
 
-    /// Gives a drawn fault its victims, records it as a step, and begins it.
+    /// Chooses the targets of a generated fault, records it as a step, and starts it.
     fn aim(&mut self, aimed: &Aimed) -> Result<(), Stop> {
         let action = aimed.resolve(self.scenario.nodes, self.leader.1);
         let Some((at, action)) = self.scenario_time().zip(action) else { return Ok(()) };
@@ -374,7 +375,7 @@ impl<G: Guest> Run<G> {
     fn begin(&mut self, action: Action) -> Result<(), Stop> {
         let lasts = match &action {
             Action::Request(node, operation) => return self.ask(*node, *operation),
-            // The network has these from the start.
+            // `Network::new` has already loaded the losses and delays.
             Action::Mishap(_) => return Ok(()),
             Action::Cut(links, lasts) => {
                 let cut = self.network.set_cut(links, true);
@@ -422,7 +423,7 @@ impl<G: Guest> Run<G> {
         }
     }
 
-    /// The node's timers fire first. Then it reads what has arrived meanwhile.
+    /// Resumes a node: fires its expired timers first, then delivers the lines that arrived during the pause.
     fn resume(&mut self, node: Node) -> Result<(), Stop> {
         self.member(node).guest.set_paused(false);
         self.on_deadline(node)?;
@@ -442,7 +443,7 @@ impl<G: Guest> Run<G> {
         Ok(())
     }
 
-    /// Asks the nodes in turn, because a follower need not forward a request.
+    /// Sends the next closing request. Nodes are tried round-robin, because a follower need not forward requests.
     fn ask_closing_request(&mut self) -> Result<(), Stop> {
         let Phase::Closing { left, awaited } = &self.phase else { return Ok(()) };
         let node = Node((awaited % u64::from(self.scenario.nodes)) as u32);

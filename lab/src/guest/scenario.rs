@@ -4,68 +4,68 @@ use quorumscope_core::types::{Span, Time};
 
 use super::journal::{Node, Operation};
 
-/// The most nodes of a run. Each is a process, and each core runs a cluster.
+/// The maximum number of nodes. Each node is a process, and each CPU core runs one cluster.
 pub const MAX_NODES: u32 = 9;
 
-/// The latest end of requests and faults. A run's journal stays in memory.
+/// The maximum value of `Scenario::until`, 10 minutes. It is limited because the journal stays in memory.
 pub const MAX_UNTIL: Time = Time(600_000_000);
 
-/// A run without anything left to draw. Its times count from the moment when all nodes have answered `init`.
+/// A fully determined run. Times are relative to the moment when all nodes have responded to `init`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scenario {
-    /// How many nodes run.
+    /// The number of nodes.
     pub nodes: u32,
-    /// Decides the nodes' random numbers and wall clocks.
+    /// The seed for the nodes' random numbers and wall clocks.
     pub seed: u64,
     /// When requests and faults end. The run then heals, writes once, and reads every key.
     pub until: Time,
-    /// How long a message takes from node to node. It is constant, so that one message less changes no other.
+    /// The one-way message latency. It is constant, so that removing one message does not affect the others.
     pub latency: Span,
-    /// The steps, in the order of their times.
+    /// The steps, sorted by time.
     pub steps: Vec<Step>,
 }
 
 /// A request or a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// When it begins.
+    /// The start time.
     pub at: Time,
-    /// What happens.
+    /// The request to send or the fault to inject.
     pub action: Action,
 }
 
-/// What a step does. Each fault ends by itself, so a shrink can drop any step alone.
+/// The action of a step. Each fault includes its duration, so the shrinker can remove any step independently.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// A client asks this node.
+    /// A client sends a request to this node.
     Request(Node, Operation),
-    /// These links are cut for a while, each from its first node to its second.
+    /// These links, each a pair of sender and receiver, are cut for this duration.
     Cut(Vec<(Node, Node)>, Span),
-    /// These nodes take no steps for a while.
+    /// These nodes are paused for this duration.
     Pause(Vec<Node>, Span),
-    /// One message is lost or late.
+    /// One message is lost or delayed.
     Mishap(Mishap),
 }
 
-/// The fate of the next message on a link.
+/// The loss or delay of a single message on a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mishap {
     /// The sender and the receiver.
     pub link: (Node, Node),
-    /// How many messages pass before the one that is meant.
+    /// The number of messages on the link to skip before the affected one.
     pub skip: u32,
-    /// How much later the message arrives. `None` loses it.
+    /// The extra delay, or `None` to drop the message.
     pub delay: Option<Span>,
 }
 
 impl Scenario {
-    /// How many steps are requests.
+    /// The number of request steps.
     #[must_use]
     pub fn requests(&self) -> usize {
         self.steps.iter().filter(|step| matches!(step.action, Action::Request(..))).count()
     }
 
-    /// How many steps are faults.
+    /// The number of fault steps.
     #[must_use]
     pub fn faults(&self) -> usize {
         self.steps.len() - self.requests()

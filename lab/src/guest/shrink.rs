@@ -1,6 +1,6 @@
-//! Shortens a scenario while the run still fails in the same way.
+//! Shrinks a scenario while the run still fails in the same way.
 //!
-//! The caller runs and judges each candidate, and decides when the search has cost enough.
+//! The caller runs and checks each candidate, and decides when to stop the search.
 
 use quorumscope_core::types::{Span, Time};
 
@@ -10,17 +10,17 @@ use crate::explore::Halves;
 /// The result of one candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trial {
-    /// It fails the same check, at this time.
+    /// The candidate fails the same check, at this time.
     Fails(Time),
-    /// It passes, or it fails another check.
+    /// The candidate passes, or fails a different check.
     Passes,
     /// The caller ends the search.
     Stop,
 }
 
-/// Shortens a scenario that fails at `failed_at`. The result is that scenario or a candidate that failed.
+/// Shrinks a scenario that fails at `failed_at`. Returns the last failing candidate, or else the original.
 ///
-/// Each round drops what follows the failure, and then parts of the steps, from halves down to single ones.
+/// Each round removes everything after the failure, and then groups of steps, from halves down to single steps.
 pub fn shrink(scenario: &Scenario, failed_at: Time, trial: impl FnMut(&Scenario) -> Trial) -> Scenario {
     let mut search = Search { best: scenario.clone(), failed_at, trial };
     while search.round() == Some(true) {}
@@ -40,7 +40,7 @@ impl<F: FnMut(&Scenario) -> Trial> Search<F> {
         self.cut_tail()?;
         let mut halves = Halves::of(self.best.steps.len());
         while let Some(part) = halves.next(self.best.steps.len()) {
-            // Steps of one kind go together: a failure often needs no loss at all, or only a few requests.
+            // Group steps by kind, because a failure often needs no losses at all, or only a few requests.
             let mut places: Vec<usize> = (0..self.best.steps.len()).collect();
             places.sort_by_key(|place| kind(&self.best.steps[*place]));
             let dropped = &mut places[part];

@@ -1,4 +1,4 @@
-//! Does a run record all that it draws, and does a shrink keep what a failure needs?
+//! Tests that a run records all its random faults, and that shrinking keeps the steps that a failure needs.
 
 use quorumscope_core::types::{Span, Time};
 use serde_json::{Value, json};
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::journal::{Event, Header};
 use super::{Action, Faults, Guest, Input, Output, Ran, Scenario, Trial, run, shrink};
 
-/// Accepts every request, and tells `n0` of it three times.
+/// A node that acknowledges every request and sends three messages to `n0` for each.
 struct Chatty;
 
 impl Guest for Chatty {

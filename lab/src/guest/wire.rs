@@ -1,23 +1,23 @@
-//! Maelstrom's protocol: one JSON object a line, with `src`, `dest` and `body`.
+//! Maelstrom's wire protocol: one JSON object per line, with `src`, `dest` and `body`.
 //!
-//! Each error here continues a sentence that begins with the node's name.
+//! Each error string in this module completes a sentence that begins with the node's name.
 
 use serde_json::{Value, json};
 
 use super::journal::{Answer, Client, Node, Operation};
 
-/// The `msg_id` of `init`. Some libraries take 0 for no id.
+/// The `msg_id` of `init`. It is not 0, because some libraries treat 0 as a missing ID.
 pub(super) const INIT_ID: u64 = 1;
 
-/// Maelstrom's services.
+/// The names of Maelstrom's built-in services, which are not available here.
 const SERVICES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
 
-/// The most characters of a node's words that a sentence quotes.
+/// The maximum number of characters of node output quoted in a message.
 const QUOTED_CHARS: usize = 200;
 
-/// A line of a node.
+/// A parsed line of a node's output.
 pub(super) struct Line {
-    /// The sender as the line gives it. A node that forwards a request may name the client.
+    /// The `src` field. A node that forwards a request may put the client's name here.
     pub(super) src: String,
     pub(super) dest: Dest,
     pub(super) body: Value,
@@ -29,7 +29,7 @@ pub(super) enum Dest {
     Client(Client),
 }
 
-/// Reads a line of a node.
+/// Parses a line of a node's output.
 pub(super) fn read(text: &str, nodes: u32) -> Result<Line, String> {
     let Ok(mut line) = serde_json::from_str::<Value>(text) else {
         return Err("wrote a line to stdout that is not JSON. Write one message a line, and log to stderr".into());
@@ -52,7 +52,7 @@ pub(super) fn read(text: &str, nodes: u32) -> Result<Line, String> {
     Ok(Line { src: src.to_owned(), dest, body })
 }
 
-/// A line for a node. Like Maelstrom, it has an `id`.
+/// Formats a line to send to a node. As in Maelstrom, it includes an `id`.
 pub(super) fn envelope(id: usize, src: &str, dest: Node, body: &str) -> String {
     format!(r#"{{"id":{id},"src":{},"dest":"{dest}","body":{body}}}"#, Value::from(src))
 }
@@ -73,7 +73,7 @@ pub(super) fn request(id: u64, operation: Operation) -> String {
     body.to_string()
 }
 
-/// Reads the answer to a request.
+/// Parses the response to a request.
 pub(super) fn answer(body: &Value, operation: Operation) -> Result<Answer, String> {
     let asked = match operation {
         Operation::Read { .. } => "read",
@@ -89,13 +89,13 @@ pub(super) fn answer(body: &Value, operation: Operation) -> Result<Answer, Strin
     }
 }
 
-/// The term in which the sender leads, if the body looks like Raft's `AppendEntries`. It only aims the faults.
+/// The sender's term, if the body looks like Raft's `AppendEntries`. Only used to target faults at the leader.
 pub(super) fn leader_term(body: &Value) -> Option<u64> {
     let field = |name| body.as_object()?.iter().find(|(key, _)| key.eq_ignore_ascii_case(name));
     field("entries").and(field("term"))?.1.as_u64()
 }
 
-/// The start of a node's words, without control characters, for a sentence.
+/// Truncates node output and replaces control characters, so that it can be quoted in a message.
 pub(super) fn shortened(text: &str) -> String {
     let mut characters = text.chars().map(|character| if character.is_control() { ' ' } else { character });
     let start: String = characters.by_ref().take(QUOTED_CHARS).collect();

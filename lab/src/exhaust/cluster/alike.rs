@@ -1,7 +1,7 @@
-//! Equivalence of states.
+//! State-space reductions.
 //!
-//! Two reductions merge states. The search drops messages that can have no effect, and it ignores node names. Each
-//! function explains why it is sound, and `tests` checks both.
+//! Two reductions merge equivalent states: the search drops messages that can have no effect, and it ignores node names
+//! (symmetry reduction). Each function explains why it is sound, and `tests` checks both.
 
 use quorumscope_core::few;
 use quorumscope_core::protocols::raft::{AppendOutcome, Message};
@@ -11,14 +11,14 @@ use crate::exhaust::hash::Hash128;
 use crate::exhaust::local::small;
 
 impl NodeSummary {
-    /// Whether the node is done with `term` for good: it is durably past it, or durably in it and no longer `uses` the
-    /// message. A role that the node has left in a durable term does not come back.
+    /// Whether the node is permanently done with `term`: its durable term is higher, or equal and the node no longer
+    /// `uses` the message. A node never returns to a role that it has left in a durable term.
     fn has_left(&self, term: u8, uses: bool) -> bool {
         self.durable_term > term || self.durable_term == term && (!uses || self.term > term)
     }
 }
 
-/// All orders of `count` names.
+/// All permutations of `0..count`.
 pub(super) fn orders(count: u8) -> Vec<Vec<u8>> {
     let mut all = vec![Vec::new()];
     for name in 0..count {
@@ -44,7 +44,7 @@ impl Model {
         }
         let (sender, receiver) = (&self.kept[state[from] as usize], &self.kept[state[to] as usize]);
         match self.message(message) {
-            // The candidate can no longer use an answer, or the receiver voted for another node.
+            // The candidate can no longer use a response, or the receiver voted for another node.
             Some(Message::RequestVote(request)) => {
                 let term = small(request.term.0);
                 let voted =
@@ -89,8 +89,8 @@ impl Model {
         }
     }
 
-    /// The state's key: the lowest hash over the orders of the nodes that sort their classes. Usually all classes
-    /// differ, and there is only one such order.
+    /// The state's canonical key: the lowest hash over the node permutations that sort the nodes by `class`. Usually
+    /// all classes differ, so there is only one such permutation.
     pub(in crate::exhaust) fn key(&self, state: &[u32]) -> u128 {
         let class = |node: u8| self.kept[state[usize::from(node)] as usize].class;
         let mut sorted = [0, 1, 2, 3, 4];
@@ -122,7 +122,7 @@ impl Model {
     }
 }
 
-/// The place of an order in a table: its names as the digits of a number.
+/// The table index of a permutation, obtained by reading its elements as base-5 digits.
 pub(super) fn place_of(who: &[u8]) -> usize {
     who.iter().fold(0, |place, node| place * 5 + usize::from(*node))
 }

@@ -1,14 +1,14 @@
 //! A cluster state and its enabled transitions.
 //!
-//! A cluster state is a few numbers: each node's state, the messages in flight on each link, the history that the
-//! properties need, and how much of the bounds is used. Node states, messages and the outcomes of inputs are interned,
-//! so a transition is a table lookup.
+//! A cluster state is a short array of integers: each node's state, the messages in flight on each link, the history
+//! that the properties need, and the counters for the bounds. Node states, messages and the outcomes of inputs are
+//! interned, so a transition is a table lookup.
 //!
-//! **Loss** is not a separate step. A message stays in flight until it is delivered. If its link is full, a new message
-//! is lost or replaces an older one, and the search explores both. Any execution without a message is also possible
-//! while that message stays in flight, so the search misses nothing.
+//! **Message loss** is not a separate step. A message stays in flight until it is delivered. If its link is full, a new
+//! message is lost or replaces an older one, and the search explores both. Any execution without a message is also
+//! possible while that message stays in flight, so the search misses nothing.
 //!
-//! **Names do not matter.** A state's key is the lowest hash over all permutations of the nodes.
+//! **Symmetry.** A state's key is the lowest hash over all permutations of the nodes.
 //!
 //! This file defines the state. `step` computes successors, and `alike` defines equivalence.
 
@@ -29,12 +29,12 @@ use super::local::{Brief, Disk, Local, NodeInput, Outcome, small};
 use super::moves::{Act, Move};
 use alike::{orders, place_of};
 
-/// The most crash points that are tried among the writes of one step.
+/// The maximum number of crash points tried among the writes of one step.
 const MAX_CUTS: u8 = 6;
 
 /// Cached facts about a node's state.
 struct NodeSummary {
-    /// Its hash under each order of the nodes.
+    /// The state's hash under each permutation of the nodes.
     hashes: Box<[u128]>,
     /// The lowest of those hashes, which does not depend on node names.
     class: u128,
@@ -44,16 +44,16 @@ struct NodeSummary {
     campaigns: bool,
     waits: bool,
     pending: u8,
-    /// The term on its disk, which only a lost store takes away.
+    /// The term on disk. It decreases only if the disk is lost.
     durable_term: u8,
-    /// The vote on its disk: a node's number from 1, or 0.
+    /// The vote on disk: a 1-based node number, or 0 for none.
     durable_vote: u8,
 }
 
-/// The outcome of an input, kept once.
+/// The memoized outcome of an input.
 struct CachedOutcome {
     next: u32,
-    /// Receiver and message.
+    /// The messages sent, as pairs of receiver and interned message.
     sends: Box<[(u8, u32)]>,
     /// The outcome, if it matters to a property.
     marks: Option<Box<Outcome>>,
@@ -67,7 +67,7 @@ pub(super) struct Next {
     /// The states, concatenated.
     pub(super) states: Vec<u32>,
     pub(super) moves: Vec<Move>,
-    /// The first move that breaks a property.
+    /// The first move that violates a property.
     pub(super) broken: Option<(Move, Finding)>,
 }
 
@@ -138,7 +138,7 @@ impl Model {
         usize::from(self.bounds.nodes)
     }
 
-    /// The length of a state: nodes, link slots, history, and the used part of the bounds.
+    /// The length of a state in words: nodes, link slots, history and bound counters.
     pub(super) fn width(&self) -> usize {
         self.nodes() + self.nodes() * (self.nodes() - 1) * usize::from(self.bounds.in_flight) + 2
     }
@@ -172,7 +172,7 @@ impl Model {
     fn keep(&mut self, local: Local) -> u32 {
         let status = local.raft.status().map(Into::into);
         let hashes: Box<[u128]> = self.orders.iter().map(|(names, _)| local.projection(&status, names)).collect();
-        // The first order leaves all names as they are.
+        // The first permutation is the identity.
         let (number, new) = self.local_index.insert(hashes[0]);
         if new {
             let class = hashes.iter().copied().min().unwrap_or_default();
@@ -193,7 +193,7 @@ impl Model {
         number
     }
 
-    /// Kept messages are numbered from 1; 0 is an empty slot.
+    /// Interns a message. IDs start at 1, because 0 marks an empty slot.
     fn keep_message(&mut self, message: Message) -> u32 {
         let (number, new) = self.message_index.insert(Hash128::of(&message));
         if new {
@@ -231,7 +231,7 @@ impl Model {
         self.known(local, act).map(|known| self.local(known.next))
     }
 
-    /// The number of the outcome of `act` at a node in this state.
+    /// Returns the index of the cached outcome of `act` in node state `local`, computing it on first use.
     fn outcome(&mut self, local: u32, act: Act) -> usize {
         let (number, new) = self.known_index.insert(outcome_key(local, act));
         if new {
@@ -252,14 +252,14 @@ impl Model {
         number as usize
     }
 
-    /// How many states of single nodes, and how many outcomes, are kept.
+    /// The numbers of interned node states and cached outcomes.
     pub(super) fn kept(&self) -> (u64, u64) {
         (self.locals.len() as u64, self.known.len() as u64)
     }
 
     /// The approximate memory use, in bytes.
     pub(super) fn bytes(&self) -> u64 {
-        // Measured: a node's state with its log, disk and hashes.
+        // The measured size of one node state with its log, disk and hashes.
         const LOCAL: u64 = 2_500;
         const OUTCOME: u64 = 80;
         self.locals.len() as u64 * (LOCAL + self.orders.len() as u64 * 16)
