@@ -1,9 +1,9 @@
-//! The messages of one round, by phase.
+//! Groups the messages of a protocol round by phase.
 //!
-//! Papers draw a protocol with one column for each phase (PBFT, Figure 1). A [`Chart`] is that figure, made from the
-//! records of a run. Each protocol names its phases in a `Route`, and its module `phases` says to which round and phase
-//! a message belongs. Heartbeats and catch-up traffic belong to none. A message that repeats one with the same fate is
-//! left out. Read `lanes` for all messages in real time.
+//! Papers draw a protocol with one column per phase (PBFT, Figure 1). A [`Chart`] is that figure, built from the
+//! records of a run. Each protocol names its phases in a `Route`, and its `phases` module assigns messages to rounds
+//! and phases. Heartbeats and catch-up traffic belong to no round. A retransmission with the same outcome as the
+//! original is omitted. See `lanes` for all messages on a time axis.
 
 use quorumscope_core::entry::EntryRef;
 use quorumscope_core::record::{AnyMessage, Body, Endpoint};
@@ -22,20 +22,20 @@ mod tests;
 
 use sort::{Draft, Round, Step, Trip};
 
-/// How many records before and after the cursor are searched for rounds.
+/// The number of records before and after the cursor that are searched for rounds.
 const REACH: u64 = 4_096;
-/// The searched records move in steps of this many.
+/// The search window moves in steps of this many records.
 const STRIDE: u64 = 1_024;
 
-/// A client's request.
+/// Identifies a client request.
 pub type Request = (ClientId, RequestNumber);
 
-/// One round, or several that compete or build on each other.
+/// A phase diagram of one round, or of several rounds that compete or build on each other.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Chart {
     /// The phases, in order. There are none if no round is near the cursor.
     pub columns: Vec<Column>,
-    /// The votes that the nodes count, if the chart is one round.
+    /// The vote tally to show, if the chart holds a single round.
     pub votes: Option<Votes>,
 }
 
@@ -48,7 +48,7 @@ pub struct Column {
     pub round: String,
     /// The round's full name, with the operations that it orders.
     pub title: String,
-    /// The phase's colour, or in a chart of several rounds the round's. It is given as a term of that hue.
+    /// The colour of the phase, or of the round if the chart shows competing rounds. Encoded as a term with that hue.
     pub hue: Term,
     /// The messages, in order of departure.
     pub flights: Vec<Flight>,
@@ -56,14 +56,14 @@ pub struct Column {
     pub down: Vec<NodeId>,
 }
 
-/// Where the board shows the votes of a round.
+/// Locates a round's votes on the vote board.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Votes {
     /// The label of the round's [`face::Group`].
     pub label: String,
     /// The round's term.
     pub term: Term,
-    /// For each of the group's last columns: the phase, its hue, and the word for its quorum.
+    /// For each of the group's last columns: the phase's name, its hue, and the label shown once it has a quorum.
     pub phases: Vec<(&'static str, Term, &'static str)>,
     /// The requests that the round orders.
     pub requests: Vec<Request>,
@@ -74,12 +74,12 @@ pub struct Votes {
 pub(crate) struct Route {
     /// A round's full name: a template with `{term}`, `{number}` and `{owner}`.
     pub(crate) title: &'static str,
-    /// Its short name, as the board has it.
+    /// The template for a round's short name, as shown on the vote board.
     pub(crate) label: &'static str,
     pub(crate) phases: &'static [&'static str],
-    /// Whether rounds that touch in time share a chart.
+    /// Whether rounds that overlap in time share a chart.
     pub(crate) chained: bool,
-    /// The phases whose votes a node counts, each with the word for its quorum.
+    /// The indexes of the phases whose votes a node counts, each with the label shown once it has a quorum.
     pub(crate) counted: &'static [(usize, &'static str)],
 }
 
@@ -90,18 +90,18 @@ pub(crate) struct Key {
     pub(crate) epoch: u64,
     pub(crate) term: Term,
     pub(crate) number: u64,
-    /// The node that runs it, if several nodes may run a round in one term.
+    /// The node that runs the round, if several nodes may run one in the same term.
     pub(crate) owner: Option<NodeId>,
 }
 
-/// The part of a message in a round.
+/// The role of a message within a round.
 #[derive(Debug)]
 pub(crate) enum Leg {
-    /// It belongs to a phase of a round, and carries these requests.
+    /// The message belongs to this round and phase index, and carries these requests.
     Of(Key, usize, Vec<Request>),
-    /// It belongs to the phase after that of the message which it answers.
+    /// The message is a response. It belongs to the phase after that of the message that caused it.
     Answer,
-    /// It passes requests on to the leader.
+    /// The message forwards requests to the leader.
     Forward(Vec<Request>),
 }
 
@@ -126,7 +126,7 @@ impl Key {
 }
 
 impl Leg {
-    /// The same leg in an epoch, and in an instance of the hybrid.
+    /// Qualifies the round's key with an epoch and an instance of the hybrid protocol.
     pub(crate) fn within(mut self, epoch: u64, instance: u64) -> Self {
         if let Self::Of(key, ..) = &mut self {
             key.epoch = key.epoch.max(epoch);
@@ -152,7 +152,8 @@ macro_rules! dispatch {
 }
 quorumscope_core::with_protocols!(dispatch);
 
-/// The colour of a message's phase, as a term of that hue. `None` if the message alone names no phase.
+/// The colour of a message's phase, encoded as a term with that hue. `None` if the phase cannot be determined from the
+/// message alone.
 #[must_use]
 pub fn phase_hue(protocol: protocols::ProtocolName, message: &AnyMessage, from: NodeId) -> Option<Term> {
     let phase = match leg(message, from)? {
@@ -166,10 +167,10 @@ pub fn phase_hue(protocol: protocols::ProtocolName, message: &AnyMessage, from: 
     Some(Step::Phase(phase).hue())
 }
 
-/// Finds the chart for a moving cursor. Make a new one when known records are replaced.
+/// Tracks the chart to show as the cursor moves. Create a new one after replacing records in the timeline.
 #[derive(Debug, Default)]
 pub struct Charts {
-    /// The positions that were searched.
+    /// The range of timeline positions that was last searched.
     searched: Option<(u64, u64)>,
     rounds: Vec<Round>,
     drafts: Vec<Draft>,
@@ -177,7 +178,7 @@ pub struct Charts {
 }
 
 impl Charts {
-    /// The chart for this time, if it may differ from the one returned last.
+    /// Returns the chart for `time`, or `None` if it is unchanged since the last call.
     pub fn follow(&mut self, timeline: &Timeline, time: Time) -> Option<Chart> {
         let middle = timeline.position_at(time) / STRIDE * STRIDE;
         let (first, last) = (middle.saturating_sub(REACH), (middle + STRIDE + REACH).min(timeline.len()));
@@ -198,7 +199,7 @@ impl Charts {
         let mut column = |&(round, step): &(usize, Step)| {
             let round = &self.rounds[round];
             let flights: Vec<Flight> = round.of(step).filter_map(|trip| flight(trip, timeline)).collect();
-            // An empty phase would have begun with the one before it.
+            // An empty phase inherits the start time of the previous one.
             began = flights.first().map_or(began, |flight| flight.departed);
             let chained = round.key.filter(|key| key.route.chained && matches!(step, Step::Phase(_)));
             let rival = chained.filter(|_| has_rivals).map(|key| key.owner.map_or(key.term, |by| Term(by.0.into())));
@@ -211,7 +212,7 @@ impl Charts {
                 down: down(timeline, began),
             }
         };
-        // Between the phases of several leaders, requests and replies would hide the pattern.
+        // With competing leaders, omit client requests and replies, which would obscure the pattern.
         let shown = draft.columns.iter().filter(|(_, step)| !has_rivals || matches!(step, Step::Phase(_)));
         let columns = shown.map(&mut column).collect();
         Chart { columns, votes: draft.columns.first().and_then(|(round, _)| votes(&self.rounds[*round])) }
@@ -254,7 +255,7 @@ fn flight(trip: &Trip, timeline: &Timeline) -> Option<Flight> {
     Some(Flight { key: (record.id, 0), from, to, departed, end: end?, face })
 }
 
-/// The nodes that are crashed at a time.
+/// The nodes that are down at `time`.
 fn down(timeline: &Timeline, time: Time) -> Vec<NodeId> {
     let mut down = Vec::new();
     for mark in timeline.marks().iter().take_while(|mark| mark.at <= time) {
@@ -272,7 +273,7 @@ impl Chart {
         self.columns.iter().flat_map(|column| &column.flights)
     }
 
-    /// Whether a message of the chart has reached a node by a time.
+    /// Whether a peer message in this chart has reached `node` by `time`.
     #[must_use]
     pub fn has_reached(&self, node: NodeId, time: Time) -> bool {
         let mut of_peers = self.flights().filter(|flight| matches!(flight.from, Endpoint::Node(_)));

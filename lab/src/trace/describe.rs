@@ -1,8 +1,9 @@
 //! Descriptions of protocol events.
 //!
-//! Each protocol has one function, `protocols::NAME::describe::describe`, with one arm for each event. The arm fills a
-//! [`Description`]: sentence, line, principle, section, rules, and the facts that logic needs. Logic reads the facts
-//! and never the text. Read `present` for all else that a protocol supplies.
+//! Each protocol has one function, `protocols::NAME::describe::describe`, with one match arm per event. The arm fills
+//! in a [`Description`]: the sentence, the event-list line, the principle, the paper section, the rules, and structured
+//! facts. Other code relies only on the facts, never on the text. See `present` for the rest of a protocol's display
+//! interface.
 
 use quorumscope_core::event::Event;
 use quorumscope_core::membership::Membership;
@@ -23,7 +24,7 @@ use crate::text::{Value, Values, fill_texts};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Basis(pub(crate) &'static str, pub(crate) &'static str);
 
-/// How an event explains the role of its node.
+/// The way in which an event determines its node's role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RoleCause {
     /// The node took a new role.
@@ -32,20 +33,20 @@ pub(crate) enum RoleCause {
     Recovery,
 }
 
-/// The part that an event plays in a change of leaders.
+/// The role of an event in a leader change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Succession {
     /// The node heard from its leader.
     HeardLeader,
-    /// The leader stepped down. The template says why, and names that leader `{before}`.
+    /// The leader stepped down. The template gives the reason and refers to that leader as `{before}`.
     SteppedDown(&'static str),
-    /// The leader told the node to campaign.
+    /// The leader transferred leadership to the node.
     HandedOver,
     /// The node began to campaign.
     Campaigned,
-    /// The node won. The template says how, with the event's values.
+    /// The node won the election. The template describes how, using the event's values.
     Elected(&'static str),
-    /// The node gave up a view.
+    /// The node abandoned a view.
     GaveUp,
     /// The node entered a view that this leader leads by rotation.
     TurnOf(NodeId),
@@ -68,9 +69,9 @@ pub(crate) enum Proof {
 /// The texts and facts of one record. Every template can use the placeholder `{node}`.
 #[derive(Default)]
 pub(crate) struct Description {
-    /// The node that made the record.
+    /// The node that emitted the record.
     pub(crate) node: NodeId,
-    /// Whether the caller wants text. Scans over many records want only the facts, and format no values.
+    /// Whether to format text. Scans over many records need only the facts and skip formatting.
     pub(crate) wants_text: bool,
     values: Vec<(&'static str, String)>,
     sentence: &'static str,
@@ -99,7 +100,7 @@ impl Description {
         out
     }
 
-    /// The facts of an event, without text. Other records have none.
+    /// Extracts the facts of a protocol event, without text. Returns `None` for other records.
     pub(crate) fn facts(record: &Record) -> Option<Self> {
         let Body::Noted(event) = &record.body else { return None };
         let mut out = Self::new(record.node.unwrap_or_default(), false);
@@ -114,7 +115,7 @@ impl Description {
         self
     }
 
-    /// Fills a placeholder with a nested template, from the values named so far.
+    /// Defines the placeholder `place` by expanding `template` with the values set so far.
     pub(crate) fn clause(&mut self, place: &'static str, template: &str) -> &mut Self {
         if self.wants_text {
             self.values.push((place, self.fill(template)));
@@ -133,38 +134,38 @@ impl Description {
         self
     }
 
-    /// Appends a further sentence, from the values named so far.
+    /// Appends another sentence, expanded with the values set so far.
     pub(crate) fn adds(&mut self, template: &str) -> &mut Self {
         let sentence = self.fill(template);
         self.explanation.sentence.extend([" ", &sentence]);
         self
     }
 
-    /// A line for the list of events, which screen readers also read aloud.
+    /// Sets the event-list line and marks it to be announced by screen readers.
     pub(crate) fn headline(&mut self, template: &'static str) -> &mut Self {
         self.line = Some((Weight::Headline, template));
         self
     }
 
-    /// A line for the list of events only.
+    /// Sets the event-list line without announcing it.
     pub(crate) fn detail(&mut self, template: &'static str) -> &mut Self {
         self.line = Some((Weight::Detail, template));
         self
     }
 
-    /// The principle and its section.
+    /// Sets the principle and its paper section.
     pub(crate) fn because(&mut self, Basis(principle, section): Basis) -> &mut Self {
         self.explanation.principle = principle;
         self.cites(section)
     }
 
-    /// The section alone.
+    /// Sets only the paper section.
     pub(crate) fn cites(&mut self, section: &'static str) -> &mut Self {
         self.explanation.paper = section;
         self
     }
 
-    /// The switchable rules that apply.
+    /// Adds the switchable rules that apply.
     pub(crate) fn by(&mut self, rules: &[Rule]) -> &mut Self {
         if self.wants_text {
             self.explanation.rules.extend(rules.iter().map(|rule| rule.name()));
@@ -172,7 +173,7 @@ impl Description {
         self
     }
 
-    /// A value that decided, for the table under the sentence.
+    /// Adds a value that determined the outcome to the table below the sentence.
     pub(crate) fn shows(&mut self, label: &'static str, value: &dyn Value) -> &mut Self {
         if self.wants_text {
             self.explanation.values.push((label, value.text()));
@@ -180,7 +181,7 @@ impl Description {
         self
     }
 
-    /// Item `number` of a track enters a phase, in this term. The phase after the last one ends it.
+    /// Records that item `number` of `track` enters `phase` in `term`. An index past the last phase completes the item.
     pub(crate) fn step(&mut self, track: &'static Track, term: Term, number: u64, phase: usize) -> &mut Self {
         self.step = Some(Step { track, term, number, phase });
         self
@@ -191,7 +192,7 @@ impl Description {
         self
     }
 
-    /// The node recovered this protocol's persistent state.
+    /// Marks the event as the recovery of this protocol's persistent state.
     pub(crate) fn recovers(&mut self, protocol: &Presentation) -> &mut Self {
         self.because(protocol.durable.0).by(protocol.durable.1).role(RoleCause::Recovery)
     }
@@ -206,32 +207,32 @@ impl Description {
         self
     }
 
-    /// The signers of a commit certificate, and a template that counts them as `{have}` of `{of}`.
+    /// Sets the signers of a commit certificate, and a template that counts them as `{have}` of `{of}`.
     pub(crate) fn signed(&mut self, by: &[NodeId], template: &'static str) -> &mut Self {
         self.support = Some((template, by.to_vec()));
         self
     }
 
-    /// The event answers an operator.
+    /// Marks the event as a response to an operator request.
     pub(crate) fn answers(&mut self, answer: Answer) -> &mut Self {
         self.answer = Some(answer);
         self
     }
 
-    /// The event gets a mark on the timeline.
+    /// Gives the event a mark on the timeline.
     pub(crate) fn mark(&mut self, kind: MarkKind) -> &mut Self {
         self.mark = Some(kind);
         self
     }
 
-    /// The node uses this configuration from now on.
+    /// Records that the node uses this configuration from now on.
     pub(crate) fn adopts(&mut self, members: &Membership) -> &mut Self {
         self.members = Some(members.clone());
         self
     }
 
-    /// Marks this as an inner protocol's event: its texts become `{sentence}` and `{line}` of new templates, and it
-    /// says nothing about the outer protocol's roles and phases.
+    /// Wraps the event of an inner protocol. Its texts become the placeholders `{sentence}` and `{line}` of the new
+    /// templates, and its role and phase facts are cleared, because they do not apply to the outer protocol.
     pub(crate) fn nest(&mut self, sentence: &'static str, line: &'static str) -> &mut Self {
         if let Some((weight, inner)) = self.line {
             self.clause("line", inner).line = Some((weight, line));

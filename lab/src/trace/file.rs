@@ -1,8 +1,8 @@
-//! Writing, reading and validating trace files.
+//! Writes, reads and validates trace files.
 //!
-//! A trace is JSON lines: a versioned header, then one record a line. The caller does the I/O and any compression. The
-//! reader checks that ids increase, that references point backward, that time does not fall, and that count and digest
-//! match the header. An error names its line. The reader also accepts the previous version.
+//! A trace is JSON lines: a versioned header, then one record per line. The caller does the I/O and any compression.
+//! The reader checks that IDs increase, that references point backward, that time never decreases, and that the count
+//! and digest match the header. Every error has a line number. The reader also accepts the previous format version.
 
 use core::hash::Hasher as _;
 use litemap::LiteMap;
@@ -12,16 +12,16 @@ use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{Digest, NodeId, RecordId, Time};
 use serde::{Deserialize, Serialize};
 
-/// The version of the format that is written. It rises when records gain a variant.
+/// The format version that this build writes. It is incremented when records gain a variant.
 pub const VERSION: u32 = 2;
 
-/// The oldest version that is read.
+/// The oldest format version that this build reads.
 pub const OLDEST_VERSION: u32 = 1;
 
-/// Longest line that is read, in bytes: a record holds at most a node's whole log.
+/// The maximum line length in bytes. The largest record holds a node's whole log.
 pub const MAX_LINE_BYTES: usize = 64 << 20;
 
-/// Longest reason shown, in characters: a broken line must not fill the screen.
+/// The maximum length of a parser error in characters, so that a corrupt line cannot fill the screen.
 const MAX_REASON: usize = 160;
 
 /// The first line of a file.
@@ -30,9 +30,9 @@ const MAX_REASON: usize = 160;
 pub struct Header {
     /// The format's version. The field's name identifies the file type.
     pub quorumscope_trace: u32,
-    /// The version of the engine that ran.
+    /// The version of the engine that produced the trace.
     pub engine: String,
-    /// The protocol: `raft`.
+    /// The protocol's name, for example `raft`.
     pub protocol: String,
     /// The name of the scenario or cluster.
     pub name: String,
@@ -50,7 +50,7 @@ pub struct Header {
     pub records_digest: Option<Digest>,
 }
 
-/// Digests in the header are hexadecimal text, as they are shown everywhere.
+/// Serializes the header's digests in hexadecimal, the form in which they are displayed everywhere else.
 mod hexadecimal {
     use quorumscope_core::types::Digest;
     use serde::{Deserialize as _, Deserializer, Serializer, de};
@@ -73,7 +73,7 @@ mod hexadecimal {
 }
 
 impl Header {
-    /// A header for records that are still to come.
+    /// Creates a header for a live recording, without a record count or digests.
     #[must_use]
     pub fn recording(protocol: &str, name: &str) -> Self {
         Self {
@@ -168,7 +168,7 @@ pub enum Problem {
     TimeRunsBackward {
         /// The record.
         id: RecordId,
-        /// Its time.
+        /// The record's time.
         at: Time,
         /// The previous record's time.
         before: Time,
@@ -213,15 +213,15 @@ pub enum Problem {
 /// The summary of a validated file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Summary {
-    /// Its header.
+    /// The file's header.
     pub header: Header,
-    /// How many records it holds.
+    /// The number of records.
     pub records: u64,
     /// The digest of their lines.
     pub records_digest: Digest,
     /// Whether the header has a count and a digest, and both match.
     pub sealed: bool,
-    /// How many `Gap` records it holds: causes may be missing in such a file.
+    /// The number of `Gap` records. If there are any, causes may be missing.
     pub gaps: u64,
 }
 
@@ -257,10 +257,10 @@ impl Reader {
         self.header.as_ref()
     }
 
-    /// Takes the next line, with or without its line feed. The first is the header and gives no record.
+    /// Reads the next line, with or without its line feed. Returns `None` for the first line, which is the header.
     ///
     /// # Errors
-    /// The problem with the line. Only the reader's line count changes.
+    /// Fails if the line is invalid. In that case only the reader's line count changes.
     pub fn line(&mut self, line: &str) -> Result<Option<Record>, FileError> {
         self.line += 1;
         self.take(line.trim_end_matches(['\n', '\r'])).map_err(|problem| FileError { line: self.line, problem })
@@ -314,10 +314,10 @@ impl Reader {
         Ok(())
     }
 
-    /// Ends the file.
+    /// Finishes reading and returns the file's summary.
     ///
     /// # Errors
-    /// The header is missing, or its count or digest does not match the records.
+    /// Fails if the header is missing, or if its count or digest does not match the records.
     pub fn finish(self) -> Result<Summary, FileError> {
         let at_end = |problem| FileError { line: self.line.max(1), problem };
         let Some(header) = self.header else { return Err(at_end(Problem::NoHeader)) };
@@ -350,7 +350,7 @@ fn header(line: &str) -> Result<Header, Problem> {
     if line.trim().is_empty() {
         return Err(Problem::NoHeader);
     }
-    /// Read first: another version may have other fields.
+    /// Parsed first, because other versions may have different header fields.
     #[derive(Deserialize)]
     struct Versioned {
         quorumscope_trace: u64,

@@ -1,4 +1,4 @@
-//! Tests that trace files round-trip and that broken ones are refused.
+//! Tests that trace files round-trip and that corrupt ones are rejected.
 
 use std::sync::Arc;
 
@@ -304,7 +304,7 @@ fn what_is_no_trace_or_of_another_version_is_refused_at_line_1() {
     assert!(refused(&file().replacen("00000000000000ab", "ab", 1)).contains("a digest is 16 hexadecimal digits"));
 }
 
-/// These lines were written by the last program of version 1.
+/// These lines were written by the last build that used format version 1.
 #[test]
 fn a_file_of_version_1_is_read_with_defaults_for_new_fields() {
     let text = r#"{"quorumscope_trace":1,"engine":"0.1.0","protocol":"pbft","name":"old"}
@@ -329,6 +329,7 @@ fn of(records: &[Record]) -> String {
     [Header::recording("raft", "x").line()].into_iter().chain(lines).collect::<Vec<_>>().join("\n")
 }
 
+/// IDs must increase, time must not decrease, and references must point to earlier records.
 #[test]
 fn ids_rise_times_do_not_run_backward_and_what_is_named_stands_earlier() {
     let all = records();

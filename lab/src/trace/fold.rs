@@ -1,7 +1,7 @@
-//! The fold that applies records to a view.
+//! Applies records to a view.
 //!
-//! The fold accepts any stream, because a file may be damaged and a live source may lose records. A record about
-//! something unknown changes nothing, and memory stays bounded. Read `timeline` next.
+//! The fold accepts any stream, because a file may be corrupt and a live source may lose records. A record that refers
+//! to something unknown has no effect, and memory use is bounded. Read `timeline` next.
 
 use quorumscope_core::few;
 use quorumscope_core::replica::epoch;
@@ -22,10 +22,10 @@ use crate::view::{
     WaitingMessage,
 };
 
-/// The most nodes, clients and messages that a view holds. No valid stream names more.
+/// The maximum number of nodes, clients or messages in a view. No valid stream exceeds it.
 const MAX_NAMED: usize = 65_536;
 
-/// The most cut links that a view holds: all directed links of 256 nodes.
+/// The maximum number of cut links in a view, enough for all directed links between 256 nodes.
 const MAX_CUT: usize = 65_536;
 
 impl View {
@@ -39,7 +39,7 @@ impl View {
                 self.protocol.clone_from(&began.protocol);
                 self.name.clone_from(&began.name);
                 self.voters = began.voters.iter().take(MAX_NAMED).copied().collect();
-                // A live stream names its nodes again when a tab comes or goes.
+                // A live stream repeats this record whenever a browser tab joins or leaves.
                 let mut known = core::mem::take(&mut self.nodes);
                 let kept = |node: &NodeId| (*node, known.remove(node).unwrap_or_default());
                 self.nodes.extend(began.nodes.iter().take(MAX_NAMED).map(kept));
@@ -99,7 +99,7 @@ impl View {
             }
             Body::Gap { missing } => {
                 self.gaps = self.gaps.saturating_add(missing.unwrap_or(1).max(1));
-                // The gap may hide deliveries and drops, and no message may stay in flight for ever.
+                // The gap may hide deliveries and drops, which would leave messages in flight forever.
                 self.messages.clear();
             }
             Body::Ended => self.ended = true,
@@ -128,7 +128,7 @@ impl View {
                     self.voters = voters.iter().take(MAX_NAMED).copied().collect();
                 }
             }
-            // Other records explain a run and leave its view as it is.
+            // All other records are informational and do not change the view.
             _ => {}
         }
     }
@@ -157,7 +157,7 @@ impl View {
         self.clients.get_mut(&client)?.operations.iter_mut().rfind(|seen| seen.number == number)
     }
 
-    /// Puts a client's request or an answer in flight, under the id of its record.
+    /// Adds a client request or response to the messages in flight, keyed by its record's ID.
     fn send(&mut self, record: &Record, from: Endpoint, to: Endpoint, content: Content) {
         if self.messages.len() < MAX_NAMED {
             let departed = record.at;
@@ -256,7 +256,7 @@ impl NodeView {
             Body::Crashed { survived } => self.crash(*survived),
             Body::Paused => self.liveness = Liveness::Paused,
             Body::Resumed => self.liveness = Liveness::Up,
-            // `View::fold` passes on no other kind.
+            // `View::fold` forwards no other record kinds.
             _ => {}
         }
     }

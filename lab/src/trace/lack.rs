@@ -39,8 +39,8 @@ const OBSTACLES: [(Obstacle, &str); 8] = [
 ];
 
 impl View {
-    /// Explains a missing quorum: how many voters it needs, and why the others cannot take part. `None` if enough
-    /// voters can take part.
+    /// Explains a missing quorum: how many voters are needed, and why the others are unavailable. Returns `None` if a
+    /// quorum is available.
     #[must_use]
     pub fn lacks(&self) -> Option<String> {
         let members = self.members();
@@ -55,7 +55,7 @@ impl View {
         if voters.iter().any(|with| enough(*with)) {
             return None;
         }
-        // Report from the view of the voter that is closest to a quorum.
+        // Report from the perspective of the voter that is closest to a quorum.
         let nearest = voters.iter().rev().max_by_key(|with| part(**with).count())?;
         let (have, needed) = (part(*nearest).count(), byzantine.map_or(majority.needed(), |quorum| quorum.needed()));
         let mut text = match members.is_joint() {
@@ -84,7 +84,7 @@ impl View {
         Some(text)
     }
 
-    /// Why `voter` cannot join a quorum around the node `with`.
+    /// Why `voter` cannot form a quorum together with the node `with`, if there is an obstacle.
     fn obstacle(&self, with: NodeId, voter: NodeId) -> Option<Obstacle> {
         let Some((node, other)) = self.nodes.get(&voter).zip(self.nodes.get(&with)) else {
             return Some(Obstacle::Down);
@@ -97,7 +97,7 @@ impl View {
             Liveness::Paused => Some(Obstacle::Paused),
             Liveness::Up if self.has_no_say(node) => Some(Obstacle::NewDisk),
             Liveness::Up if self.disk_hangs(node) => Some(Obstacle::DiskHangs),
-            // A node that cannot take part reaches no voter.
+            // An unavailable node counts as cut off from every voter.
             Liveness::Up if other.liveness != Liveness::Up || self.has_no_say(other) || self.disk_hangs(other) => {
                 Some(Obstacle::CutOff)
             }
@@ -107,7 +107,7 @@ impl View {
         }
     }
 
-    /// Whether a node's disk hangs, which holds back its promises.
+    /// Whether a node's disk hangs, which blocks its votes and acknowledgements.
     fn disk_hangs(&self, node: &NodeView) -> bool {
         node.writing_since.is_some_and(|since| self.at.0.saturating_sub(since.0) > HANGS_AFTER.0)
     }

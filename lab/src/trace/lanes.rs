@@ -1,8 +1,8 @@
-//! The messages and node states within a span of time.
+//! The messages and node states within a time window.
 //!
-//! This is the data of a space-time diagram (Lamport, "Time, Clocks, and the Ordering of Events", 1978): one lane per
-//! node, one line per message. It comes from folding the span's records, so the diagram and the view agree on which
-//! messages are lost. The page chooses the pixels. Read `phases` for the steps of a protocol.
+//! This is the data for a space-time diagram (Lamport, "Time, Clocks, and the Ordering of Events", 1978): one lane per
+//! node and one line per message. It is computed by folding the window's records, so the diagram and the view agree on
+//! which messages are lost. The web UI does the layout. See `phases` for the phases of a protocol.
 
 use litemap::LiteMap;
 use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
@@ -19,7 +19,7 @@ mod tests;
 pub use phases::{Phase, Round};
 pub(crate) use phases::{Step, Track};
 
-/// The most messages in one span. A reader could not tell more lines apart.
+/// The maximum number of messages in one window. More lines would be unreadable.
 const MOST_FLIGHTS: usize = 1_500;
 
 /// The contents of a space-time diagram.
@@ -40,39 +40,39 @@ pub struct Lanes {
 /// One copy of a message.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Flight {
-    /// Its key: the record that sent it, and the copy's number.
+    /// The ID of the record that sent the message, and the number of this copy.
     pub key: (RecordId, u32),
     /// The sender.
     pub from: Endpoint,
     /// The receiver.
     pub to: Endpoint,
-    /// When it left.
+    /// The departure time.
     pub departed: Time,
-    /// Its outcome.
+    /// Whether and when the message arrived.
     pub end: End,
-    /// Its display data.
+    /// The message's display data.
     pub face: MessageFace,
 }
 
 /// The outcome of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
-    /// It arrived.
+    /// The message arrived at this time.
     Arrived(Time),
-    /// It was lost.
+    /// The message was lost at this time, for this reason.
     Lost(Time, DropReason),
-    /// It is in flight at the end of the span, with its arrival time if known.
+    /// The message is in flight at the end of the window. Holds the arrival time, if known.
     OnItsWay(Option<Time>),
 }
 
-/// An interval of one node's state.
+/// An interval in which a node's state does not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stretch {
     /// The node.
     pub node: NodeId,
-    /// The start.
+    /// The start time.
     pub from: Time,
-    /// The end; `None` if it lasts to the end of the span.
+    /// The end time; `None` if the interval lasts until the end of the window.
     pub to: Option<Time>,
     /// The node's state.
     pub state: State,
@@ -81,13 +81,13 @@ pub struct Stretch {
 /// A node's state, as its lane shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct State {
-    /// Whether it reacts.
+    /// Whether the node is up, paused or down.
     pub liveness: Liveness,
-    /// Whether it leads.
+    /// Whether the node is the leader.
     pub leads: bool,
-    /// Its term.
+    /// The node's current term.
     pub term: Term,
-    /// Whether it lies.
+    /// Whether the node is Byzantine.
     pub lies: bool,
 }
 
@@ -98,7 +98,7 @@ impl State {
     }
 }
 
-/// The span that is being folded.
+/// The state of the fold over one time window.
 struct Span {
     view: View,
     lanes: Lanes,
@@ -130,7 +130,7 @@ impl Timeline {
         for record in (first..last).filter_map(|position| self.record(position)) {
             span.see(record);
         }
-        // A phase that began before the span still belongs to it.
+        // Include phases that began before the window.
         let earlier = self.position_at(Time(from.0.saturating_sub(to.0.saturating_sub(from.0))));
         let liars = |node: NodeId| span.view.nodes.get(&node).is_some_and(|node| node.lies);
         let records = (earlier..last).filter_map(|position| self.record(position));

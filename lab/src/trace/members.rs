@@ -1,6 +1,6 @@
-//! The membership at the cursor.
+//! The cluster membership at the cursor.
 //!
-//! A node uses a configuration as soon as it is in its log (Raft paper §6), so nodes can briefly disagree. The page
+//! A node uses a configuration as soon as it is in its log (Raft paper §6), so nodes can briefly disagree. The web UI
 //! shows the leader's configuration.
 
 use quorumscope_core::entry::EntryKind;
@@ -14,31 +14,31 @@ use crate::check::property;
 use crate::protocols::ProtocolName;
 use crate::view::{Liveness, NodeView, View};
 
-/// A node's part in a configuration.
+/// A node's membership status in a configuration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Part {
-    /// It votes, in both halves if the configuration is joint.
+    /// A voter. In a joint configuration, a voter in both halves.
     #[default]
     Voter,
-    /// It votes in the incoming half alone.
+    /// A voter in only the incoming half of a joint configuration.
     Joining,
-    /// It votes in the outgoing half alone.
+    /// A voter in only the outgoing half of a joint configuration.
     Leaving,
-    /// It gets the log and has no vote yet.
+    /// Replicates the log but does not vote yet.
     Learner,
-    /// It gets committed entries and never votes.
+    /// Receives committed entries and never votes.
     Observer,
-    /// It gets the committed entries of the ranges that it subscribes to.
+    /// Receives the committed entries of the key ranges that it subscribes to.
     Edge,
-    /// It does not belong to the cluster.
+    /// Not a member of the cluster.
     Spare,
-    /// With epochs: it has no vote yet, and may get one.
+    /// In protocols with epochs: a standby node that may become a voter.
     StandsBy,
-    /// With epochs: it is a former voter.
+    /// In protocols with epochs: a former voter.
     Retired,
 }
 
-/// How the members of a run change.
+/// The mechanism for membership changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Changing {
     /// The leader appends a configuration: learners, observers, voters (Raft paper §6).
@@ -48,7 +48,7 @@ pub enum Changing {
 }
 
 impl Part {
-    /// The part of `node` in `members`.
+    /// The membership status of `node` in `members`.
     #[must_use]
     pub fn of(node: NodeId, members: &Membership) -> Self {
         match (members.voters.contains(&node), members.outgoing.contains(&node)) {
@@ -64,13 +64,13 @@ impl Part {
 }
 
 impl View {
-    /// The protocol that runs; Raft if the stream names none.
+    /// The run's protocol. Defaults to Raft if the stream does not name a known one.
     #[must_use]
     pub fn runs(&self) -> ProtocolName {
         ProtocolName::named(&self.protocol).unwrap_or(ProtocolName::Raft)
     }
 
-    /// A node's look and label.
+    /// The display data for a node's role.
     #[must_use]
     pub fn role_face(&self, node: &NodeView) -> RoleFace {
         let role = node.status.role;
@@ -86,7 +86,8 @@ impl View {
         words.map_or(look, |words| look.left_behind(words))
     }
 
-    /// Whether a node stays silent because its disk is new. Raft has a rule for this, which may be off.
+    /// Whether a node abstains from voting because it lost its disk. In Raft this depends on a rule that can be
+    /// disabled.
     #[must_use]
     pub fn has_no_say(&self, node: &NodeView) -> bool {
         node.new_disk && (self.may_lie() || node.status.role == Role::Learner)
@@ -104,7 +105,7 @@ impl View {
         property::of(self.runs())
     }
 
-    /// How members change in this run.
+    /// The run's mechanism for membership changes.
     #[must_use]
     pub fn changing(&self) -> Changing {
         if self.runs().has_epochs() { Changing::ByEpochs } else { Changing::ByLog }
@@ -118,7 +119,7 @@ impl View {
         links.iter().filter(|link| link.checkpoint.term.instance() < term.instance()).count() as u64
     }
 
-    /// A node's part in the cluster.
+    /// A node's membership status in the current configuration.
     #[must_use]
     pub fn part(&self, id: NodeId) -> Part {
         self.part_among(id, &self.members())
@@ -138,17 +139,17 @@ impl View {
         }
     }
 
-    /// Whether nodes may lie, which needs signatures and Byzantine quorums.
+    /// Whether the protocol tolerates Byzantine nodes, and so uses signatures and Byzantine quorums.
     #[must_use]
     pub fn may_lie(&self) -> bool {
         self.runs().signs()
     }
 
-    /// Whether a node really leads at the cursor, and does not merely believe so.
+    /// Whether a node is the leader at the cursor, rather than merely believing that it is.
     ///
-    /// In Byzantine protocols, a view ends once so many voters have moved to a later one that no quorum is left. Its
-    /// leader may not know that, if it has restarted or lies. A deposed Raft leader counts as leading until it sees a
-    /// higher term.
+    /// In Byzantine protocols, a view ends once so many voters have moved to a later one that no quorum remains. Its
+    /// leader may not know this if it has restarted or is Byzantine. A deposed Raft leader counts as leader until it
+    /// sees a higher term.
     #[must_use]
     pub fn leads(&self, node: &NodeView) -> bool {
         let runs = matches!(node.liveness, Liveness::Up | Liveness::Paused);
@@ -180,7 +181,7 @@ impl View {
         (self.presentation().members_at)(self, node)
     }
 
-    /// The last configuration in a node's log, else that of its snapshot, else the first.
+    /// The latest configuration in a node's log, or else the one in its snapshot, or else the initial one.
     pub(crate) fn members_in_log(&self, node: &NodeView) -> Membership {
         let configurations = node.log.iter().rev().filter(|entry| entry.kind == EntryKind::Configuration);
         configurations

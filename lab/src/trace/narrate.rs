@@ -1,7 +1,7 @@
-//! Short lines for the list of events.
+//! One-line summaries for the event list.
 //!
-//! Most records have no line: the stage already shows a message that arrives. A line is either a headline (read by an
-//! ARIA live region) or a detail (listed only). `why` has full sentences with rules.
+//! Most records have no line, because the animation already shows events such as message deliveries. A line is either a
+//! headline (announced through an ARIA live region) or a detail (only listed). `why` has full explanations.
 
 use quorumscope_core::record::Record;
 use quorumscope_core::types::RecordId;
@@ -9,12 +9,12 @@ use quorumscope_core::types::RecordId;
 use super::record::describe;
 use crate::protocols::ProtocolName;
 
-/// How much a line matters.
+/// The importance of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Weight {
-    /// Listed only.
+    /// Shown in the event list only.
     Detail,
-    /// Also read aloud.
+    /// Also announced by screen readers.
     Headline,
 }
 
@@ -23,18 +23,18 @@ pub enum Weight {
 pub struct Line {
     /// The text, without a full stop.
     pub text: String,
-    /// How much it matters.
+    /// The line's importance.
     pub weight: Weight,
 }
 
-/// The line of `record`; `None` if it is only drawn. `lookup` finds the record that sent a message.
+/// The event-list line for `record`, if it has one. `lookup` finds the record that sent a message.
 #[must_use]
 pub fn line<'a>(
     record: &Record,
     protocol: ProtocolName,
     lookup: impl Fn(RecordId) -> Option<&'a Record>,
 ) -> Option<Line> {
-    // Most records have no line, so look before formatting anything.
+    // Most records have no line, so check that before formatting any text.
     describe(record, protocol.presentation(), &lookup, false).line?;
     describe(record, protocol.presentation(), &lookup, true).to_line()
 }

@@ -1,17 +1,17 @@
-//! The nodes' answers to an operator.
+//! Classifies the events that respond to an operator's request.
 
 use quorumscope_core::record::{Body, Record};
 
 use super::describe::Description;
 
-/// An answer to an operator.
+/// A node's response to an operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// The node accepted a reconfiguration.
     Accepted,
-    /// The node refused a reconfiguration.
+    /// The node rejected a reconfiguration.
     Refused,
-    /// A reconfiguration was ordered and is invalid. Every replica reports that.
+    /// A reconfiguration was ordered but is invalid. Every replica reports this.
     Invalid,
     /// The reconfiguration is committed.
     Committed,
@@ -23,18 +23,18 @@ pub enum Answer {
     CaughtUp,
     /// The node began a leadership transfer.
     TransferBegan,
-    /// The node refused a leadership transfer.
+    /// The node rejected a leadership transfer.
     TransferRefused,
-    /// The target of the transfer leads.
+    /// The target of the transfer became leader.
     HandedOver,
-    /// A node other than the target leads.
+    /// A node other than the target became leader.
     NotHandedOver,
     /// The node started with a new disk and needs an operator.
     NewDisk,
 }
 
 impl Answer {
-    /// The answer that a record holds, if any.
+    /// The response that a record represents, if any.
     #[must_use]
     pub fn of(record: &Record) -> Option<Self> {
         match record.body {

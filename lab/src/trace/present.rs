@@ -1,7 +1,7 @@
-//! A protocol's display interface.
+//! The interface through which a protocol is displayed.
 //!
-//! A protocol's folder has three modules for this: `describe` for events, `messages` for messages, and `present` with
-//! its [`Presentation`]. The registry generates the dispatch, so no other code names the protocol.
+//! A protocol's directory has three modules for this: `describe` for events, `messages` for messages, and `present`
+//! with its [`Presentation`]. The protocol registry generates the dispatch, so no other code names the protocol.
 
 use quorumscope_core::membership::Membership;
 use quorumscope_core::record::{AnyMessage, Record, Role};
@@ -16,79 +16,79 @@ use crate::protocols;
 use crate::protocols::ProtocolName;
 use crate::view::{NodeView, View};
 
-/// Draws a board with at most the given number of columns.
+/// Builds a vote board with at most the given number of columns.
 type DrawBoard = fn(&View, usize) -> Board;
 
 /// A protocol's vocabulary and display functions.
 pub struct Presentation {
-    /// Its display name.
+    /// The protocol's display name.
     pub title: &'static str,
-    /// Its name for one leader's period: term, view or ballot.
+    /// The protocol's name for one leader's period: term, view or ballot.
     pub era: &'static str,
-    /// The receiver of a client's request.
+    /// A phrase that says where clients send their requests.
     pub requests_go: &'static str,
-    /// Whether leaders change all the time, without any fault.
+    /// Whether leaders rotate during normal operation.
     pub rotates: bool,
-    /// Whether its scenarios open with the lanes by phase, because that is its classic picture.
+    /// Whether scenarios open with the phase diagram, because that is how the protocol is usually drawn.
     pub by_phase: bool,
-    /// Why a change of voters may wait.
+    /// An explanation of why a membership change may be delayed.
     pub change_waits: Option<&'static str>,
-    /// Why no node leads, if the protocol has a reason of its own.
+    /// Returns a protocol-specific explanation of why there is no leader.
     pub leaderless: fn(&View) -> Option<&'static str>,
     /// The name of an inner protocol, if the term belongs to one.
     pub(crate) inner_era: fn(Term) -> Option<&'static str>,
     pub(crate) role_words: fn(Role) -> &'static str,
-    /// The name of a leader whose view is over.
+    /// The label for the leader of a past view.
     pub(crate) old_leader: &'static str,
-    /// The name of a node that has won, but leads nobody; `None` for a real leader.
+    /// The label for a node that won an election but has no followers; `None` for an effective leader.
     pub(crate) uncrowned: fn(&NodeView) -> Option<&'static str>,
-    /// The state that stands beside a node, in a fixed number of lines.
+    /// The state shown next to a node, in a fixed number of lines.
     pub(crate) notes: fn(&NodeView) -> Vec<String>,
     /// A candidate's action: completes "n1 …".
     pub(crate) campaigned: &'static str,
-    /// Its own kinds of messages, for the help sheet.
+    /// The protocol-specific message kinds, for the help panel.
     pub(crate) kinds: &'static [&'static Look],
     /// The contents of its hard state: completes "n1 began to write …".
     pub(crate) hard_state: &'static str,
     /// The principle behind its persistent state, and the rules that enforce it.
     pub(crate) durable: (Basis, &'static [Rule]),
-    /// The rules that silence a node with a new disk.
+    /// The rules that prevent a node with a new disk from voting.
     pub(crate) new_disk: &'static [Rule],
     pub(crate) sections: Sections,
     /// The principle behind a commit.
     pub(crate) commit: Basis,
-    /// The switchable rules behind it.
+    /// The switchable rules that govern commits.
     pub(crate) commit_rules: &'static [Rule],
-    /// Why an entry loses to another one at its index.
+    /// The principle by which an entry is superseded by another at the same index.
     pub(crate) conflict: Basis,
-    /// The sentence for the instant of a commit, with `{index}` or `{entry}`.
+    /// The sentence template for a commit, with `{index}` or `{entry}`.
     pub(crate) decided: &'static str,
-    /// The line for that instant in the list of events, with `{index}`.
+    /// The event-list template for a commit, with `{index}`.
     pub(crate) decided_line: &'static str,
-    /// Names that instant in a picture, if the protocol has better words than that line.
+    /// A protocol-specific caption for a commit in the animation. `None` falls back to `decided_line`.
     pub(crate) flash: fn(&View, LogIndex) -> Option<String>,
-    /// The phases of its rounds, if the kind of an answer has the name of its phase.
+    /// The names of a round's phases, used to find a response's phase by the name of its message kind.
     pub(crate) phases: &'static [&'static str],
-    /// The name of its board, and the function that draws it.
+    /// The name of the vote board, and the function that builds it.
     pub(crate) board: Option<(&'static str, DrawBoard)>,
     /// The configuration that a node uses.
     pub(crate) members_at: fn(&View, &NodeView) -> Membership,
-    /// Whether a voter (first) refuses a candidate (second) because of its log.
+    /// Whether a voter (first argument) rejects a candidate (second argument) because of the candidate's log.
     pub(crate) refuses_log: fn(&NodeView, &NodeView) -> bool,
     /// The proposals that a node has accepted, if proposals for one position can conflict.
     pub(crate) subjects: fn(&NodeView) -> Vec<Subject>,
     pub(crate) threat: fn(&NodeView) -> Option<ThreatFace>,
-    /// The nodes that make an entry committed.
+    /// The nodes whose copies or votes committed an entry.
     pub(crate) support: fn(Records<'_, '_>, &View, LogIndex, Term) -> Support,
     /// Explains why an entry is committed. The description has the placeholders `{node}` and `{entry}`.
     pub(crate) why_committed: fn(Records<'_, '_>, &View, LogIndex, Term, &mut Description),
     /// Explains why an entry is not committed yet, with the same placeholders.
     pub(crate) why_uncommitted: fn(&View, LogIndex, Term, &mut Description),
-    /// Among a voter's own records, the one that gave it its role.
+    /// Finds the record that gave a voter its role, among that voter's own records.
     pub(crate) role_cause: for<'a> fn(Records<'_, 'a>, &NodeView) -> Option<&'a Record>,
     /// Explains a node's latest vote.
     pub why_vote: for<'a> fn(Records<'_, 'a>, Lookup<'_, 'a>, NodeId) -> Option<Answer>,
-    /// The heartbeat rounds of a node, if it leads.
+    /// The heartbeat rounds of a node, if it is the leader.
     pub rounds: for<'a> fn(Records<'_, 'a>, Lookup<'_, 'a>, &View, NodeId) -> Option<Rounds>,
 }
 
@@ -143,20 +143,20 @@ impl Presentation {
 }
 
 impl View {
-    /// The presentation of the protocol that runs.
+    /// The presentation of the run's protocol.
     #[must_use]
     pub fn presentation(&self) -> &'static Presentation {
         self.runs().presentation()
     }
 
-    /// The words for the instant of a commit: `entry 3 is committed`.
+    /// The caption for a commit, for example `entry 3 is committed`.
     #[must_use]
     pub fn decided_words(&self, index: LogIndex) -> String {
         let shown = self.presentation();
         (shown.flash)(self, index).unwrap_or_else(|| crate::text::text!(shown.decided_line, index = index.0))
     }
 
-    /// The state that stands beside a node in a picture.
+    /// The lines of state to show next to a node.
     #[must_use]
     pub fn notes(&self, node: &NodeView) -> Vec<String> {
         (self.presentation().notes)(node)

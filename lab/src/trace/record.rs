@@ -103,7 +103,7 @@ pub(super) fn describe(
             })
         }
         Body::Dropped { message, reason } => {
-            // A crash or a cut has its own headline; a line for each lost message would drown the list.
+            // A crash or cut has its own headline, and a line for each lost message would flood the list.
             if name_message(*message, lookup, out) && !matches!(reason, DropReason::Cut | DropReason::ReceiverDown) {
                 out.detail("{message} from {from} to {to} lost");
             }
@@ -252,7 +252,7 @@ pub(super) fn restates(record: &Record) -> bool {
     record.cause.is_some() && matches!(record.body, Body::LinksCut { .. } | Body::Paused | Body::ClockChanged { .. })
 }
 
-/// Whether the relay made the record of a crash. It cannot tell a crash from a lost connection.
+/// Whether a crash record comes from the relay, which cannot distinguish a crash from a lost connection.
 pub(super) fn lost_sight(record: &Record) -> bool {
     record.id.origin == RELAY
 }
@@ -330,7 +330,7 @@ fn told(verdict: Verdict, result: &str, operation: Option<&str>) -> String {
     text!(template, result, key)
 }
 
-/// The operation that `record` ends, if its causes lead back to the request.
+/// The operation that `record` completes, if its causal chain leads back to the request.
 fn operation_of<'a>(record: &Record, lookup: Lookup<'_, 'a>) -> Option<&'a str> {
     let Body::Told { client: of, number: end, .. } = &record.body else { return None };
     let causes = core::iter::successors(lookup(record.cause?), |record| lookup(record.cause?));
@@ -350,7 +350,7 @@ fn all_nodes(record: &Record, lookup: Lookup<'_, '_>) -> Vec<NodeId> {
 
 /// Describes the cut links: a partition by its sides, any other cut link by link.
 fn links_cut(cut: &[(Endpoint, Endpoint)], nodes: &[NodeId]) -> String {
-    /// The most links that are listed.
+    /// The maximum number of links to list.
     const LISTED: usize = 6;
     if cut.is_empty() {
         return "Network healed".into();

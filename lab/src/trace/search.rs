@@ -1,7 +1,7 @@
-//! Search for messages and events.
+//! Searches records for messages and events.
 //!
-//! A query is a few words, and a record must match all of them: a node or a client by its name (`n3`), a message by its
-//! kind or its name in the paper (`heartbeat`, `requestvote`), an event by its line (`crashed`, `x = 1`). The search
+//! A record must match all words of a query. Nodes and clients match by name (`n3`), messages by kind or by their name
+//! in the paper (`heartbeat`, `requestvote`), and events by their event-list line (`crashed`, `x = 1`). The search
 //! covers only sent messages and records that have a line.
 
 use quorumscope_core::record::{Body, Endpoint, Record};

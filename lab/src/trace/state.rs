@@ -14,11 +14,11 @@ use quorumscope_core::types::{LogIndex, NodeId};
 use crate::sim::MachineSetup;
 use crate::view::View;
 
-/// The longest log that is replayed for display. A longer one would take more than a frame.
+/// The longest log that is replayed for display. A longer replay would take more than one animation frame.
 const LONGEST: LogIndex = LogIndex(5_000);
 
-/// A node's applied index and its state there, name by name; `None` if the state cannot be rebuilt. `earlier` finds
-/// committed entries, with their bodies, that are missing from the node's log.
+/// A node's applied index and its state at that index, as name-value pairs; `None` if the state cannot be rebuilt.
+/// `earlier` looks up full committed entries that are missing from the node's log.
 pub fn state_of(
     view: &View,
     id: NodeId,
@@ -37,7 +37,7 @@ pub fn state_of(
         }
         Payload::Command { .. } | Payload::Open | Payload::OpenFor { .. } | Payload::Close => None,
     })?;
-    // A session that no entry has opened was there from the start.
+    // A session without an opening entry has been open since the start of the run.
     let open_sessions = view.clients.keys().copied().max().filter(|_| session == LogIndex::ZERO);
     let mut sessions = MachineSetup { kind: machine.kind(), session_timeout: None, open_sessions }.empty();
     for entry in entries {
@@ -112,7 +112,7 @@ mod tests {
         let cart = [row("cart/1", "apple"), row("cart/2", "pear")];
         let whole = [cart.as_slice(), &[row("user", "bob")]].concat();
         assert_eq!(rows(edge, 2_900), [whole.clone(), whole.clone(), whole, cart.to_vec()]);
-        // The edge has started over with another range.
+        // The edge has resynchronized with a different range.
         assert_eq!(rows(edge, 6_900).last(), Some(&vec![row("user", "bob")]));
     }
 

@@ -1,11 +1,11 @@
-//! The timeline: seeking within a recorded run.
+//! The timeline, which supports seeking within a recorded run.
 //!
-//! A timeline holds records, and at intervals a whole view (a keyframe). The view at any position is the previous
-//! keyframe with a few records folded. Memory is bounded: beyond [`MAX_RECORDS`] the oldest segment is dropped, and the
-//! rest starts with a gap that counts the missing records.
+//! A timeline holds records and periodic copies of the whole view (keyframes). The view at any position is computed by
+//! folding records onto the previous keyframe. Memory is bounded: beyond [`MAX_RECORDS`] the oldest segment is dropped,
+//! and the remainder starts with a gap that counts the missing records.
 //!
-//! Positions count from the oldest record held: the view at position `p` has the first `p` records folded. Read `why`
-//! next.
+//! Positions count from the oldest retained record: the view at position `p` has the first `p` records folded. Read
+//! `why` next.
 
 use litemap::LiteMap;
 use std::collections::VecDeque;
@@ -20,7 +20,7 @@ use super::record::restates;
 use crate::protocols::ProtocolName;
 use crate::view::{Liveness, View};
 
-/// The most records held. A record takes about 200 bytes, plus its message.
+/// The maximum number of retained records. A record takes about 200 bytes, plus its message.
 pub const MAX_RECORDS: usize = 1_000_000;
 
 /// The number of records dropped at once when there are too many.
@@ -29,36 +29,36 @@ const SEGMENT: usize = 65_536;
 /// The minimum number of records between two keyframes.
 const MIN_SPACING: usize = 256;
 
-/// Keyframes are at least one record apart for every this many parts that a keyframe copies.
+/// Keyframes are at least `parts(view) / PARTS_A_RECORD` records apart, which amortizes the cost of cloning a view.
 const PARTS_A_RECORD: usize = 4;
 
-/// How many marks are kept; further ones are not shown.
+/// The maximum number of marks. Further marks are discarded.
 const MAX_MARKS: usize = 65_536;
 
 /// The kind of event that a mark shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MarkKind {
-    /// A node became candidate. Where leaders take turns: a node was the first to give a view up.
+    /// A node became a candidate. With rotating leaders: a node was the first to abandon a view.
     Election,
-    /// A node became leader, unless leaders take turns.
+    /// A node became leader. Not used with rotating leaders.
     Leader,
     /// The oracle reported a commit.
     Commit,
     /// A node crashed.
     Crash,
-    /// A node started again.
+    /// A node restarted.
     Restart,
     /// A replica switched to another protocol.
     Switch,
     /// A replica returned to its initial protocol.
     Return,
-    /// A new epoch begins, with other voters.
+    /// A new epoch began with a different set of voters.
     Epoch,
-    /// A node begins to lie, or lies in another way.
+    /// A node became Byzantine or changed its attacks.
     Lie,
     /// Any other fault.
     Fault,
-    /// A property was broken.
+    /// A property was violated.
     Violation,
     /// Records are missing.
     Gap,
@@ -77,7 +77,7 @@ pub struct Mark {
     pub kind: MarkKind,
 }
 
-/// The period in which one node leads.
+/// The period in which one node is the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TermBand {
     /// The term.
@@ -86,13 +86,13 @@ pub struct TermBand {
     pub epoch: u64,
     /// The leader.
     pub leader: NodeId,
-    /// When it began to lead.
+    /// When the node became leader.
     pub from: Time,
-    /// When it stopped leading; `None` while it leads.
+    /// When the node stopped being leader; `None` if it still is.
     pub to: Option<Time>,
 }
 
-/// Records with keyframes.
+/// The records of a run, with keyframes for seeking.
 #[derive(Clone, Debug, Default)]
 pub struct Timeline {
     records: VecDeque<Record>,
@@ -122,19 +122,19 @@ impl Timeline {
         self.end.runs()
     }
 
-    /// How many records are held.
+    /// The number of retained records.
     #[must_use]
     pub fn len(&self) -> u64 {
         self.records.len() as u64
     }
 
-    /// Whether it has no records.
+    /// Whether the timeline has no records.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.records.is_empty()
     }
 
-    /// How many records were dropped at the start because there were too many.
+    /// The number of old records dropped to stay within `MAX_RECORDS`.
     #[must_use]
     pub fn dropped(&self) -> u64 {
         self.dropped
@@ -205,7 +205,7 @@ impl Timeline {
         }
     }
 
-    /// Whether no view was given up since a leader last began to lead.
+    /// Whether no view has been abandoned since the latest leader took over.
     fn is_first_to_give_up(&self) -> bool {
         let since = self.terms.last().map_or(Time(0), |band| band.from);
         let mut marks = self.marks.iter().rev().take_while(|mark| mark.at >= since);
@@ -231,7 +231,7 @@ impl Timeline {
         let known = self.terms.iter().rev().any(|band| band.leader == id && band.to.is_none());
         if leads && !known {
             self.terms.push(TermBand { term: now.1, epoch: node.epoch(), leader: id, from: record.at, to: None });
-            // Where leaders take turns, a new one is nothing unusual.
+            // With rotating leaders, a new leader is routine and gets no mark.
             return (!self.end.presentation().rotates).then_some(MarkKind::Leader);
         }
         let campaigned = before.is_some_and(|(role, _)| role == Role::Candidate);
@@ -264,7 +264,7 @@ impl Timeline {
         self.records.partition_point(|record| record.at <= time) as u64
     }
 
-    /// The record that leads from `position` to the next one.
+    /// The record at `position`, which transforms the view at that position into the next.
     #[must_use]
     pub fn record(&self, position: u64) -> Option<&Record> {
         self.records.get(usize::try_from(position).ok()?)
@@ -355,7 +355,7 @@ impl Timeline {
     }
 }
 
-/// About how many parts the clone of a view copies.
+/// Estimates the number of items copied when a view is cloned.
 fn parts(view: &View) -> usize {
     let node = |node: &crate::view::NodeView| node.log.len() + node.stored.len() + node.writing.len();
     let nodes: usize = view.nodes.values().map(node).sum();

@@ -1,4 +1,4 @@
-//! Tests that a result is shown as unproven until enough replies match.
+//! Tests that a result is shown as unconfirmed until enough replies match.
 
 use quorumscope_core::record::{Body, Verdict};
 use quorumscope_core::types::{ClientId, NodeId};

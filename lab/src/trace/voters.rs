@@ -1,7 +1,8 @@
-//! Voter changes, and whether the liars exceed f.
+//! Reports voter changes, and when the Byzantine nodes exceed f.
 //!
-//! Reports list each change of voters with the number of liars that they tolerate, and the moment at which the liars
-//! exceed it. Only the relevant records are folded. Read `members` for one instant.
+//! Reports list each voter change with the number of Byzantine nodes that the new voters tolerate, and the moment at
+//! which that number is exceeded. Only the relevant records are folded. See `members` for the membership at one
+//! instant.
 
 use quorumscope_core::event::Event;
 use quorumscope_core::record::{Body, Record};
@@ -11,18 +12,18 @@ use quorumscope_core::types::Time;
 use super::{face, narrate};
 use crate::view::View;
 
-/// A change of voters, or too many liars.
+/// A voter change, or a warning that there are too many Byzantine nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VoterEvent {
     /// The event's time.
     pub at: Time,
-    /// Whether the liars exceed f, which voids the guarantees.
+    /// Whether this is the warning that the Byzantine nodes exceed f, which voids the guarantees.
     pub too_many: bool,
     /// The event as text.
     pub text: String,
 }
 
-/// All voter events in order: the first honest node begins an epoch, or too many nodes begin to lie.
+/// All voter events in order: the first honest node begins an epoch, or the Byzantine nodes come to exceed f.
 #[must_use]
 pub fn changes(records: &[Record]) -> Vec<VoterEvent> {
     let (mut view, mut told, mut too_many) = (View::default(), Vec::new(), false);

@@ -31,7 +31,7 @@ impl Step {
         }
     }
 
-    /// Neighbours differ in hue. No phase takes the red one, which a loss has.
+    /// The column's colour. Adjacent phases differ in hue, and red is reserved for lost messages.
     pub fn hue(self) -> Term {
         match self {
             Self::Request | Self::Reply => Term(4),
@@ -50,12 +50,12 @@ pub(super) struct Trip {
     pub from: Endpoint,
     pub to: Endpoint,
     pub departed: Time,
-    /// `None` until it leaves: it may wait for a write.
+    /// `None` until the message departs, which may have to wait for a write.
     pub end: Option<End>,
 }
 
 impl Trip {
-    /// The last time at which it is known to travel.
+    /// The last time at which the message is known to be in flight.
     fn over(&self) -> Time {
         match self.end {
             Some(End::Arrived(at) | End::Lost(at, _) | End::OnItsWay(Some(at))) => at,
@@ -75,10 +75,10 @@ impl Trip {
 /// A round with its messages.
 #[derive(Debug)]
 pub(super) struct Round {
-    /// `None` for a request that no round orders.
+    /// `None` for a request that belongs to no round.
     pub key: Option<Key>,
     pub requests: Vec<Request>,
-    /// In order of departure.
+    /// The round's messages, in order of departure.
     trips: Vec<Trip>,
 }
 
@@ -87,13 +87,14 @@ impl Round {
         self.trips.iter().filter(move |trip| trip.step == step)
     }
 
-    /// When its first phase begins.
+    /// The start time of the first phase.
     fn begins(&self) -> Time {
         let first = self.trips.iter().find(|trip| trip.is_of_peers()).or(self.trips.first());
         first.map_or(Time(0), |trip| trip.departed)
     }
 
-    /// Adds a message, unless an earlier one of its phase took the same way with the same fate, or its own is open.
+    /// Adds a message. It is skipped if the phase already has a message on the same link, and the new one either has
+    /// the same outcome or is still in flight.
     fn add(&mut self, trip: Trip) {
         let is_open = matches!(trip.end, Some(End::OnItsWay(_)));
         let same_way = |other: &&Trip| (other.step, other.from, other.to) == (trip.step, trip.from, trip.to);
@@ -103,12 +104,12 @@ impl Round {
     }
 }
 
-/// The messages of some records.
+/// The messages collected from a range of records.
 #[derive(Default)]
 struct Scan {
-    /// Each with its round if it has one of its own, and its requests.
+    /// Each message with its round, if it identifies one, and the requests that it carries.
     trips: Vec<(Trip, Option<Key>, Vec<Request>)>,
-    /// The trip that a record sent or delivered.
+    /// Maps a send or delivery record to its index in `trips`.
     by_record: LiteMap<RecordId, usize>,
 }
 
@@ -119,7 +120,7 @@ impl Scan {
             Body::Asked { client, number, to, .. } => {
                 (Endpoint::Client(*client), Endpoint::Node(*to), Step::Request, None, vec![(*client, *number)], left)
             }
-            // A node that turns a client away has no part in the round that later orders its request.
+            // Skip rejections: the rejecting node is not part of the round that later orders the request.
             Body::Answered { client, number, outcome: Outcome::Applied { .. } | Outcome::Replied(_) } => {
                 (here?, Endpoint::Client(*client), Step::Reply, None, vec![(*client, *number)], left)
             }
@@ -181,7 +182,7 @@ pub(super) fn rounds(timeline: &Timeline, positions: Range<u64>) -> Vec<Round> {
     let mut rounds: Vec<Round> = Vec::new();
     for (trip, key, requests) in scan.trips.iter().filter(|(_, key, _)| key.is_some()) {
         let number = rounds.iter().rposition(|round| round.key == *key).unwrap_or_else(|| {
-            // A new view votes again on a position without sending its requests again.
+            // A new view votes on a sequence number again without resending its requests.
             let place = |key: Option<Key>| key.map(|key| (key.route, key.epoch, key.term.instance(), key.number));
             let earlier = rounds.iter().rfind(|round| trip.step != Step::Phase(0) && place(round.key) == place(*key));
             let requests = earlier.filter(|_| requests.is_empty()).map(|round| round.requests.clone());
@@ -204,10 +205,10 @@ pub(super) fn rounds(timeline: &Timeline, positions: Range<u64>) -> Vec<Round> {
     rounds
 }
 
-/// The columns of one chart, and the times at which it is busy.
+/// The columns of one chart, and the intervals in which its messages are in flight.
 #[derive(Debug, Default)]
 pub(super) struct Draft {
-    /// Each as its round and step.
+    /// Each column's round index and step.
     pub columns: Vec<(usize, Step)>,
     /// The start and the end of each message, and whether it belongs to a phase.
     trips: Vec<(Time, Time, bool)>,
@@ -219,19 +220,20 @@ impl Draft {
         self.trips.extend(rounds[round].of(step).map(|trip| (trip.departed, trip.over(), trip.is_of_peers())));
     }
 
-    /// Whether a message of a phase travels, or has just arrived: its receiver may write before it answers.
+    /// Whether a phase message is in flight or has just arrived. The receiver may be writing before it responds.
     fn is_busy(&self, time: Time) -> bool {
         self.trips.iter().any(|(from, to, of_peers)| *of_peers && *from <= time && time <= after_pause(*from, *to))
     }
 
-    /// How long it is from a time to the nearest message. The past counts half, so a finished round stays a while.
+    /// The distance from `time` to the nearest message. Past messages count half, so a finished round stays visible for
+    /// a while.
     fn distance(&self, time: Time) -> Option<u64> {
         let to = |(from, to, _): &(Time, Time, bool)| from.0.saturating_sub(time.0) + time.0.saturating_sub(to.0) / 2;
         self.trips.iter().map(to).min()
     }
 }
 
-/// The end of a message, and as long again.
+/// Extends the interval from `from` to `to` by its own length, and returns the new end.
 fn after_pause(from: Time, to: Time) -> Time {
     Time(to.0.saturating_add(to.0.saturating_sub(from.0)))
 }
@@ -241,7 +243,7 @@ pub(super) fn drafts(rounds: &[Round]) -> Vec<Draft> {
     let mut order: Vec<usize> = (0..rounds.len()).collect();
     few::sort(&mut order, |a, b| rounds[*a].begins() < rounds[*b].begins());
     let mut drafts: Vec<Draft> = Vec::new();
-    // The newest chart of chained rounds, and how long a further round may join it.
+    // The latest chart of chained rounds, and the time until which another round may join it.
     let mut chain: Option<(usize, Time)> = None;
     for number in order {
         let round = &rounds[number];
@@ -255,7 +257,7 @@ pub(super) fn drafts(rounds: &[Round]) -> Vec<Draft> {
         let has_trips = |step: &Step| round.of(*step).next().is_some();
         let reached = steps.iter().rposition(has_trips).unwrap_or(0);
         for (place, step) in steps.iter().enumerate() {
-            // A round by itself also shows the phases that it never reaches.
+            // An unchained round also shows the phases that it never reaches.
             let is_due = matches!(step, Step::Phase(_)) || *step == Step::Reply && !round.requests.is_empty();
             if has_trips(step) || (is_due && !chained && place > reached) {
                 drafts[at].add(rounds, number, *step);
@@ -271,7 +273,7 @@ pub(super) fn drafts(rounds: &[Round]) -> Vec<Draft> {
     drafts
 }
 
-/// The chart to show at a time: the oldest one that is busy, or else the nearest.
+/// The chart to show at `time`: the oldest one with messages in flight, or else the nearest.
 pub(super) fn current(drafts: &[Draft], time: Time) -> Option<usize> {
     let nearest = || (0..drafts.len()).min_by_key(|number| drafts[*number].distance(time));
     drafts.iter().position(|draft| draft.is_busy(time)).or_else(nearest)

@@ -1,7 +1,7 @@
-//! The votes that each node has seen.
+//! The vote board, which shows the votes that each node has received.
 //!
-//! A protocol draws its board with one of three shapes: a [`Grid`] for each replica, one [`Tree`] of blocks, or one
-//! [`Table`] of nodes and log positions. The shapes name no protocol.
+//! A protocol uses one of three protocol-independent layouts: a [`Grid`] per replica, one [`Tree`] of blocks, or one
+//! [`Table`] of nodes and log positions.
 
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::types::{NodeId, Term};
@@ -19,7 +19,7 @@ pub enum Board {
     Table(Table),
 }
 
-/// Nodes by log positions.
+/// A table with one row per node and one column per log position.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Table {
     /// The legend.
@@ -35,7 +35,7 @@ pub struct Table {
 pub struct Heading {
     /// A short name.
     pub label: String,
-    /// A short description of its state in the whole cluster.
+    /// A short description of the position's cluster-wide state.
     pub state: String,
     /// The position's progress.
     pub reached: Reached,
@@ -46,7 +46,7 @@ pub struct Heading {
 pub struct Row {
     /// The node.
     pub node: NodeId,
-    /// Whether the node runs.
+    /// Whether the node is running.
     pub up: bool,
     /// A note on the whole row.
     pub note: String,
@@ -61,9 +61,9 @@ pub struct Cell {
     pub text: String,
     /// The full description.
     pub words: String,
-    /// The term that gives the hue.
+    /// The term that determines the cell's colour.
     pub term: Option<Term>,
-    /// Drawn dashed, solid or filled.
+    /// The cell's progress, drawn as dashed, solid or filled.
     pub reached: Reached,
 }
 
@@ -72,65 +72,65 @@ pub struct Cell {
 pub struct Grid {
     /// The replica.
     pub node: NodeId,
-    /// Whether it runs.
+    /// Whether the replica is running.
     pub up: bool,
-    /// Its view.
+    /// The replica's current view.
     pub term: Term,
-    /// Its current activity.
+    /// A description of the replica's current activity.
     pub words: String,
-    /// Whether it is a voter. A non-voter is asked for no votes.
+    /// Whether the replica is a voter.
     pub votes: bool,
     /// The voters, one per row.
     pub rows: Vec<NodeId>,
-    /// The subjects of votes, oldest first.
+    /// The items being voted on, oldest first.
     pub groups: Vec<Group>,
 }
 
-/// One subject of votes, with its steps.
+/// One item being voted on, such as a sequence number, with its voting phases.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Group {
-    /// A short name, equal at all replicas for one subject.
+    /// A short name for the item, the same on all replicas.
     pub label: String,
-    /// The subject and its progress, as text.
+    /// A description of the item and its progress.
     pub words: String,
-    /// The digest of its batch, if known. A vote counts for one digest.
+    /// The digest of the item's batch, if known. Votes count per digest.
     pub hash: Option<Hash256>,
     /// The batch's letter (`A`, `B`), if running replicas hold conflicting batches at this position.
     pub batch: Option<char>,
-    /// The subject's progress.
+    /// The item's progress.
     pub reached: Reached,
-    /// Its steps.
+    /// The voting phases.
     pub columns: Vec<Column>,
 }
 
 /// The progress of a vote at one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reached {
-    /// It waits for its first quorum.
+    /// No phase has reached a quorum yet.
     Open,
-    /// The first quorum has voted.
+    /// The first voting phase has reached a quorum.
     Half,
     /// The decision is final.
     Done,
 }
 
-/// One step.
+/// The votes of one phase.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Column {
-    /// A letter or two.
+    /// An abbreviation of one or two letters.
     pub letter: &'static str,
-    /// The step's name in the paper.
+    /// The phase's name in the paper.
     pub name: &'static str,
     /// One mark per row.
     pub marks: Vec<Mark>,
     /// The number of votes in a quorum.
     pub needed: u32,
-    /// Whether the step has its quorum.
+    /// Whether the phase has reached a quorum.
     pub full: bool,
 }
 
 impl Column {
-    /// A step in which the voters in `by` have voted and the others have not yet.
+    /// Creates a column in which only the voters in `by` have voted.
     pub(crate) fn of(letter: &'static str, name: &'static str, voters: &[NodeId], by: &[NodeId], needed: u32) -> Self {
         let marks = voters.iter().map(heard_of(by)).collect();
         let full = voters.iter().filter(|voter| by.contains(voter)).count() >= needed as usize;
@@ -144,7 +144,7 @@ impl Column {
     }
 }
 
-/// One voter's vote in one step.
+/// The status of one voter's vote in one phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mark {
     /// No vote is expected.
@@ -153,7 +153,7 @@ pub enum Mark {
     Awaited,
     /// The vote has arrived.
     Heard,
-    /// The voter's vote in the previous step also counts for this one.
+    /// The voter's vote in the previous phase also counts for this one.
     Counts,
 }
 
@@ -167,27 +167,27 @@ pub(crate) fn heard_of(by: &[NodeId]) -> impl Fn(&NodeId) -> Mark {
 pub struct Tree {
     /// Sorted by view, parents first.
     pub blocks: Vec<Block>,
-    /// The blocks that commit the newest committed one, if all of them are shown.
+    /// The chain that commits the newest committed block, if all its blocks are shown.
     pub proof: Option<Proof>,
 }
 
-/// A run of blocks that commits the first of them.
+/// A chain of blocks that commits the first block in it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Proof {
-    /// The index of the first.
+    /// The index of the first block in `Tree::blocks`.
     pub first: usize,
-    /// The index of the last.
+    /// The index of the last block in `Tree::blocks`.
     pub last: usize,
-    /// What it proves, in a long and a short form.
+    /// A description of the commit, in a long and a short form.
     pub words: [String; 2],
 }
 
 /// One block.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Block {
-    /// Its view, counted across epochs.
+    /// The block's view, counted across epochs.
     pub term: Term,
-    /// Its index among the blocks of its view. More than one block in a view is equivocation.
+    /// The block's index among the blocks of its view. More than one block in a view is equivocation.
     pub twin: u32,
     /// The index of its parent, if the parent is shown.
     pub parent: Option<usize>,
@@ -199,9 +199,9 @@ pub struct Block {
     pub committed: Vec<NodeId>,
     /// The replicas that are locked on it.
     pub locked: Vec<NodeId>,
-    /// The replicas whose highest certificate is for it.
+    /// The replicas whose highest QC is for this block.
     pub high: Vec<NodeId>,
-    /// All of this as text.
+    /// A text description of the block and its status.
     pub words: String,
 }
 
@@ -217,7 +217,7 @@ pub fn board(view: &View, most: usize) -> Option<Board> {
     view.presentation().board.map(|(_, draw)| draw(view, most))
 }
 
-/// Whether a node's last status still holds.
+/// Whether a node is up or paused, so that its last reported status is still valid.
 pub(crate) fn runs(node: &NodeView) -> bool {
     matches!(node.liveness, Liveness::Up | Liveness::Paused)
 }

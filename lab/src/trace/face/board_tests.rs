@@ -14,7 +14,7 @@ const CALM: &str = include_str!("../../../../tests/scenarios/hybrid-calm.toml");
 const ATTACK: &str = include_str!("../../../../tests/scenarios/hybrid-under-attack.toml");
 const RAFT: &str = include_str!("../../../../tests/scenarios/reads.toml");
 
-/// Folds a run up to a time, and lets `look` see the view after each event.
+/// Runs a scenario until `until_ms` and calls `look` with the view after each event.
 fn watch(toml: &str, until_ms: u64, mut look: impl FnMut(&View)) -> View {
     let scenario = Scenario::from_toml(toml).expect("the scenario can be read");
     let mut run = Run::new(&scenario).expect("the scenario can run");
@@ -253,6 +253,7 @@ fn who_has_no_vote_is_counted_at_no_block() {
     assert!(everybody > 0, "all four voters commit");
 }
 
+/// A targeted attack can target honest nodes or clients. Other attacks have no victims.
 #[test]
 fn a_lie_that_picks_somebody_out_can_be_meant_for_the_honest_others_or_for_clients_and_no_other_lie_for_anybody() {
     let mut view = watch(PBFT, 500, |_| {});

@@ -32,7 +32,7 @@ pub struct Side {
 }
 
 impl Conflict {
-    /// The entry of this node.
+    /// The entry that `node` holds, if it is part of the conflict.
     #[must_use]
     pub fn at(&self, node: NodeId) -> Option<&Side> {
         self.sides.iter().find(|side| side.nodes.contains(&node))

@@ -11,7 +11,7 @@ use quorumscope_core::replica::epoch::change;
 
 use crate::text::text;
 
-/// Longest short label of an entry, in characters. It fits a log cell.
+/// The maximum length of an entry's label in characters, so that it fits a log cell.
 const MAX_LABEL: usize = 10;
 
 /// The purpose of an entry.
@@ -21,13 +21,13 @@ pub enum EntryClass {
     Command,
     /// Opens or closes a session.
     Session,
-    /// Changes the members.
+    /// A membership change.
     Configuration,
     /// A new leader's first entry, or one that advances log time.
     NoOp,
 }
 
-/// An entry as it is drawn and inspected.
+/// Display data for a log entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EntryFace {
     /// The entry's purpose.
@@ -38,7 +38,7 @@ pub struct EntryFace {
     pub text: String,
 }
 
-/// An entry of a log.
+/// Builds the display data for a log entry.
 #[must_use]
 pub fn entry(entry: EntryRef<'_>) -> EntryFace {
     match entry.kind {
@@ -107,7 +107,7 @@ fn command(entry: EntryRef<'_>) -> EntryFace {
     }
 }
 
-/// A label that fits a log cell.
+/// Truncates a label to fit a log cell.
 fn shortened(label: &str) -> String {
     if label.chars().count() <= MAX_LABEL {
         return label.into();

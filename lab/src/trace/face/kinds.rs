@@ -1,6 +1,6 @@
-//! The shape, letter and name of each kind of message.
+//! The shape, letter and name of each message kind.
 //!
-//! A kind stands for a purpose, so that protocols can share it. A protocol adds kinds with [`MessageKind::Own`].
+//! Kinds are defined by purpose, so that protocols can share them. A protocol adds its own with [`MessageKind::Own`].
 
 use quorumscope_core::types::Term;
 
@@ -14,9 +14,9 @@ pub struct Look {
     pub(crate) shape: Shape,
     pub(crate) letter: &'static str,
     pub(crate) style: Style,
-    /// Its name in the legend.
+    /// The name in the legend.
     pub(crate) words: &'static str,
-    /// Its line in the help sheet.
+    /// The description in the help panel.
     pub(crate) help: &'static str,
 }
 
@@ -24,7 +24,7 @@ pub struct Look {
 pub(crate) enum Style {
     Filled,
     Hollow,
-    /// Hollow, with a sign in place of the letter.
+    /// Hollow, with the outcome symbol in place of the letter.
     Answer,
 }
 
@@ -86,36 +86,36 @@ kinds! {
     Stop: Square, "X", Filled, "end of an instance", "hybrid: stop statement, the end of the two rounds";
 }
 
-/// The outline of a message.
+/// The shape in which a message is drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Shape {
-    /// Carries entries.
+    /// Messages that carry entries or proposals.
     Square,
     /// Votes.
     Diamond,
-    /// Pre-votes.
+    /// Pre-votes, view changes and alarms.
     Triangle,
-    /// Small: heartbeats.
+    /// Heartbeats and status queries, drawn small.
     Dot,
-    /// Clients.
+    /// Client requests, reads and their responses.
     Pill,
-    /// Snapshots.
+    /// Snapshots and checkpoints.
     Block,
 }
 
-/// A reply's outcome, as one sign.
+/// The symbol that shows a reply's outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Sign {
-    /// Yes.
+    /// Success or granted.
     Plus,
-    /// No.
+    /// Failure or rejected.
     Minus,
     /// Unknown.
     Question,
 }
 
 impl Sign {
-    /// The sign as a character.
+    /// The symbol as text.
     #[must_use]
     pub fn text(self) -> &'static str {
         match self {
@@ -129,36 +129,36 @@ impl Sign {
 /// The part of a snapshot that a message carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Chunk {
-    /// Where it begins, in bytes.
+    /// The offset within the snapshot, in bytes.
     pub offset: u64,
-    /// Its length.
+    /// The length of this chunk, in bytes.
     pub bytes: u64,
-    /// The length of the whole snapshot.
+    /// The length of the whole snapshot, in bytes.
     pub total: u64,
 }
 
-/// A message as it is drawn and inspected.
+/// Display data for a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MessageFace {
     /// The message's purpose.
     pub kind: MessageKind,
-    /// Its outline.
+    /// The shape to draw.
     pub shape: Shape,
-    /// Its letter; empty for heartbeats. A sign, if any, replaces the letter.
+    /// The letter inside the shape; empty for heartbeats. If `sign` is set, it replaces the letter.
     pub letter: &'static str,
     /// Filled for requests, hollow for replies and heartbeats.
     pub filled: bool,
     /// The outcome, if this is a reply.
     pub sign: Option<Sign>,
-    /// The term that gives the hue; `None` for clients.
+    /// The term that determines the colour; `None` for client messages.
     pub term: Option<Term>,
-    /// The subject of a vote or a proposal.
+    /// The target of a vote or proposal.
     pub subject: Option<Subject>,
-    /// The part of a snapshot that it carries.
+    /// The snapshot chunk that the message carries.
     pub chunk: Option<Chunk>,
-    /// Its name: `AppendEntries 3–5`.
+    /// The display name, for example `AppendEntries 3–5`.
     pub name: String,
-    /// Its fields under the paper's names.
+    /// The message's fields as name and value, using the paper's names.
     pub fields: Vec<(&'static str, String)>,
     /// The message as a sentence: a template over `{from}`, `{to}`, `{name}` and the fields.
     pub(crate) says: String,
@@ -171,32 +171,32 @@ impl MessageKind {
         Self::SHARED.iter().copied().chain(own.copied().map(Self::Own))
     }
 
-    /// Its name in the legend.
+    /// The name in the legend.
     #[must_use]
     pub fn words(self) -> &'static str {
         self.row().words
     }
 
-    /// Its line in the help sheet.
+    /// The description in the help panel.
     #[must_use]
     pub fn help(self) -> &'static str {
         self.row().help
     }
 
-    /// Outline, letter, and whether it is filled.
+    /// The shape, the letter, and whether the shape is filled.
     #[must_use]
     pub fn look(self) -> (Shape, &'static str, bool) {
         let look = self.row();
         (look.shape, look.letter, look.style == Style::Filled)
     }
 
-    /// Whether it answers another message. An answer shows its sign in place of its letter.
+    /// Whether this kind is a response. A response shows its outcome symbol in place of its letter.
     #[must_use]
     pub fn is_answer(self) -> bool {
         self.row().style == Style::Answer
     }
 
-    /// A message of this kind. Its name is a template over its fields.
+    /// Builds the display data for a message of this kind. `name` is a template over `fields`.
     pub(crate) fn face(self, name: &str, fields: Values<'_>) -> MessageFace {
         let (shape, letter, filled) = self.look();
         let face = MessageFace {
@@ -234,7 +234,7 @@ impl MessageFace {
         Self { term: Some(term), ..self }
     }
 
-    /// A reply that says yes or no.
+    /// Marks a reply as granted or rejected.
     pub(crate) fn granted(self, yes: bool) -> Self {
         Self { sign: Some(if yes { Sign::Plus } else { Sign::Minus }), ..self }
     }

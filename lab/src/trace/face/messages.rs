@@ -8,7 +8,7 @@ use super::{MessageFace, MessageKind, peer};
 use crate::text::values;
 use crate::view::{Content, View};
 
-/// A message in flight.
+/// Builds the display data for a message in flight.
 #[must_use]
 pub fn message(content: &Content) -> MessageFace {
     match content {

@@ -13,7 +13,7 @@ use crate::text::text;
 use crate::trace::members::Part;
 use crate::view::{Liveness, NodeView, View};
 
-/// The stroke of a node.
+/// The outline style of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Ring {
     /// Follower: a plain circle.
@@ -24,36 +24,36 @@ pub enum Ring {
     Crowned,
     /// Learner, observer or edge: a smaller hollow circle.
     Small,
-    /// Paused: it does not react, but keeps its memory.
+    /// Paused: the node does not react, but keeps its memory.
     Paused,
     /// Down: grey with a cross.
     Crossed,
 }
 
-/// A node as it is drawn.
+/// Display data for a node's role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RoleFace {
-    /// Its stroke.
+    /// The outline style.
     pub ring: Ring,
     /// Whether votes are shown as dots.
     pub votes: bool,
-    /// `leader`, `crashed`, …
+    /// The label, such as `leader` or `crashed`.
     pub words: &'static str,
 }
 
 impl RoleFace {
-    /// The look of a node that has lost its disk, and so its promises.
+    /// The style of a node that has lost its disk and may not vote.
     pub(crate) fn with_new_disk(self) -> Self {
         Self { ring: Ring::Small, words: "new disk, no vote", ..self }
     }
 
-    /// The look of a leader without followers, such as one whose view is over.
+    /// The style of a leader without followers, such as the leader of a past view.
     pub(crate) fn left_behind(self, words: &'static str) -> Self {
         Self { ring: Ring::Plain, words, ..self }
     }
 }
 
-/// A node in this role and state.
+/// Builds the display data for a node with this role and liveness.
 #[must_use]
 pub fn role(protocol: ProtocolName, liveness: Liveness, role: Role) -> RoleFace {
     let votes = matches!(role, Role::PreCandidate | Role::Candidate);
@@ -78,7 +78,7 @@ pub fn standing(look: RoleFace, part: Part) -> String {
     match (look.ring, part) {
         (Ring::Small, Part::StandsBy) => "stands by, no vote".into(),
         (Ring::Small, Part::Retired) => "retired, no vote".into(),
-        // A node that is down or lags does not know this yet.
+        // A node that is down or lagging may not know yet that it is retired.
         (_, Part::Retired) => text!("{role}, retired", role = look.words),
         (_, Part::StandsBy) => text!("{role}, no vote", role = look.words),
         (Ring::Crossed | Ring::Paused, _) | (_, Part::Voter | Part::Learner | Part::Observer | Part::Edge) => {
@@ -87,7 +87,7 @@ pub fn standing(look: RoleFace, part: Part) -> String {
         (_, Part::Joining) => text!("{role}, joining", role = look.words),
         (_, Part::Leaving) => text!("{role}, leaving", role = look.words),
         (Ring::Small, Part::Spare) => "not a member".into(),
-        // A leader that has removed itself leads until that is committed.
+        // A leader that has removed itself stays leader until the change is committed.
         (Ring::Crowned, Part::Spare) => text!("{role}, leaving", role = look.words),
         // A removed node may not know it yet.
         (Ring::Plain | Ring::Dashed, Part::Spare) => text!("{role}, not a member", role = look.words),
@@ -107,7 +107,7 @@ pub fn short_role(view: &View, id: NodeId, node: &NodeView) -> String {
     }
 }
 
-/// Extends a node's label if the node lies or the cluster has convicted it.
+/// Extends a node's label if the node is Byzantine or the cluster has convicted it.
 #[must_use]
 pub fn marked(standing: &str, lies: bool, convicted: bool) -> String {
     let marks = [(lies, "{role}, lies"), (convicted, "{role}, convicted")];
@@ -115,7 +115,7 @@ pub fn marked(standing: &str, lies: bool, convicted: bool) -> String {
     told.fold(standing.to_owned(), |standing, mark| text!(mark, role = standing))
 }
 
-/// The tricks available in this run, each with its name in commands and a description. Empty for crash-tolerant
+/// The Byzantine attacks available in this run, as pairs of command name and description. Empty for crash-tolerant
 /// protocols.
 #[must_use]
 pub fn tricks(view: &View) -> Vec<(&'static str, &'static str)> {
@@ -151,7 +151,7 @@ fn trick_words(trick: Trick) -> &'static str {
     }
 }
 
-/// The possible victims of a targeted trick of these liars: honest nodes, or clients.
+/// The endpoints that `liars` can target with the attack `trick`: honest nodes or clients, depending on the attack.
 #[must_use]
 pub fn victims(view: &View, trick: &str, liars: &[NodeId]) -> Vec<Endpoint> {
     let trick = Trick::of(view.runs()).find(|known| known.name() == trick);
@@ -163,7 +163,7 @@ pub fn victims(view: &View, trick: &str, liars: &[NodeId]) -> Vec<Endpoint> {
     nodes.chain(clients).collect()
 }
 
-/// The endpoints in `against` that these tricks target.
+/// The endpoints in `against` that at least one of these attacks can target.
 #[must_use]
 pub fn picked(view: &View, tricks: &[String], against: &[Endpoint]) -> Vec<Endpoint> {
     let tricks = || Trick::of(view.runs()).filter(|trick| tricks.iter().any(|name| name == trick.name()));
@@ -174,8 +174,8 @@ pub fn picked(view: &View, tricks: &[String], against: &[Endpoint]) -> Vec<Endpo
     against.iter().filter(is_meant).copied().collect()
 }
 
-/// A term's label. If protocols follow each other, each counts its own terms. The label names the later protocols, and
-/// epochs after the first.
+/// Formats a term for display. In the hybrid, each instance numbers its own terms, and the label names the inner
+/// protocol. The epoch is included unless it is 0.
 #[must_use]
 pub fn term(protocol: ProtocolName, epoch: u64, term: Term) -> String {
     let number = term.within_instance().0;
@@ -190,15 +190,15 @@ pub fn term(protocol: ProtocolName, epoch: u64, term: Term) -> String {
 /// The Byzantine voters of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Liars {
-    /// The voters that lie.
+    /// The Byzantine voters.
     pub nodes: Vec<NodeId>,
     /// Whether they exceed f, which voids the protocol's guarantees.
     pub too_many: bool,
-    /// The liars and the bound, as a sentence.
+    /// A sentence that names them and the bound f.
     pub words: String,
 }
 
-/// The voters that lie in this run; `None` while none does.
+/// The Byzantine voters in this run; `None` if there are none.
 #[must_use]
 pub fn liars(view: &View) -> Option<Liars> {
     let quorum = Byzantine::of(&view.voters, false);
@@ -221,7 +221,7 @@ pub fn liars(view: &View) -> Option<Liars> {
     Some(Liars { nodes, too_many, words })
 }
 
-/// The label of a part.
+/// The label for a membership status.
 #[must_use]
 pub fn part_words(part: Part) -> &'static str {
     match part {
@@ -237,7 +237,7 @@ pub fn part_words(part: Part) -> &'static str {
     }
 }
 
-/// A configuration in words: `voters n1, n2; together with voters n3; learners n4`.
+/// Formats a configuration, for example `voters n1, n2; together with voters n3; learners n4`.
 #[must_use]
 pub fn members(members: &Membership) -> String {
     crate::text::members(members)

@@ -1,6 +1,7 @@
 //! Display data for the outcomes of client operations.
 //!
-//! An answer becomes a sign (yes, no, unknown) and a word. `messages` draws the answer in flight.
+//! A response is shown as a symbol (success, failure or unknown) and a short text. `messages` covers responses in
+//! flight.
 
 use quorumscope_core::machine::kv::{Answer, Written};
 use quorumscope_core::machine::session::SessionAnswer;
@@ -15,13 +16,13 @@ use crate::view::OperationView;
 /// An operation's outcome, as its client knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutcomeFace {
-    /// Yes, no, or unknown.
+    /// Success, failure or unknown.
     pub sign: Sign,
     /// The outcome as text.
     pub words: String,
 }
 
-/// An answer to a client.
+/// Builds the display data for a response to a client.
 #[must_use]
 pub fn outcome(outcome: &Outcome) -> OutcomeFace {
     match outcome {
@@ -81,7 +82,7 @@ fn applied(result: &[u8]) -> OutcomeFace {
     OutcomeFace { sign, words }
 }
 
-/// An operation's sign and status. It has no sign before a reply.
+/// An operation's outcome symbol and status text. The symbol is `None` before the first reply.
 #[must_use]
 pub fn operation(operation: &OperationView) -> (Option<Sign>, &'static str) {
     match &operation.told {
@@ -98,7 +99,7 @@ pub fn operation(operation: &OperationView) -> (Option<Sign>, &'static str) {
     }
 }
 
-/// Whether a result is a state machine's refusal. The key-value store never refuses: there such a text is a value.
+/// Whether a result text is a rejection by the state machine. In the key-value store, such a text is an ordinary value.
 #[must_use]
 pub fn is_refusal(told: &str) -> bool {
     matches!(Recorded::parse(told), Recorded::Refused(_))

@@ -1,4 +1,4 @@
-//! The subjects of votes.
+//! Identifies the proposal that a vote is for.
 //!
 //! Each vote shows its sequence number. If a leader proposed several batches for that number, the vote also shows the
 //! batch's letter.
@@ -10,33 +10,33 @@ use super::board::runs;
 use super::kinds::MessageFace;
 use crate::view::{Content, View};
 
-/// The subject of a proposal or a vote.
+/// The position and digest that a proposal or vote refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Subject {
     /// The prefix of the number: `s` for a sequence number, empty for a view.
     pub mark: &'static str,
-    /// Its sequence number, or its view.
+    /// The sequence number or view.
     pub place: u64,
     /// The digest of the proposal.
     pub hash: Hash256,
 }
 
-/// All subjects of votes at one time, in an order that does not depend on the viewer.
+/// All vote targets at one time, sorted so that their letters are the same for every viewer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Subjects(Vec<(u64, Subject)>);
 
 impl Subjects {
-    /// The subjects of these messages.
+    /// Collects the vote targets of these messages.
     #[must_use]
     pub fn of<'a>(faces: impl Iterator<Item = &'a MessageFace>) -> Self {
         Self::sorted(faces.filter_map(|face| Some((instance(face.term), face.subject?))).collect())
     }
 
-    /// The subjects that replicas have accepted, and those of messages in flight.
+    /// Collects the proposals that replicas have accepted and the vote targets of messages in flight.
     #[must_use]
     pub fn at(view: &View) -> Self {
         let mut all = Vec::new();
-        // Only a liar proposes two values for one position.
+        // Only a Byzantine node proposes two values for one position.
         if !view.may_lie() {
             return Self::default();
         }

@@ -1,7 +1,7 @@
-//! Convictions of Byzantine nodes, for display.
+//! Display data for the convictions of Byzantine nodes.
 //!
-//! Only the scenario knows which nodes lie. The cluster knows which nodes it has convicted: it orders a conviction like
-//! a request, and each node that applies it records it. The display always keeps the two apart.
+//! Only the scenario knows which nodes are Byzantine. The cluster only knows which nodes it has convicted: it orders a
+//! conviction like a request, and each node records it on applying it. The display always distinguishes the two.
 
 use quorumscope_core::record::Detail;
 use quorumscope_core::types::{NodeId, Time};
@@ -10,16 +10,16 @@ use crate::protocols::replica::describe::offence;
 use crate::text::text;
 use crate::view::{NodeView, View};
 
-/// A verdict.
+/// Display data for a conviction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerdictFace {
-    /// When the first honest node applied it.
+    /// When the first honest node applied the conviction.
     pub at: Time,
-    /// The culprit's offence, the rule that it broke, and which nodes know the verdict.
+    /// A sentence with the offence, the violated rule, and the nodes that know of the conviction.
     pub words: String,
 }
 
-/// The verdict on a node; `None` while there is none.
+/// The conviction of `culprit`; `None` if it has not been convicted.
 #[must_use]
 pub fn verdict(view: &View, culprit: NodeId) -> Option<VerdictFace> {
     let seen = view.convicted.get(&culprit)?;

@@ -1,7 +1,7 @@
 //! The protocol phases of each request.
 //!
 //! A phase begins when the first honest node reports it, and ends when the first one reports the next. Each protocol
-//! names its phases in a `Track`, and its `describe` says which event begins which phase.
+//! names its phases in a `Track`, and its `describe` function maps events to phases.
 
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{Term, Time};
@@ -9,23 +9,23 @@ use quorumscope_core::types::{Term, Time};
 use crate::text::text;
 use crate::trace::describe::Description;
 
-/// One item that goes through the phases.
+/// The phases of one sequence number, block or entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Round {
-    /// Its name: a sequence number, a block or an entry.
+    /// The item's display name.
     pub name: String,
-    /// Its phases, in order; the last may not be over yet.
+    /// The phases in order. The last may still be in progress.
     pub phases: Vec<Phase>,
 }
 
-/// One phase.
+/// One phase of a round.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Phase {
     /// The phase's name in the paper.
     pub name: &'static str,
-    /// The start.
+    /// The start time.
     pub from: Time,
-    /// The end; `None` if the phase is not over.
+    /// The end time; `None` if the phase is in progress.
     pub to: Option<Time>,
 }
 
@@ -50,7 +50,7 @@ pub(crate) struct Track {
 }
 
 impl Track {
-    /// A log entry on its way to a quorum, under term 0. The record of its commit ends it.
+    /// The replication of a log entry, always keyed by term 0. The entry's commit record ends it.
     pub(crate) const ENTRY: Self = Self::new("entry {number}", &["replicate"]);
 
     pub(crate) const fn new(name: &'static str, phases: &'static [&'static str]) -> Self {
@@ -58,7 +58,7 @@ impl Track {
     }
 }
 
-/// An item of a track enters a phase.
+/// The transition of a track's item into a phase.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Step {
     pub(crate) track: &'static Track,
@@ -83,9 +83,9 @@ impl Step {
     }
 }
 
-/// The rounds of these records that were not over at `from`.
+/// Builds the rounds of these records, omitting those that ended before `from`.
 pub(super) fn rounds<'a>(records: impl Iterator<Item = &'a Record>, from: Time) -> Vec<Round> {
-    /// A step advances only the newest rounds; older ones are over or stuck.
+    /// A step advances only this many of the newest rounds. Older ones are complete or stuck.
     const OPEN: usize = 64;
     let mut known: Vec<(Step, Round)> = Vec::new();
     for record in records {

@@ -11,7 +11,7 @@ use crate::trace::describe::{Basis, Description, with};
 use crate::trace::{face, record};
 use crate::view::View;
 
-/// The nodes that make an entry committed.
+/// The nodes whose copies or votes committed an entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Support {
     /// The nodes whose copies or votes count.

@@ -12,7 +12,8 @@ use crate::trace::timeline::Timeline;
 
 const SCENARIO: &str = include_str!("../../../../tests/scenarios/hybrid-convicted.toml");
 
-/// Whether the text has a number so large that it must be a later instance's term. No sentence has a log time.
+/// Whether the text contains a number so large that it must be a later instance's raw term. Sentences never contain log
+/// times.
 fn shows_a_raw_term(text: &str) -> bool {
     let first_of_later = Term(0).in_instance(1).0;
     let words = text.split(|c: char| !c.is_alphanumeric());

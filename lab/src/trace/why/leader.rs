@@ -1,7 +1,7 @@
-//! Explains a change of leader.
+//! Explains a leader change.
 //!
-//! The answer has three parts: what happened to the old leader, how the new one reacted, and how it won. All three come
-//! from the records between the two leaders, by the `Succession` that `describe` gives each event.
+//! The explanation has three parts: what happened to the old leader, how the new one reacted, and how it won. All three
+//! are derived from the records between the two leaders, using the `Succession` that `describe` assigns to each event.
 
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{NodeId, RecordId, Span, Time};
@@ -12,10 +12,10 @@ use crate::text::text;
 use crate::trace::describe::{Description, Succession};
 use crate::trace::record::{describe, lost_sight, restates};
 
-/// How long before its last contact the old leader may have failed.
+/// How far before the last contact to search for the old leader's failure.
 const IN_FLIGHT: Span = Span(1_000_000);
 
-/// The most steps of the winning campaign that are listed: those of a pre-vote and a vote.
+/// The maximum number of steps listed for the winning campaign, enough for a pre-vote and a vote.
 const CAMPAIGN: usize = 9;
 
 /// The explanation of a change of leader.
@@ -23,7 +23,7 @@ const CAMPAIGN: usize = 9;
 pub struct Change {
     /// When the new leader took over.
     pub at: Time,
-    /// The answer as text.
+    /// The explanation as text.
     pub explanation: Explanation,
     /// The events that led to it, latest first: the campaign, the last contact, and the fault.
     pub causes: Vec<Link>,
@@ -34,7 +34,7 @@ pub struct Change {
 struct Handover<'a> {
     /// The new leader's takeover.
     won: Option<&'a Record>,
-    /// The new leader's first campaign since it last heard a leader, or the record that gave up a view.
+    /// The new leader's first campaign since it last heard from a leader, or the record that abandoned a view.
     asked: Option<&'a Record>,
     /// The new leader's last contact with a leader.
     heard: Option<&'a Record>,
@@ -42,13 +42,13 @@ struct Handover<'a> {
     has_gap: bool,
     /// Whether a step of the scenario fired the new leader's timer.
     by_hand: bool,
-    /// Whether the new leader was told to campaign.
+    /// Whether leadership was transferred to the new leader.
     handed_over: bool,
-    /// The old leader's fate, as a template.
+    /// A template that describes what happened to the old leader.
     fate: Option<&'static str>,
     /// Whether the link from old to new leader was cut.
     cut: Option<bool>,
-    /// The records of that fate and of that cut.
+    /// The records behind `fate` and `cut`.
     faults: Vec<&'a Record>,
 }
 
@@ -86,7 +86,7 @@ pub fn why_changed<'a>(
         let sentences: Vec<String> = [fate, gave_up, Some(sentence)].into_iter().flatten().collect();
         Explanation { sentence: sentences.join(" "), ..victory.to_explanation() }
     };
-    // The campaign begins with a timer. What set that timer is a long series of heartbeats.
+    // Stop the causal chain at the election timer. Its own causes are a long series of heartbeats.
     let is_timer = |link: &Link| lookup(link.id).is_some_and(|record| matches!(record.body, Body::DeadlineReached));
     let campaign = chain(won.id, protocol, &lookup).map(|chain| chain.links).unwrap_or_default();
     let steps = campaign.iter().position(is_timer).map_or(CAMPAIGN, |timer| timer.min(CAMPAIGN));
@@ -99,7 +99,7 @@ pub fn why_changed<'a>(
     Some(Change { at: won.at, explanation, causes })
 }
 
-/// Whether the record says that `node` begins to lead.
+/// Whether the record shows `node` becoming leader.
 fn begins_to_lead(record: &Record, node: NodeId) -> bool {
     succession(record).is_some_and(|part| matches!(part, Succession::Elected(_)) || part == Succession::TurnOf(node))
 }
@@ -138,7 +138,7 @@ impl<'a> Handover<'a> {
             Some(Succession::Campaigned) if unheard => self.asked = Some(record),
             Some(Succession::HandedOver) if unheard => self.handed_over = true,
             Some(Succession::HeardLeader) if unheard => self.heard = Some(record),
-            // The first replica that gave up has the reason.
+            // The first replica that abandoned the view has the original reason.
             Some(Succession::GaveUp) => self.asked = Some(record),
             _ => {}
         }

@@ -23,17 +23,17 @@ pub type Records<'i, 'a> = &'i mut dyn Iterator<Item = &'a Record>;
 /// Finds a record by its id.
 pub type Lookup<'f, 'a> = &'f dyn Fn(RecordId) -> Option<&'a Record>;
 
-/// Longest chain of causes that is followed: more than a person reads.
+/// The maximum length of a causal chain.
 pub const MAX_LINKS: usize = 64;
 
 /// An explanation of an event, for display.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Explanation {
-    /// The event as a sentence, with the values that decided it.
+    /// The event as a sentence, with the values that determined it.
     pub sentence: String,
-    /// The purpose of the rule behind it; empty if there is none. It marks terms of the glossary in double brackets.
+    /// The purpose of the underlying rule; empty if there is none. Glossary terms are marked with double brackets.
     pub principle: &'static str,
-    /// The values that decided, each under its name.
+    /// The values that determined the outcome, as name-value pairs.
     pub values: Vec<(&'static str, String)>,
     /// The names of the switchable rules that apply (`raft.up-to-date-check`).
     pub rules: Vec<&'static str>,
@@ -41,36 +41,36 @@ pub struct Explanation {
     pub paper: &'static str,
 }
 
-/// One record of a chain.
+/// One record in a causal chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Link {
     /// The record's id.
     pub id: RecordId,
-    /// Its global time.
+    /// The record's global time.
     pub at: Time,
-    /// Its node.
+    /// The node that emitted the record, if any.
     pub node: Option<NodeId>,
-    /// Its explanation.
+    /// The record's explanation.
     pub explanation: Explanation,
 }
 
-/// The end of a chain.
+/// The reason why a causal chain ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// At a record without a cause: an outside input, or the passing of time.
+    /// The last record has no cause: it is an external input or the passing of time.
     Found,
-    /// At a cause whose record is not held here.
+    /// The record of the next cause is not available.
     Missing(RecordId),
-    /// After [`MAX_LINKS`] links; the next cause is named.
+    /// The chain reached [`MAX_LINKS`] links. Holds the next cause.
     TooFar(RecordId),
 }
 
 /// A record and its causes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Chain {
-    /// The record itself first, then its cause, and so on back.
+    /// The record itself, followed by its causes from newest to oldest.
     pub links: Vec<Link>,
-    /// The end of the chain.
+    /// Why the chain ends.
     pub origin: Origin,
 }
 
@@ -86,11 +86,11 @@ pub struct Answer {
 /// A leader's heartbeat rounds in its term.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rounds {
-    /// The latest round that it has sent.
+    /// The latest round that the leader has sent.
     pub latest: u64,
-    /// Each node's latest answered round and its arrival time, sorted by node.
+    /// Each node's latest acknowledged round and the time at which the response arrived, sorted by node.
     pub heard: Vec<(NodeId, u64, Time)>,
-    /// The latest round that a quorum has answered, and when it was sent.
+    /// The latest round that a quorum has acknowledged, and when it was sent.
     pub proven: Option<(u64, Time)>,
 }
 
@@ -104,7 +104,7 @@ pub fn explain<'a>(
     super::record::describe(record, protocol.presentation(), &lookup, true).to_explanation()
 }
 
-/// The record `id` and its causes, back to the origin; `None` if the record is not held.
+/// Follows the causes of record `id` back to their origin. Returns `None` if `lookup` does not find the record.
 #[must_use]
 pub fn chain<'a>(
     id: RecordId,

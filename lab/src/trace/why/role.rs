@@ -12,7 +12,7 @@ use crate::trace::describe::{Description, RoleCause, with};
 use crate::trace::members::Part;
 use crate::view::{Liveness, View};
 
-/// Explains the role of `node` in `view`. `newest_first` are the records that made this view.
+/// Explains the role of `node` in `view`. `newest_first` are the records that produced this view.
 #[must_use]
 pub fn why_role<'a>(
     mut newest_first: impl Iterator<Item = &'a Record>,
@@ -47,8 +47,8 @@ pub fn why_role<'a>(
     Some(Answer { record: record.id, explanation })
 }
 
-/// The record that left a node without a vote: the first of the latest configurations that give it the same part. If
-/// the node has not received that configuration, another node's record serves.
+/// Finds the record that left a node without a vote: the earliest of the most recent configurations that give it its
+/// current status. If the node has not received that configuration, another node's record is used.
 fn membership_cause<'a>(
     newest_first: impl Iterator<Item = &'a Record>,
     view: &View,
@@ -101,7 +101,7 @@ impl<'a> Streak<'a> {
     }
 }
 
-/// A node's latest change of role since it started; else its recovery, else the start itself.
+/// A node's latest role change since it started, or else its recovery, or else the start itself.
 pub(crate) fn latest_change<'a>(newest_first: Records<'_, 'a>) -> Option<&'a Record> {
     let mut recovered = None;
     for record in newest_first {
