@@ -1,6 +1,6 @@
 //! The protocol-specific parts of the laboratory.
 //!
-//! One folder for each protocol of [`with_protocols!`](quorumscope_core::with_protocols).
+//! There is one directory for each protocol in [`with_protocols!`](quorumscope_core::with_protocols).
 
 pub mod hotstuff;
 pub mod hybrid;

@@ -14,15 +14,15 @@ use crate::view::Content;
 
 /// The capabilities and the vocabulary of a protocol.
 pub(crate) struct Spec {
-    /// Whether it tolerates nodes that lie.
+    /// Whether the protocol tolerates Byzantine nodes.
     pub(crate) byzantine: bool,
-    /// Its optional features.
+    /// The optional features that the protocol supports.
     pub(crate) features: &'static [Feature],
-    /// Its names for roles.
+    /// The role names that scenarios may use.
     pub(crate) roles: &'static [(&'static str, Role)],
-    /// Its names for kinds of messages between nodes.
+    /// The names of the kinds of peer messages that scenarios may use.
     pub(crate) kinds: &'static [&'static str],
-    /// The coverage counters that it raises and some other protocol does not.
+    /// The coverage counters that this protocol increments and at least one other does not.
     pub(crate) counters: &'static [&'static str],
 }
 
@@ -39,13 +39,13 @@ pub enum Feature {
     Zones,
     /// Leadership transfer.
     Transfers,
-    /// Reads that a quorum confirms.
+    /// ReadIndex reads, which a quorum confirms.
     IndexReads,
     /// Reads under the leader's lease.
     LeaseReads,
-    /// Reads of any node's local state.
+    /// Stale reads of any node's local state.
     StaleReads,
-    /// Answers before a quorum has the entry.
+    /// Acknowledging a write before it reaches a quorum.
     EarlyAnswers,
     /// Snapshots on request.
     ManualSnapshots,
@@ -55,20 +55,20 @@ pub enum Feature {
     Votes,
     /// A run can start from given logs, terms and votes.
     InitialState,
-    /// Single nodes can have their own settings.
+    /// Individual nodes can override the settings.
     NodeSettings,
 }
 
 /// A setting that a scenario file can read and write.
 #[derive(PartialEq)]
 pub(crate) enum Field<'a> {
-    /// A whole number.
+    /// An unsigned integer.
     Count(&'a mut u32),
     /// True or false.
     Flag(&'a mut bool),
     /// A duration.
     Duration(&'a mut Span),
-    /// The shortest and the longest duration.
+    /// A range of durations, as minimum and maximum.
     Range(&'a mut Span, &'a mut Span),
     /// A fraction up to 1, in parts per million.
     Chance(&'a mut u32),
@@ -81,10 +81,10 @@ pub(crate) trait Configure {
     /// The keys of `[protocol-config]`, in the order in which they are written.
     fn fields(&mut self) -> Vec<(&'static str, Field<'_>)>;
 
-    /// Refuses settings that cannot work.
+    /// Rejects invalid settings.
     fn check(&self) -> Result<(), String>;
 
-    /// Refuses a run that does not fit these settings.
+    /// Rejects a run setup that is incompatible with these settings.
     fn check_run(&self, _setup: &Setup) -> Result<(), SetupError> {
         Ok(())
     }
@@ -105,13 +105,13 @@ pub(crate) trait Configure {
         None
     }
 
-    /// Moves each setting that has its default to the default of another profile.
+    /// Switches to `profile`. Settings that still have the old profile's default take the new profile's default.
     fn set_profile(&mut self, _profile: Profile) {}
 }
 
 macro_rules! dispatch {
     ($($variant:ident $module:ident,)+) => {
-        /// A protocol by name.
+        /// Identifies a protocol.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum ProtocolName {
             $(#[doc = concat!("`", stringify!($module), "`.")] $variant,)+
@@ -165,7 +165,7 @@ macro_rules! dispatch {
             }
         }
 
-        /// Whether a message is of a kind. It may be of several: a heartbeat is also an append.
+        /// Whether a message is of the named kind. A message may match several kinds: a heartbeat is also an append.
         #[must_use]
         pub fn is_kind(kind: &str, content: &Content) -> bool {
             match content {
@@ -188,13 +188,13 @@ impl Settings {
 }
 
 impl ProtocolName {
-    /// The protocol of this name.
+    /// Looks up a protocol by name.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|protocol| protocol.name() == name)
     }
 
-    /// Whether its nodes sign, because some of them may lie.
+    /// Whether the protocol tolerates Byzantine nodes, and therefore signs its messages.
     #[must_use]
     pub fn signs(self) -> bool {
         self.spec().byzantine
@@ -206,13 +206,13 @@ impl ProtocolName {
         self.signs()
     }
 
-    /// Whether it has a feature.
+    /// Whether the protocol supports `feature`.
     #[must_use]
     pub fn supports(self, feature: Feature) -> bool {
         self.spec().features.contains(&feature)
     }
 
-    /// Whether it serves such reads.
+    /// Whether the protocol supports this read mode.
     #[must_use]
     pub fn reads(self, how: ReadHow) -> bool {
         self.supports(match how {
@@ -222,13 +222,13 @@ impl ProtocolName {
         })
     }
 
-    /// The kinds of messages in its runs.
+    /// The names of the protocol's message kinds, including client requests and responses.
     #[must_use]
     pub fn kinds(self) -> Vec<&'static str> {
         [self.spec().kinds, &["request", "answer"]].concat()
     }
 
-    /// The kinds of messages of all protocols, each once.
+    /// The message kinds of all protocols, without duplicates.
     #[must_use]
     pub fn all_kinds() -> Vec<&'static str> {
         let mut all = Vec::new();
@@ -240,7 +240,8 @@ impl ProtocolName {
         all
     }
 
-    /// Whether a run of this protocol can switch the rule off. The rule must be its own or a shared one that it uses.
+    /// Whether a run of this protocol can disable `rule`. The rule must be the protocol's own or a shared one that it
+    /// uses.
     #[must_use]
     pub fn has(self, rule: Rule) -> bool {
         let family = rule.name().split('.').next();
@@ -255,7 +256,7 @@ impl ProtocolName {
         Self::ALL.into_iter().find(|protocol| protocol.has(rule)).unwrap_or(Self::Raft)
     }
 
-    /// The rules that some protocol's run can switch off.
+    /// The rules that at least one protocol can disable.
     pub fn switchable() -> impl Iterator<Item = Rule> {
         Rule::ALL.into_iter().filter(|rule| Self::ALL.into_iter().any(|protocol| protocol.has(*rule)))
     }

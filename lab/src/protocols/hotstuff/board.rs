@@ -1,7 +1,7 @@
 //! HotStuff's block tree, for display.
 //!
 //! One tree merges the blocks of all running replicas. For each block it shows which replicas are locked on it, hold
-//! their highest certificate for it, or have committed it. Two blocks in one view show that its leader equivocates.
+//! their highest QC for it, or have committed it. Two blocks in one view show that the view's leader equivocated.
 
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::few;

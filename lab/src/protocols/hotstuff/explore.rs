@@ -23,7 +23,7 @@ const COVERS: Covers = [
 ];
 
 impl Explore for Settings {
-    /// Short timers give many views in a run. A replica that was away needs a snapshot in several chunks.
+    /// Short timeouts give many views per run. Small chunks make a lagging replica's snapshot span several messages.
     fn tune(&mut self, _profile: Profile) {
         self.view_timeout = Span::from_millis(200);
         self.max_view_timeout = Span::from_millis(1_600);
@@ -63,7 +63,7 @@ impl Explore for Settings {
     }
 }
 
-/// DiemBFT's timeout certificates mask the absence of HotStuff's own rules.
+/// Disables DiemBFT's timeout certificates, which would mask a disabled HotStuff rule.
 fn without_timeout_certificates(plan: Plan) -> Plan {
     Plan { rules_off: vec![Rule::HotStuffTimeoutCertificates], ..plan }
 }

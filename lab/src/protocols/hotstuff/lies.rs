@@ -1,8 +1,9 @@
 //! Byzantine behaviour of HotStuff replicas.
 //!
-//! A leader lies about its block's parent. A voter casts conflicting votes. Any replica can forge certificates.
+//! A Byzantine leader proposes a block with the wrong parent, a Byzantine voter casts conflicting votes, and any
+//! replica can forge certificates.
 //!
-//! Each trick matches the messages that it changes. All others pass unchanged.
+//! Each attack matches only the messages that it alters. All others pass through unchanged.
 
 use std::sync::Arc;
 
@@ -20,10 +21,10 @@ use super::rival;
 use crate::adversary::frame::frame;
 use crate::adversary::{Attacker, Deceive, Trick};
 
-/// The protocol whose replicas lie here.
+/// The replica type under attack.
 pub(super) type Replica = HotStuff<Switches>;
 
-/// How far ahead inflated views are.
+/// The maximum amount by which `Trick::Inflate` raises a view.
 const FAR: u64 = 1_000;
 
 impl Deceive for HotStuff<Switches> {
@@ -75,7 +76,7 @@ fn forged(view: Term, block: Hash256, attacker: &mut Attacker<'_, Replica>) -> A
     Arc::new(QuorumCertificate { view, block, certificate })
 }
 
-/// The blocks that the liar has received or proposed.
+/// The blocks that the attacker has received or proposed.
 pub(super) fn known<'a>(attacker: &'a Attacker<'_, Replica>) -> Vec<&'a Arc<Block>> {
     (0..).map_while(|place| attacker.memory.at(place)).filter_map(proposed).collect()
 }

@@ -1,4 +1,4 @@
-//! HotStuff in the laboratory.
+//! Simulation, attacks and display for HotStuff.
 
 mod board;
 pub(crate) mod describe;

@@ -1,4 +1,4 @@
-//! The presentation of HotStuff.
+//! Display settings for HotStuff.
 
 use quorumscope_core::rules::Rule;
 

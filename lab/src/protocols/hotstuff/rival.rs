@@ -1,7 +1,8 @@
 //! Conflicting blocks from a Byzantine leader.
 //!
-//! The rival block forks the chain or has an invalid log time. Other replicas follow it only with a certificate. The
-//! tricks supply one with forged signatures, with the liar's signature repeated, or by relabelling an old certificate.
+//! The conflicting block forks the chain or has an invalid log time. Other replicas follow a fork only with a
+//! certificate. The attacks supply one by forging signatures, repeating the attacker's signature, or relabelling an old
+//! QC.
 
 use std::sync::Arc;
 
@@ -17,15 +18,15 @@ use quorumscope_core::types::{NodeId, Term, Wall};
 use super::lies::{Replica, domain, known, vote};
 use crate::adversary::Attacker;
 
-/// Makes a certificate of a statement.
+/// Builds a certificate for a statement.
 type Sign = fn(&mut Attacker<'_, Replica>, &Statement) -> Certificate;
 
-/// A block that extends genesis, with a certificate in which only the liars' signatures are valid.
+/// Proposes a block that extends genesis, with a QC in which only the attackers' signatures are valid.
 pub(super) fn forged(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
     after_nothing(message, attacker, |attacker, statement| attacker.certificate(|_| statement.clone()))
 }
 
-/// Like `forged`, but the certificate repeats the liar's signature.
+/// Like `forged`, but the certificate repeats the attacker's signature.
 pub(super) fn signed_thrice(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
     after_nothing(message, attacker, |attacker, statement| {
         let needed = attacker.plan.quorum.needed();
@@ -60,8 +61,8 @@ fn after_nothing(message: &Message, attacker: &mut Attacker<'_, Replica>, sign: 
     Some(vec![propose(lie, entered_by, attacker), Message::Certificate(Arc::new(certified))])
 }
 
-/// A block that extends the oldest certificate that the liar knows, relabelled with the previous view. The liar also
-/// votes for it.
+/// Proposes a block that extends the oldest known QC, relabelled with the previous view. The attacker also votes for
+/// the block.
 pub(super) fn renamed(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
     let honest = own_proposal(message, attacker)?;
     let highest = honest.block.justify();
@@ -75,7 +76,7 @@ pub(super) fn renamed(message: &Message, attacker: &mut Attacker<'_, Replica>) -
     Some(vec![propose(lie, None, attacker), Message::Vote(own)])
 }
 
-/// The honest block, with log time zero.
+/// Proposes the honest block with its log time set to zero.
 pub(super) fn of_another_time(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
     let honest = own_proposal(message, attacker)?;
     let block = &honest.block;
@@ -85,7 +86,7 @@ pub(super) fn of_another_time(message: &Message, attacker: &mut Attacker<'_, Rep
     Some(vec![propose(lie, honest.entered_by.clone(), attacker)])
 }
 
-/// The liar's own proposal, if it leads. A proposal that it relays for another leader stays unchanged.
+/// Returns the proposal if the attacker leads its view. Proposals relayed for other leaders are not altered.
 fn own_proposal<'a>(message: &'a Message, attacker: &Attacker<'_, Replica>) -> Option<&'a Proposal> {
     let Message::Proposal(honest) = message else { return None };
     (attacker.plan.quorum.in_turn(honest.block.view()) == Some(attacker.me)).then_some(honest.as_ref())

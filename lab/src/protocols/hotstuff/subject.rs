@@ -34,7 +34,7 @@ impl Replica for HotStuff<Switches> {
     }
 }
 
-/// Counts what an event exercises.
+/// Updates the coverage counters for an event.
 pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
     let is = |yes: bool| u64::from(yes);
     coverage.certificates += is(matches!(event, Event::CertificateFormed { .. }));

@@ -64,7 +64,7 @@ fn group(link: &LinkStatus, leader: Option<NodeId>, quorum: &Byzantine) -> Group
         (false, true) => (Reached::Half, "prepared"),
         (false, false) => (Reached::Open, "not prepared yet"),
     };
-    // The replica holds the link, so the leader has sent it.
+    // The replica holds the chain link, so the leader must have sent it.
     let appended = |voter: &NodeId| if Some(*voter) == leader { Mark::Heard } else { Mark::Never };
     let append = Column {
         letter: "a",

@@ -1,4 +1,4 @@
-//! Descriptions of the hybrid's events: the two rounds, and the switch to PBFT and back.
+//! Descriptions of the hybrid's events: the two-round mode, and the switch to PBFT and back.
 
 use quorumscope_core::protocols::hybrid::threat::Level;
 use quorumscope_core::protocols::hybrid::{Event, StopReason, Until, rounds};
@@ -144,7 +144,7 @@ fn certificate(rank: Option<(Term, Sequence)>) -> String {
     }
 }
 
-/// An event of the PBFT instance that decides the switch.
+/// Describes an event of the PBFT instance that decides the switch.
 pub(crate) fn opening(event: &PbftEvent, out: &mut Description) {
     pbft::describe(event, out);
     out.nest(
@@ -153,7 +153,7 @@ pub(crate) fn opening(event: &PbftEvent, out: &mut Description) {
     );
 }
 
-/// An event of the two rounds.
+/// Describes an event of the two-round mode.
 pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
     use rounds::Event;
     match event {

@@ -26,7 +26,7 @@ const COVERS: Covers = [
 ];
 
 impl Explore for Settings {
-    /// Within half a minute, replicas detect a threat, switch to PBFT, and return.
+    /// Shortens the timers so that replicas can detect a threat, switch to PBFT and switch back within 30 s.
     fn tune(&mut self, profile: Profile) {
         self.bft.tune(profile);
         self.threat.window = Span::from_secs(5);

@@ -1,10 +1,10 @@
 //! Byzantine behaviour of the hybrid's replicas.
 //!
-//! In the two-round mode, a liar hides what was prepared in its votes and stop statements, and wishes for terms far
-//! ahead. It raises alarms without a threat, falsely claims that PBFT has ended, and sends certificates in which only
-//! its own signature is valid. In PBFT it uses PBFT's tricks. A leader with two histories is a twin.
+//! In the two-round mode, an attacker omits prepare certificates from its votes and stop statements, and sends wishes
+//! for terms far ahead. It raises false alarms, falsely claims that PBFT has ended, and sends certificates in which
+//! only its own signature is valid. In PBFT mode it uses PBFT's attacks. Leader equivocation is covered by twins.
 //!
-//! Each trick matches the messages that it changes. All others pass unchanged.
+//! Each attack matches only the messages that it alters. All others pass through unchanged.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -25,10 +25,10 @@ use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, Sequence, Term
 use crate::adversary::frame::frame;
 use crate::adversary::{Attacker, Deceive, Trick};
 
-/// The protocol whose replicas lie here.
+/// The replica type under attack.
 type Replica = Hybrid<Switches>;
 
-/// How far ahead inflated terms are.
+/// The maximum amount by which `Trick::Inflate` raises a term.
 const FAR: u64 = 1_000;
 
 /// A placeholder until the message is signed.
@@ -57,7 +57,7 @@ impl Deceive for Hybrid<Switches> {
     }
 }
 
-/// The lies that replace a message of this era.
+/// The Byzantine messages to send in place of `message`, which belongs to `era`.
 fn lie_in(era: u64, trick: Trick, message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
     match message {
         Message::Opening(message) => {
@@ -109,7 +109,7 @@ fn false_opening(
     Some(pbft::Message::PrePrepare(PrePrepare { value, signature, ..said.clone() }))
 }
 
-/// Turns a PBFT commit into a claim that PBFT ended with an empty state, from which the next two rounds would start.
+/// Turns a PBFT commit into a claim that PBFT ended with an empty state, from which the two-round mode would resume.
 fn false_end(era: u64, message: &pbft::Message, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
     let pbft::Message::Commit(_) = message else { return None };
     let domain = attacker.config.domain(era.saturating_add(1), 0, Family::Hybrid);
@@ -128,7 +128,7 @@ fn false_end(era: u64, message: &pbft::Message, attacker: &mut Attacker<'_, Repl
     Some(Message::Root(Box::new((sealed, signature))))
 }
 
-/// Applies PBFT's tricks to a message of this PBFT instance.
+/// Applies PBFT's attacks to a message of this PBFT instance.
 fn lie_in_pbft(
     trick: Trick,
     message: &pbft::Message,
@@ -140,7 +140,7 @@ fn lie_in_pbft(
     Pbft::lie(trick, message, &mut inner)
 }
 
-/// Removes the prepare certificate from the liar's vote or stop statement.
+/// Removes the prepare certificate from the attacker's vote or stop statement.
 fn hide_prepared(message: &Message, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
     match message {
         Message::Rounds(Round::Vote(vote)) if vote.by == attacker.me && vote.prepared.is_some() => {
@@ -215,7 +215,7 @@ fn inflate(message: &Message, domain: &Domain, attacker: &mut Attacker<'_, Repli
     })
 }
 
-/// Adds a forged certificate.
+/// Builds a message with a forged certificate.
 fn forge(message: &Message, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
     match message {
         Message::Rounds(Round::Append(append)) => {
@@ -249,12 +249,12 @@ fn framed(message: &Message, domain: &Domain, attacker: &mut Attacker<'_, Replic
     frame(domain, [said(ack.mark), said(other)], attacker).map(Message::Evidence)
 }
 
-/// An invented history that extends the given one.
+/// A fabricated history that extends `mark`.
 fn made_up(mark: Mark) -> Mark {
     Mark { sequence: Sequence(mark.sequence.0 + 1), hash: Hash256::of(&mark.hash.0), ..mark }
 }
 
-/// Acknowledgements from a quorum, in which only the liars' signatures are valid.
+/// Acknowledgements from a quorum, in which only the attackers' signatures are valid.
 fn acks(ack: &Ack, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Vec<(NodeId, Ack)> {
     let statement = ack.mark.acknowledge(domain, ack.named);
     let signed = attacker.certificate(|_| statement.clone());

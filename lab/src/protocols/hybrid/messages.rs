@@ -11,7 +11,7 @@ use crate::protocols::replica::messages as shared;
 use crate::text::{Value, text, values};
 use crate::trace::face::{MessageFace, MessageKind};
 
-/// Each era has three instances: the two rounds, the opening that decides the switch, and PBFT.
+/// Each era has three instances: the two-round mode, the opening that decides the switch, and PBFT.
 pub(super) const INSTANCES: u64 = 3;
 pub(super) const OPENING: u64 = 1;
 pub(super) const BFT: u64 = 2;

@@ -1,4 +1,4 @@
-//! The hybrid in the laboratory.
+//! Simulation, attacks and display for the hybrid protocol.
 
 mod board;
 pub(crate) mod describe;

@@ -1,4 +1,4 @@
-//! The phases of the hybrid: its two rounds, its change of leader, and its switch. PBFT keeps its own phases.
+//! The phases of the hybrid: two-round replication, leader change, and the switch to PBFT. PBFT keeps its own phases.
 
 use quorumscope_core::protocols::hybrid::Message;
 use quorumscope_core::protocols::hybrid::rounds::{Append, Mark, Message as Round};
@@ -69,7 +69,7 @@ fn round(message: &Round) -> Option<Leg> {
     })
 }
 
-/// An append may serve three batches at once. It belongs to the newest.
+/// An append can carry data for three batches at once. It is assigned to the round of the newest.
 fn append(append: &Append) -> Option<Leg> {
     let batch = |mark: Mark| BATCH.round(mark.term, mark.sequence.0);
     let (prepared, committed) = (append.prepared.as_ref(), append.committed.as_ref().map(|known| known.mark));

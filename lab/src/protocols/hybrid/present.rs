@@ -1,4 +1,4 @@
-//! The presentation of the hybrid.
+//! Display settings for the hybrid protocol.
 
 use quorumscope_core::event::Event;
 use quorumscope_core::few;
@@ -53,7 +53,7 @@ fn leaderless(view: &View) -> Option<&'static str> {
     )
 }
 
-/// Several instances run side by side. Only that of the current phase gives the replica its role.
+/// Several instances run concurrently, but only the one for the current phase determines the replica's role.
 fn role_cause<'a>(records: Records<'_, 'a>, node: &NodeView) -> Option<&'a Record> {
     let phase = replica(node).map(|replica| replica.phase);
     if let Some(Phase::Stopped | Phase::Opened) = phase {
@@ -66,7 +66,8 @@ fn role_cause<'a>(records: Records<'_, 'a>, node: &NodeView) -> Option<&'a Recor
     }))
 }
 
-/// The record that ended the two rounds for a replica. The replica stays stopped across restarts, until PBFT begins.
+/// The record that stopped the two-round mode on a replica. The replica stays stopped across restarts until PBFT
+/// begins.
 fn stop_cause<'a>(newest_first: Records<'_, 'a>) -> Option<&'a Record> {
     let mut latest = None;
     for record in newest_first {

@@ -40,7 +40,7 @@ impl Replica for Hybrid<Switches> {
     }
 }
 
-/// Counts what an event of the two rounds exercises.
+/// Updates the coverage counters for an event of the two-round mode.
 pub(crate) fn count_rounds(event: &rounds::Event, coverage: &mut Coverage) {
     let is = |yes: bool| u64::from(yes);
     coverage.terms_entered += is(matches!(event, rounds::Event::TermEntered { .. }));
@@ -52,7 +52,7 @@ pub(crate) fn count_rounds(event: &rounds::Event, coverage: &mut Coverage) {
     }
 }
 
-/// Counts what an event exercises.
+/// Updates the coverage counters for an event.
 pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
     let is = |yes: bool| u64::from(yes);
     coverage.alarms += is(matches!(event, Event::Alarmed { .. }));

@@ -1,7 +1,7 @@
 //! The Multi-Paxos board: accepted and chosen values.
 //!
-//! Rows are nodes, and columns are instances. A heading shows global state that no single node can see: the write that
-//! completes a quorum chooses the value, before any Accepted arrives.
+//! Rows are nodes, and columns are instances. A column heading shows global state that no single node can see: a value
+//! is chosen by the write that completes a quorum, before any Accepted message arrives.
 
 use quorumscope_core::protocols::paxos::{HardState, Vote};
 use quorumscope_core::quorum::majority;
@@ -56,7 +56,8 @@ pub(super) fn notes(node: &NodeView) -> Vec<String> {
     vec![promise, text!(template, instance = instance.0, value, ballot)]
 }
 
-/// The acceptors whose disks hold the value of an instance: the votes of its strongest ballot, and those who know it.
+/// The acceptors that durably hold an instance's value: those that voted in the ballot with the most votes, and those
+/// that have learned it.
 fn holders(view: &View, instance: LogIndex) -> Vec<NodeId> {
     let voters = view.members().voters;
     let ballot = |id: &NodeId| Some(stored(view.nodes.get(id)?, instance)?.ballot);
@@ -72,7 +73,7 @@ pub(super) fn support(view: &View, instance: LogIndex) -> Support {
     Support { words: text!(words, known, of = view.nodes.len()), by: holders(view, instance) }
 }
 
-/// Names the value of a chosen instance.
+/// The caption that announces an instance's chosen value.
 pub(super) fn chosen(view: &View, instance: LogIndex) -> Option<String> {
     let voted = || Some(&stored(view.nodes.get(holders(view, instance).first()?)?, instance)?.value);
     let entry = view.nodes.values().find_map(|node| node.entry(instance)).or_else(voted)?;

@@ -1,7 +1,7 @@
-//! Finds the chosen values, and checks that nodes learn only those.
+//! Determines the chosen values and checks that nodes learn only those.
 //!
-//! The oracle reads disks, not messages. A value is chosen once a quorum of its instance's members has ever stored it
-//! in one ballot. Some of them may hold a later vote by now, so the oracle keeps all votes.
+//! The oracle reads disks, not messages. A value is chosen once a quorum of its instance's members has stored it in the
+//! same ballot, at any time. Some of them may have replaced that vote since, so the oracle keeps all votes.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use crate::view::Violation;
 #[derive(Clone)]
 pub(super) struct PaxosChecks {
     window: u64,
-    /// The voters, each set with its first instance.
+    /// Each voter set, with the first instance to which it applies.
     voters: Vec<(u64, Vec<NodeId>)>,
     /// For each instance from 1, every vote that an acceptor has stored.
     votes: Arc<Vec<Vec<(NodeId, Vote)>>>,
@@ -53,7 +53,7 @@ impl PaxosChecks {
         let votes = Arc::make_mut(&mut self.votes);
         votes.resize_with(votes.len().max(position + 1), Vec::new);
         votes[position].push((node, vote.clone()));
-        // The members of an instance follow from the chosen prefix, so an instance after a gap waits.
+        // An instance's members depend on the chosen prefix, so an instance after a gap cannot be decided yet.
         while position <= self.chosen.len()
             && let Some(value) = self.winner(at, position)
             && position == self.chosen.len()
@@ -71,7 +71,7 @@ impl PaxosChecks {
         }
     }
 
-    /// The value that a quorum has stored in one ballot. Reports a second such value.
+    /// The value that a quorum has stored in one ballot. Reports a violation if there is a second such value.
     fn winner(&mut self, at: Time, position: usize) -> Option<Arc<Entry>> {
         let (votes, instance) = (self.votes.get(position)?, position as u64 + 1);
         let (_, voters) = self.voters.iter().rfind(|(from, _)| *from <= instance)?;

@@ -26,7 +26,7 @@ const COVERS: Covers = [
 ];
 
 impl Explore for Settings {
-    /// A node that was away needs a snapshot in several chunks.
+    /// Small chunks make a lagging node's snapshot span several messages.
     fn tune(&mut self, profile: Profile) {
         if profile != Profile::None {
             (self.snapshot_threshold, self.retained_entries, self.chunk_bytes) = (12, 3, 96);
@@ -52,7 +52,7 @@ impl Explore for Settings {
         COVERS
     }
 
-    /// Most rules matter only when ballots compete, so each hunt has many partitions and loses many messages.
+    /// Most rules matter only when ballots compete, so every plan has many partitions and high message loss.
     fn hunt(&self, rule: Rule) -> Plan {
         let contested = Plan { partitions: 12, drop_ppm: 200_000, ..busy() };
         match rule {

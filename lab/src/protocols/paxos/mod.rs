@@ -1,4 +1,4 @@
-//! Multi-Paxos in the laboratory.
+//! Simulation, checkers and display for Multi-Paxos.
 
 mod board;
 mod checks;

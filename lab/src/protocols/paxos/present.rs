@@ -1,4 +1,4 @@
-//! The presentation of Multi-Paxos.
+//! Display settings for Multi-Paxos.
 
 use quorumscope_core::protocols::paxos::Replica;
 use quorumscope_core::record::{Detail, Role};
@@ -42,10 +42,10 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     ..Presentation::BASE
 };
 
-/// A heartbeat that is this far away, in microseconds, keeps no other node from proposing.
+/// A heartbeat interval of at least this many microseconds is too long to keep other nodes from proposing.
 const NO_HEARTBEAT: u64 = 60_000_000;
 
-/// Heartbeats make a proposer the distinguished one (§2.4). Without them, this is the Paxos of §2.2, which has no leader.
+/// Heartbeats make a proposer the distinguished proposer (§2.4). Without them, this is the leaderless Paxos of §2.2.
 fn uncrowned(node: &NodeView) -> Option<&'static str> {
     let timer = node.status.timer?;
     (timer.deadline.0.saturating_sub(timer.armed.0) >= NO_HEARTBEAT).then_some("proposer")

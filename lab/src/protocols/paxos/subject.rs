@@ -66,7 +66,7 @@ impl Subject for Node {
     }
 }
 
-/// Counts what an event exercises.
+/// Updates the coverage counters for an event.
 pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
     coverage.left_to_others += u64::from(matches!(event, Event::SteppedDown(_, StepDown::DiskHangs)));
 }

@@ -1,7 +1,7 @@
 //! PBFT's vote board.
 //!
 //! The columns are the phases of the paper (§4.2): the primary's pre-prepare, the backups' prepares, and all replicas'
-//! commits. A replica that has left its view shows which replicas have asked for the next one (§4.4).
+//! commits. During a view change, a replica shows whose view-change messages it has received (§4.4).
 
 use quorumscope_core::protocols::pbft::{Phase, Replica, SlotStatus};
 use quorumscope_core::quorum::Byzantine;
@@ -30,7 +30,7 @@ pub(crate) fn groups(replica: &Replica, quorum: &Byzantine, most: usize) -> Vec<
     newest.map(|slot| group(slot, replica.primary, quorum)).chain(next).collect()
 }
 
-/// The replica's activity.
+/// Describes the replica's current activity.
 pub(crate) fn heading(replica: &Replica) -> String {
     match replica.phase {
         Phase::Normal => {

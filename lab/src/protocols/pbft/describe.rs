@@ -214,7 +214,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
     };
 }
 
-/// A replica executed a batch.
+/// Describes the execution of a batch.
 pub(crate) fn executed(sequence: Sequence, entries: u64, last: LogIndex, out: &mut Description) -> &mut Description {
     with!(out, sequence, entries = Entries(entries), last)
         .says(match entries {
@@ -224,7 +224,7 @@ pub(crate) fn executed(sequence: Sequence, entries: u64, last: LogIndex, out: &m
         .proves(Proof::Executed { sequence, entries, last })
 }
 
-/// A replica learned of a commit from a peer's certificate.
+/// Describes a replica learning of a commit from a peer's certificate.
 pub(crate) fn caught_up(sequence: Sequence, from: NodeId, out: &mut Description) -> &mut Description {
     with!(out, sequence, from)
         .says("{from} proved to {node} that sequence number {sequence} is committed.")

@@ -23,7 +23,7 @@ const COVERS: Covers = [
 ];
 
 impl Explore for Settings {
-    /// Short timers give several views in a run. A replica that was away needs a snapshot in several chunks.
+    /// Short timeouts give several views per run. Small chunks make a lagging replica's snapshot span several messages.
     fn tune(&mut self, _profile: Profile) {
         self.request_timeout = (Span::from_millis(400), Span::from_millis(1_600));
         self.max_batch_requests = 4;

@@ -1,9 +1,9 @@
 //! Byzantine behaviour of PBFT replicas.
 //!
-//! A liar falsifies view changes and new views (§4.4), and forges certificates. Its own signature on a false message is
-//! valid.
+//! An attacker falsifies view-change and new-view messages (§4.4) and forges certificates. Its own signature on a false
+//! message is valid.
 //!
-//! Each trick matches the messages that it changes. All others pass unchanged.
+//! Each attack matches only the messages that it alters. All others pass through unchanged.
 
 use std::sync::Arc;
 
@@ -20,10 +20,10 @@ use quorumscope_core::types::{ClientId, Sequence, Term};
 use crate::adversary::frame::frame;
 use crate::adversary::{Attacker, Deceive, Trick};
 
-/// The protocol whose replicas lie here.
+/// The replica type under attack.
 type Replica = Pbft<Switches>;
 
-/// How far ahead inflated views are.
+/// The maximum amount by which `Trick::Inflate` raises a view.
 const FAR: u64 = 1_000;
 
 impl Deceive for Pbft<Switches> {
@@ -70,7 +70,7 @@ fn hide_prepared(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Opt
 fn false_new_view(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
     let Message::NewView(honest) = message else { return None };
     if attacker.plan.quorum.in_turn(honest.view) != Some(attacker.me) {
-        return None; // Passed on for another primary.
+        return None; // Relayed for another primary.
     }
     let mut lie = honest.as_ref().clone();
     let low = lie.view_changes.iter().map(|change| change.low()).max().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! PBFT in the laboratory.
+//! Simulation, attacks and display for PBFT.
 
 pub(super) mod board;
 pub(crate) mod describe;

@@ -1,4 +1,4 @@
-//! The presentation of PBFT.
+//! Display settings for PBFT.
 
 use quorumscope_core::record::{Detail, Role};
 use quorumscope_core::rules::Rule;

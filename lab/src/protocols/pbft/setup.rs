@@ -82,7 +82,7 @@ pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
     }
 }
 
-/// The kind of a message about epochs, in every protocol that has them.
+/// The scenario name for the kind of an epoch message. Shared by all protocols with epochs.
 pub(crate) fn epoch_kind(message: &epoch::Message) -> &'static str {
     match message {
         epoch::Message::EndVote(_) => "checkpoint",

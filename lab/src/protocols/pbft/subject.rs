@@ -34,7 +34,7 @@ impl Replica for Pbft<Switches> {
     }
 }
 
-/// Counts what an event exercises.
+/// Updates the coverage counters for an event.
 pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
     let is = |yes: bool| u64::from(yes);
     coverage.view_changes += is(matches!(event, Event::ViewChangeBegan { .. }));

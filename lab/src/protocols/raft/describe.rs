@@ -1,6 +1,7 @@
 //! Descriptions of Raft's events.
 //!
-//! One arm for each event. The reasons that events carry are in `reasons`, principles and sections in `basis`.
+//! There is one match arm per event. `reasons` describes the reasons that events carry, and `basis` holds the
+//! principles and paper sections.
 
 use quorumscope_core::event::{ChangeFate, CommitReason};
 use quorumscope_core::protocol::ReadHow;
@@ -444,7 +445,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 .answers(Answer::NotHandedOver)
         }
         Event::LeadershipPreferred { to, zone, own, calm } => {
-            // Zones are shown counted from 1.
+            // Zones are displayed 1-based.
             let (zone, own) = (zone.saturating_add(1), own.map(|own| text!("zone {own}", own = own.saturating_add(1))));
             with!(out, to, zone, own, calm)
                 .says(

@@ -182,6 +182,7 @@ fn one_of_each() -> Vec<Event> {
     events
 }
 
+/// Every sentence starts with a node, ends with a full stop, and has no unfilled placeholder.
 #[test]
 fn every_event_has_a_whole_sentence_that_starts_with_a_node_and_no_open_place() {
     for event in one_of_each() {

@@ -66,7 +66,7 @@ impl Explore for Settings {
     fn vary(&mut self, plan: &Plan, drawn: &Kind, voters: &[NodeId]) {
         let (raft, usual) = (&mut self.config, Self::of(self.profile).config);
         if plan.zones && drawn.zones {
-            // Two zones of a third of the nodes each.
+            // Prefer two zones, each with a third of the nodes.
             raft.leader_zones = voters.chunks(voters.len().div_ceil(3)).take(2).map(<[NodeId]>::to_vec).collect();
         }
         if !plan.varied {
@@ -98,8 +98,8 @@ impl Explore for Settings {
         self.config.check_quorum
     }
 
-    /// Election timeouts must spread wider than a message takes, or candidates collide again and again (§9.3). Hunts
-    /// for lost votes choose a narrow spread on purpose.
+    /// The election timeout range must be wider than the message latency, or votes split repeatedly (§9.3). The plans
+    /// that target lost votes use a narrow range on purpose.
     fn promises_progress(&self, latency: Span) -> bool {
         let (low, high) = self.config.election_timeout;
         high.0 - low.0 > latency.0

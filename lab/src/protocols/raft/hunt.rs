@@ -1,4 +1,4 @@
-//! The fault plans that expose the absence of each Raft rule.
+//! The fault plans that expose each disabled Raft rule.
 
 use quorumscope_core::entry::Class;
 use quorumscope_core::protocol::ReadHow;
@@ -12,10 +12,10 @@ use crate::explore::hunt::{SLOW_DISK, busy, heavy};
 use crate::protocols::Settings;
 use crate::scenario::profile::{Plan, Profile};
 
-/// The plan for one rule. This function covers elections and passes other rules on.
+/// The plan for one rule. Handles the election rules and delegates the rest to `replication`.
 pub(super) fn plan(rule: Rule) -> Plan {
     match rule {
-        // Figure 8 needs entries of old terms one by one, and a leader that crashes again and again.
+        // Figure 8 needs entries of old terms to be replicated one at a time, and repeated leader crashes.
         Rule::CommitOwnTermOnly => Plan {
             settings: with(Config {
                 max_entries_per_append: 1,
@@ -30,17 +30,17 @@ pub(super) fn plan(rule: Rule) -> Plan {
             downtime: (Span::from_millis(100), Span::from_millis(600)),
             ..busy()
         },
-        // The up-to-date check masks itself in the pre-vote, so pre-votes are off.
+        // Pre-vote has its own up-to-date check, which would mask this rule, so pre-vote is off.
         Rule::UpToDateCheck => Plan {
             settings: with(Config { pre_vote: false, check_quorum: false, ..defaults().config }),
             partitions: 6,
             at_leader_percent: 60,
             ..busy()
         },
-        // Two candidates must ask at the same moment.
+        // Two candidates must request votes at the same time.
         Rule::OneVotePerTerm => Plan { settings: with(close_timeouts()), crashes: 6, at_leader_percent: 100, ..busy() },
-        // A vote is lost only while the disk is slow, and counts twice only if the node is back at once and
-        // another candidate asks in the same term: clocks that jump start elections all the time.
+        // A vote is lost only while the disk is slow. The node then votes twice only if it restarts quickly and another
+        // candidate requests a vote in the same term. Clock jumps provide frequent elections.
         Rule::PersistVoteBeforeReply | Rule::PersistBeforeCampaign => Plan {
             settings: with(close_timeouts()),
             disk: SLOW_DISK,
@@ -51,8 +51,8 @@ pub(super) fn plan(rule: Rule) -> Plan {
             skews: 200,
             ..busy()
         },
-        // A node with a shorter log deposes a leader that has entries of its own. The old leader's write of the new
-        // term is slow, while its entries are replaced. Clock jumps start elections during appends.
+        // A node with a shorter log must depose a leader that has unreplicated entries, and those entries must be
+        // replaced while the old leader is still persisting the new term. Clock jumps start elections during appends.
         Rule::WrittenNamesEntry => Plan {
             settings: with(Config { pre_vote: false, ..defaults().config }),
             disk: SLOW_DISK,
@@ -64,7 +64,7 @@ pub(super) fn plan(rule: Rule) -> Plan {
     }
 }
 
-/// Rules of replication and storage.
+/// Plans for the replication and storage rules.
 fn replication(rule: Rule) -> Plan {
     match rule {
         Rule::PersistAppendBeforeReply => Plan {
@@ -76,7 +76,7 @@ fn replication(rule: Rule) -> Plan {
             downtime: (Span::from_millis(5), Span::from_millis(300)),
             ..busy()
         },
-        // Nodes that lack the lost entries must need the vote of the node that lost its disk.
+        // A candidate without the lost entries must depend on the vote of the node that lost its disk.
         Rule::LostStoreDoesNotVote => Plan {
             settings: with(close_timeouts()),
             crashes: 3,
@@ -87,8 +87,8 @@ fn replication(rule: Rule) -> Plan {
             cut_time: (Span::from_millis(150), Span::from_millis(300)),
             ..busy()
         },
-        // The node forgets its vote at the new leader's first message. A second vote needs an even later request, from
-        // a candidate whose log is no worse. So use late messages and lagging logs.
+        // The node forgets its vote on the new leader's first message. A second vote needs an even later RequestVote
+        // from a candidate whose log is at least as up to date, so the plan has delayed messages and lagging logs.
         Rule::VoteKeptWithinTerm => Plan {
             settings: with(close_timeouts()),
             latency: (Span::from_millis(1), Span::from_millis(80)),
@@ -123,12 +123,12 @@ fn replication(rule: Rule) -> Plan {
     }
 }
 
-/// Rules of membership changes and snapshots.
+/// Plans for the membership and snapshot rules.
 fn membership(rule: Rule) -> Plan {
     match rule {
-        // Joint consensus needs the old majority, which knows of every leader, so it masks this rule. Without it, only
-        // single-node changes are safe, and only with this rule. Leaders change often and commit slowly, so a change
-        // may reach a leader that has committed nothing yet.
+        // Joint consensus masks this rule, because it needs the old majority, which knows of every leader. Without
+        // joint consensus, only single-node changes are safe, and only with this rule. Leaders change often and commit
+        // slowly, so a change may reach a leader that has not committed anything yet.
         Rule::ChangeAfterOwnCommit => Plan {
             settings: with(Config { pre_vote: false, check_quorum: false, ..defaults().config }),
             disk: (Span::from_millis(20), Span::from_millis(40)),
@@ -161,7 +161,7 @@ fn membership(rule: Rule) -> Plan {
             at_leader_percent: 10,
             ..busy()
         },
-        // A second copy of a whole snapshot must come after newer entries, and after a newer snapshot or a restart.
+        // A duplicate of a whole snapshot must arrive after newer entries, and after a newer snapshot or a restart.
         Rule::StaleSnapshotIgnored | Rule::SnapshotKeepsNewerLog => Plan {
             settings: with(Config {
                 snapshots: Snapshots { threshold: 4, retained_entries: 0, ..Snapshots::default() },
@@ -181,10 +181,10 @@ fn membership(rule: Rule) -> Plan {
     }
 }
 
-/// Rules of reads and of the remaining features.
+/// Plans for the read rules and all remaining ones.
 fn reads(rule: Rule) -> Plan {
     match rule {
-        // A leader that knows it is deposed would not answer, and clients must still reach it.
+        // Check-quorum is off, so that a deposed leader keeps serving the clients that can still reach it.
         Rule::ReadIndexConfirmsLeadership => Plan {
             settings: with(Config { check_quorum: false, ..defaults().config }),
             reads: [Some(ReadHow::Index); 4],
@@ -193,7 +193,8 @@ fn reads(rule: Rule) -> Plan {
             at_leader_percent: 100,
             ..busy()
         },
-        // The read must reach a new leader before its first entry is committed: slow disks, many leaders.
+        // A read must reach a new leader before its first entry is committed, so use slow disks and many leader
+        // changes.
         Rule::ReadWaitsForOwnTermCommit => Plan {
             disk: (Span::from_millis(20), Span::from_millis(40)),
             reads: [Some(ReadHow::Index); 4],
@@ -218,7 +219,8 @@ fn reads(rule: Rule) -> Plan {
             drifts: 0,
             ..impatient(busy())
         },
-        // The old leader must miss the election that it asked for, or one in which nodes voted too early.
+        // The old leader must miss the election that it requested, or one in which nodes voted before its lease
+        // expired.
         Rule::VoteLease | Rule::LeaseEndsAtTransfer => Plan {
             settings: with(Config { pre_vote: false, ..leases(20_000) }),
             drop_ppm: 200_000,
@@ -249,16 +251,16 @@ fn reads(rule: Rule) -> Plan {
         // Two requests must be in flight at once, and the first must be lost. A run sends two after its faults end.
         Rule::EachNumberByItself | Rule::NamedByItsOpening => busy(),
         Rule::MajorityConfirmsTime => Plan { jumps: true, ..heavy() },
-        // Every early answer is checked.
+        // The checker verifies every early acknowledgement, so no special faults are needed.
         Rule::EarlyAnswerIsDurable => Plan { classes: [Class::Relaxed; 4], ..busy() },
-        // A voter with entries that no other node has must be asked for what it missed.
+        // A voter that holds entries which no other node has must be asked to feed a lagging non-voter.
         Rule::FeederSendsCommitted => {
             Plan { zones: true, observers: 3, drop_ppm: 200_000, partitions: 8, at_leader_percent: 90, ..busy() }
         }
         // An edge must leave and rejoin with other ranges, while clients write to all ranges.
         Rule::EdgeStartsAnew => Plan { edges: 4, ..busy() },
         Rule::LeaderDiskWorks => Plan { hangs_on: true, ..heavy() },
-        // These rules matter only while a cut or a crash lasts, and the calm ends both.
+        // These rules matter only during a cut or crash, and the fault-free period ends both.
         Rule::HandOverInCalm => Plan { zones: true, ..heavy() },
         Rule::CheckQuorum | Rule::TransferHasDeadline => Plan { one_way_cuts: 4, transfers: 10, ..heavy() },
         _ => busy(),
@@ -271,7 +273,7 @@ fn with(config: Config<Switches>) -> Settings {
     settings
 }
 
-/// Timeouts so close that many nodes campaign at once, without the pre-vote that would separate them.
+/// A timeout range so narrow that many nodes campaign at once, with pre-vote off so that it cannot separate them.
 fn close_timeouts() -> Config<Switches> {
     Config {
         election_timeout: (Span::from_millis(150), Span::from_millis(155)),
@@ -281,12 +283,12 @@ fn close_timeouts() -> Config<Switches> {
     }
 }
 
-/// Narrow timeouts, so that another leader comes early, with a bound on drift.
+/// Settings for lease reads: a narrow timeout range, so that a new leader is elected early, and this drift bound.
 fn leases(drift_bound_ppm: u32) -> Config<Switches> {
     Config { election_timeout: (Span::from_millis(150), Span::from_millis(170)), drift_bound_ppm, ..defaults().config }
 }
 
-/// Cuts leaders off repeatedly, while clients read one key by lease and soon retry at another node.
+/// Isolates leaders repeatedly, while clients read one key by lease and quickly retry on another node.
 fn impatient(plan: Plan) -> Plan {
     Plan {
         reads: [Some(ReadHow::Lease); 4],

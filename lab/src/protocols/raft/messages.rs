@@ -69,7 +69,7 @@ fn vote(kind: MessageKind, name: &str, reply: &RequestVoteReply) -> MessageFace 
 }
 
 fn append(append: &AppendEntries) -> MessageFace {
-    /// How many entries are listed in full.
+    /// The maximum number of entries to list.
     const LISTED: usize = 8;
     let labels = append.entries.iter().map(|sent| format!("{} {}", pair(sent.index, sent.term), entry(sent).label));
     let more = (append.entries.len() > LISTED).then(|| format!("+{}", append.entries.len() - LISTED));

@@ -1,4 +1,4 @@
-//! Raft in the laboratory.
+//! Simulation and display for Raft.
 
 mod basis;
 pub(crate) mod describe;

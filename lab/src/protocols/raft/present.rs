@@ -1,4 +1,4 @@
-//! The presentation of Raft.
+//! Display settings for Raft.
 
 use quorumscope_core::rules::Rule;
 
@@ -31,7 +31,7 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     ..Presentation::BASE
 };
 
-/// §5.4.1: the later last term wins, then the longer log.
+/// Whether the voter's log is more up-to-date (§5.4.1): the higher last term wins, then the longer log.
 fn refuses_log(voter: &NodeView, candidate: &NodeView) -> bool {
     let newest = |node: &NodeView| (node.term_at(node.last_index()), node.last_index());
     newest(voter) > newest(candidate)

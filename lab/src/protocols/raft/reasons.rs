@@ -145,7 +145,7 @@ pub(super) fn ignored(reason: IgnoreReason, out: &mut Description) -> &mut Descr
     }
 }
 
-/// Fills `{part}` with the node's own part in a configuration.
+/// Fills `{part}` with the node's own membership status in a configuration.
 pub(super) fn part<'a>(members: &Membership, out: &'a mut Description) -> &'a mut Description {
     let joint: &[Rule] = &[Rule::JointConsensus, Rule::ConfigurationFollowsLog, Rule::AutoLeave];
     let (part, basis, rules): (_, _, &[Rule]) = match Part::of(out.node, members) {

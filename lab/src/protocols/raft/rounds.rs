@@ -1,8 +1,8 @@
-//! A leader's rounds, and the last time at which a quorum confirmed its leadership.
+//! A leader's heartbeat rounds, and the last time at which a quorum confirmed its leadership.
 //!
-//! Each append carries a round number, and the reply echoes it. A round that a quorum has answered proves that the node
-//! led when it sent the round (thesis §6.4). Lease and check-quorum count from that time. The lease duration is a
-//! setting, which this module does not report.
+//! Each AppendEntries carries a round number, which the reply echoes. A round that a quorum has acknowledged proves
+//! that the node was leader when it sent the round (thesis §6.4). The lease and check-quorum are measured from that
+//! time. The lease duration is a setting, which this module does not report.
 
 use quorumscope_core::few;
 use quorumscope_core::protocols::raft::Message;
@@ -13,7 +13,7 @@ use quorumscope_core::types::{NodeId, RecordId, Term, Time};
 use crate::trace::why::Rounds;
 use crate::view::View;
 
-/// A leader's rounds, from the records before the cursor; `None` if the node does not lead.
+/// A leader's rounds, from the records before the cursor; `None` if the node is not a leader.
 pub(super) fn rounds<'a>(
     newest_first: impl Iterator<Item = &'a Record>,
     lookup: impl Fn(RecordId) -> Option<&'a Record>,
@@ -53,7 +53,7 @@ pub(super) fn rounds<'a>(
     Some(Rounds { latest: sent.first()?.0, heard, proven })
 }
 
-/// The round of a message of this term, and whether it is an answer.
+/// The round of a message in term `of`, and whether the message is a reply.
 fn round_of(message: &AnyMessage, of: Term) -> Option<(u64, bool)> {
     let AnyMessage::Raft(message) = message else { return None };
     let (term, round, answer) = match message {

@@ -63,7 +63,7 @@ impl Subject for Node {
     }
 }
 
-/// Counts what an event exercises.
+/// Updates the coverage counters for an event.
 pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
     *match event {
         Event::SnapshotTransferResumed { .. } => &mut coverage.transfers_resumed,
@@ -82,7 +82,7 @@ pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
     } += 1;
 }
 
-/// Counts a message. The log and the settings tell which limit ended an append.
+/// Updates the coverage counters for a sent message. `log` and `config` determine which limit capped an append.
 fn sent(coverage: &mut Coverage, message: &Message, log: &Log, config: &Config<Switches>) {
     let is_part = |message: &Message| matches!(message, Message::InstallSnapshot(part) if !part.data.is_empty());
     coverage.snapshot_parts += u64::from(is_part(message));

@@ -19,8 +19,9 @@ use crate::trace::why::committed::Support;
 use crate::trace::why::{Answer, Records, explain};
 use crate::view::View;
 
-/// Why `voter` gave or refused its latest vote; `candidate` and `term` narrow the question. Pre-votes do not count,
-/// and a candidate's vote for itself does. The explanation also says whether the reply waited for the disk.
+/// Explains why `voter` granted or rejected its latest vote, optionally filtered by `candidate` and `term`. Pre-votes
+/// are excluded, and a candidate's vote for itself is included. The explanation also says whether the reply waited for
+/// the disk.
 pub(super) fn why_vote<'a>(
     newest_first: impl Iterator<Item = &'a Record>,
     lookup: impl Fn(RecordId) -> Option<&'a Record>,
@@ -36,7 +37,7 @@ pub(super) fn why_vote<'a>(
         if let Some((vote, _)) = decided
             && (vote.cause.is_none() || record.cause != vote.cause)
         {
-            break; // The records of one step stand together and have one cause.
+            break; // The records of one step are contiguous and share one cause.
         }
         match &record.body {
             Body::Departed { message, .. } if is_answer(*message) => {

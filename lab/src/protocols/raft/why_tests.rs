@@ -105,7 +105,7 @@ fn a_lost_message_names_its_ends_and_the_reason() {
     assert_eq!(explanation.sentence, "“unknown” from n1 to c2 was lost: the link from n1 to c2 is cut.");
 }
 
-/// Five nodes; each holds entries of these terms, of which the given number is durable.
+/// Builds a view of five nodes, each given as its entries' terms and the number of durable entries.
 fn view(logs: [(&[u64], u64); 5]) -> View {
     let mut view = View::default();
     for (id, (terms, durable)) in (1..).zip(logs) {

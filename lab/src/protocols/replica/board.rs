@@ -1,4 +1,4 @@
-//! Builds the replicas' grids of votes.
+//! Builds the vote grids that PBFT and the hybrid share.
 
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::few;
@@ -11,10 +11,10 @@ use crate::trace::face::{Board, Column, Grid, Group, Reached, part_words, runs};
 use crate::trace::members::Part;
 use crate::view::{NodeView, View};
 
-/// A replica's heading and groups, from its status.
+/// Builds a replica's heading and groups from its status.
 type Content<'a> = &'a dyn Fn(&NodeView, &Detail, &Byzantine) -> Option<(String, Vec<Group>)>;
 
-/// One grid for each replica. The grid of a replica that does not run is empty.
+/// Builds one grid per replica. The grid of a replica that is down is empty.
 pub(crate) fn grids(view: &View, of: Content<'_>) -> Board {
     let quorum = Byzantine::of(&view.voters, false);
     let grid = |(id, node): (&NodeId, &NodeView)| {
@@ -41,8 +41,8 @@ pub(crate) fn grids(view: &View, of: Content<'_>) -> Board {
     Board::Grids(grids)
 }
 
-/// Assigns letters to conflicting digests at the same position. A position belongs to one instance and one protocol:
-/// the same number in another instance or protocol is no conflict.
+/// Assigns letters to conflicting digests at the same position. A position is scoped to one instance and one protocol,
+/// so the same sequence number in another instance or protocol is not a conflict.
 fn tell_batches_apart(grids: &mut [Grid]) {
     type Place = (u64, String, Option<&'static str>);
     let place = |term: Term, group: &Group| -> Place {
@@ -73,12 +73,12 @@ fn tell_batches_apart(grids: &mut [Grid]) {
     }
 }
 
-/// The number of requests in a batch or block.
+/// Formats the number of requests in a batch or block.
 pub(crate) fn requests(count: u64) -> String {
     if count == 0 { "no requests".into() } else { Count::Requests(count).text() }
 }
 
-/// The group of one sequence number.
+/// Builds the group for one sequence number.
 pub(crate) fn slot(
     sequence: Sequence,
     hash: Option<Hash256>,
@@ -91,7 +91,7 @@ pub(crate) fn slot(
     Group { label: sequence.to_string(), words, hash, batch: None, reached, columns }
 }
 
-/// A group with one column, about leaving a view or a protocol.
+/// Builds a single-column group that counts the votes for leaving a view or protocol.
 pub(crate) fn tally(label: String, words: String, column: Column) -> Group {
     let reached = if column.full { Reached::Half } else { Reached::Open };
     Group { label, words, hash: None, batch: None, reached, columns: vec![column] }

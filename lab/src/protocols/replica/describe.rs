@@ -158,7 +158,7 @@ pub(crate) fn offence(offence: Offence) -> (&'static str, &'static str) {
     }
 }
 
-/// A replica fetched a state that does not match its checkpoint.
+/// Describes a fetched state that does not match its checkpoint.
 pub(crate) fn bad_state(by: Option<NodeId>, out: &mut Description) -> &mut Description {
     with!(out, by)
         .says(match by {
@@ -168,7 +168,7 @@ pub(crate) fn bad_state(by: Option<NodeId>, out: &mut Description) -> &mut Descr
         .headline("{node} discarded an invalid state")
 }
 
-/// A replica received a message with an invalid signature.
+/// Describes the receipt of a message with an invalid signature.
 pub(crate) fn forged(from: NodeId, out: &mut Description) -> &mut Description {
     with!(out, from)
         .says("{node} discarded a message of {from}: a signature in it is invalid.")

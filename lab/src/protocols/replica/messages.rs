@@ -50,7 +50,7 @@ pub(crate) fn chunk(Chunk { snapshot, offset, data, .. }: &Chunk) -> MessageFace
     MessageKind::Snapshot.face("State, from byte {offset}", values![snapshot, offset, bytes = data.len()])
 }
 
-/// The requests in some bundles.
+/// The IDs of the requests in these bundles.
 pub(crate) fn requests(bundles: &[Arc<Bundle>]) -> Vec<Request> {
     bundles.iter().flat_map(|bundle| bundle.proposals()).map(|proposal| (proposal.client, proposal.number)).collect()
 }

@@ -1,4 +1,4 @@
-//! The laboratory's code that all Byzantine protocols share.
+//! Display code shared by all Byzantine protocols.
 
 pub(super) mod board;
 pub(crate) mod describe;

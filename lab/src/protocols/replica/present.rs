@@ -1,6 +1,6 @@
-//! Presentation that the Byzantine protocols share.
+//! Display settings shared by the Byzantine protocols.
 //!
-//! Commits have certificates. `describe` reports each as a [`Proof`], and this module finds the one for an entry.
+//! Every commit has a certificate. `describe` reports each as a [`Proof`], and this module finds the one for an entry.
 
 use quorumscope_core::membership::Membership;
 use quorumscope_core::quorum::Byzantine;
@@ -71,7 +71,8 @@ fn why_uncommitted(_: &View, _: LogIndex, _: Term, out: &mut Description) {
     .because(CERTIFIED);
 }
 
-/// The event that proved the commit of `index` to `node`, or to the last replica that learned it; and its template.
+/// Finds the event that proved the commit of `index` to `node`, and its template. If `node` is `None`, uses the last
+/// replica that learned of the commit.
 fn proof<'a>(
     newest_first: Records<'_, 'a>,
     mut node: Option<NodeId>,
@@ -90,7 +91,7 @@ fn proof<'a>(
             Some(Proof::BatchesThrough(sequence, why)) if batch.is_some_and(|batch| batch <= sequence) => {
                 return Some((record, why));
             }
-            // The log ended before this entry, so the commit after this one covered it.
+            // This commit ends before `index`, so the next one, already in `chain`, covered the entry.
             Some(Proof::EntriesThrough(last, _)) if last < index => break,
             Some(Proof::EntriesThrough(_, why)) => (node, chain) = (record.node, Some((record, why))),
             _ => {}
