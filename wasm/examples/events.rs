@@ -1,8 +1,8 @@
-//! How many events does the laboratory simulate in a second natively, checked and without records?
+//! Measures native simulator throughput in events per second, with checks on and recording off.
 //!
-//! The native side of `cargo xtask bench-events`. `events write SEEDS` prints
-//! scenarios with heavy faults as JSON; `events run WARM_UP FILE` runs such a
-//! file, after so many of its scenarios to warm up, and prints what was seen.
+//! This is the native half of `cargo xtask bench-events`. `events write SEEDS` prints scenarios with heavy faults as
+//! JSON. `events run WARM_UP FILE` warms up on the first `WARM_UP` scenarios of such a file, then runs all of them and
+//! prints the event count, the elapsed time and the digests.
 
 use std::time::{Duration, Instant};
 

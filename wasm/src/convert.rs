@@ -1,8 +1,8 @@
-//! JavaScript values in, JavaScript values out: the only file that knows both sides.
+//! Converts between JavaScript values and Rust types.
 
 //!
-//! Arguments are read member by member with `Reflect`, which hands an exception
-//! of the caller's own getters back as a value; unknown members are refused.
+//! Arguments are read property by property with `Reflect`, which returns an exception from the caller's own getter as
+//! an error. Unknown properties are rejected.
 
 use js_sys::{Array, Error as JsError, Reflect};
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
@@ -15,46 +15,46 @@ use wasm_bindgen::{JsCast as _, JsValue};
 
 use crate::error::Error;
 
-/// What a run is started with.
+/// Options of the `Simulation` constructor.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
     /// A scenario document.
     pub scenario: Option<String>,
-    /// `raft`.
+    /// The protocol name, such as `raft`.
     pub protocol: Option<String>,
-    /// How many nodes; a float, since that is what JavaScript has.
+    /// The number of nodes, as a JavaScript number.
     pub nodes: Option<f64>,
-    /// The seed.
+    /// The random seed, an integer below 2^53.
     pub seed: Option<f64>,
-    /// When the run ends, in milliseconds.
+    /// The end time of the run, in milliseconds.
     pub until: Option<f64>,
-    /// Whether records are made.
+    /// Whether to collect trace records.
     pub records: Option<bool>,
 }
 
-/// Which records are wanted.
+/// Options of `Simulation::records`.
 #[derive(Clone, Debug, Default)]
 pub struct RecordsOptions {
-    /// Only those after this one.
+    /// Return only the records after this ID.
     pub since: Option<RecordId>,
-    /// With their lines of a trace file.
+    /// Whether to include each record's line in the trace file format.
     pub lines: bool,
 }
 
 impl From<Error> for JsValue {
     fn from(error: Error) -> Self {
         let value = JsError::new(&error.to_string());
-        // A fresh `Error` object takes any property.
+        // Setting a property on a new `Error` object cannot fail.
         let _set = Reflect::set(&value, &"code".into(), &error.code().into());
         value.into()
     }
 }
 
-/// Reads the members of an object. Errors are messages for the user.
+/// Reads the properties of a JavaScript object. Errors are user-facing messages.
 struct Members<'a>(Option<&'a JsValue>);
 
 impl<'a> Members<'a> {
-    /// Refuses non-objects and unknown members. A missing object has no members.
+    /// Rejects non-objects and unknown properties. `undefined` and `null` count as an empty object.
     fn of(value: &'a JsValue, known: &[&str]) -> Result<Self, String> {
         if value.is_undefined() || value.is_null() {
             return Ok(Self(None));
@@ -72,7 +72,7 @@ impl<'a> Members<'a> {
         Ok(Self(Some(value)))
     }
 
-    /// A member as a type, where it is there.
+    /// Converts a property with `read`. Returns `None` if it is `undefined` or `null`.
     fn read<T>(&self, name: &str, kind: &str, read: impl Fn(&JsValue) -> Option<T>) -> Result<Option<T>, String> {
         let Some(object) = self.0 else { return Ok(None) };
         let member = Reflect::get(object, &name.into()).map_err(|_| format!("{name} cannot be read"))?;
@@ -114,10 +114,10 @@ pub fn options(value: &JsValue) -> Result<Options, Error> {
     read().map_err(Error::Options)
 }
 
-/// A whole number below 2^53 from a JavaScript number.
+/// Converts a JavaScript number to an integer below 2^53.
 ///
 /// # Errors
-/// A fraction, a negative or a too large number.
+/// The number is fractional, negative or too large.
 pub fn whole(value: f64, what: &str) -> Result<u64, Error> {
     if value.fract() == 0.0 && (0.0..9_007_199_254_740_992.0).contains(&value) {
         Ok(value as u64)
@@ -126,10 +126,10 @@ pub fn whole(value: f64, what: &str) -> Result<u64, Error> {
     }
 }
 
-/// Reads an operation on a machine of this kind.
+/// Parses an operation for the given kind of state machine.
 ///
 /// # Errors
-/// An unknown operation, a missing field, or one that another machine would take.
+/// The operation is unknown, lacks a field, or belongs to a different kind of state machine.
 pub fn operation(value: &JsValue, machine: MachineKind) -> Result<AnyCommand, Error> {
     let read = || -> Result<AnyCommand, String> {
         let verbs = Members::of(value, &["set", "get", "delete", "command"])?;
@@ -157,10 +157,10 @@ pub fn operation(value: &JsValue, machine: MachineKind) -> Result<AnyCommand, Er
     read().map_err(Error::Operation)
 }
 
-/// Reads groups of nodes.
+/// Parses the node groups of a partition.
 ///
 /// # Errors
-/// Something that is not an array of arrays of node names.
+/// The value is not an array of arrays of node IDs.
 pub fn groups(value: &JsValue) -> Result<Vec<Vec<NodeId>>, Error> {
     let shape =
         || Error::Options("groups: give an array of arrays of nodes, such as [[\"n1\"], [\"n2\", \"n3\"]]".into());
@@ -174,19 +174,19 @@ pub fn groups(value: &JsValue) -> Result<Vec<Vec<NodeId>>, Error> {
         .collect()
 }
 
-/// Reads the name of a node.
+/// Parses a node ID such as `"n1"`.
 ///
 /// # Errors
-/// Something that is not the name of a node.
+/// The value is not a valid node ID.
 pub fn node(value: &JsValue) -> Result<NodeId, Error> {
     let text = value.as_string().ok_or_else(|| NotANode(shown(value)))?;
     Ok(text.parse::<NodeId>()?)
 }
 
-/// Reads a number of nodes.
+/// Validates a node count.
 ///
 /// # Errors
-/// Not a whole number, none, or more than a scenario may have.
+/// The value is not an integer in `1..=MAX_NODES`.
 pub fn node_count(value: f64) -> Result<u32, Error> {
     match whole(value, "nodes").map(u32::try_from) {
         Ok(Ok(count)) if (1..=MAX_NODES).contains(&count) => Ok(count),
@@ -194,10 +194,10 @@ pub fn node_count(value: f64) -> Result<u32, Error> {
     }
 }
 
-/// Reads which records are wanted.
+/// Parses the options of `Simulation::records`.
 ///
 /// # Errors
-/// An unknown option, one of the wrong type, or a `since` that is no record's id.
+/// An option is unknown or has the wrong type, or `since` is not a record ID.
 pub fn records_options(value: &JsValue) -> Result<RecordsOptions, Error> {
     let read = || -> Result<RecordsOptions, String> {
         let members = Members::of(value, &["since", "lines"])?;
@@ -209,18 +209,18 @@ pub fn records_options(value: &JsValue) -> Result<RecordsOptions, Error> {
     read().map_err(Error::Options)
 }
 
-/// Reads a time in milliseconds.
+/// Parses a time in milliseconds.
 ///
 /// # Errors
-/// Not a number, or a negative, infinite or absurd one.
+/// The value is not a number, or `milliseconds` rejects it.
 pub fn time(value: &JsValue) -> Result<Time, Error> {
     value.as_f64().map_or_else(|| Err(Error::Time(shown(value))), milliseconds)
 }
 
-/// A time in milliseconds.
+/// Converts milliseconds to a `Time`, rounded to the nearest microsecond.
 ///
 /// # Errors
-/// A negative, infinite or absurd number.
+/// The value is NaN, negative, or not below 2^53 / 1000.
 pub fn milliseconds(value: f64) -> Result<Time, Error> {
     if (0.0..9_007_199_254_740.0).contains(&value) {
         Ok(Time((value * 1_000.0).round() as u64))
@@ -229,7 +229,7 @@ pub fn milliseconds(value: f64) -> Result<Time, Error> {
     }
 }
 
-/// A wrong value as its caller would recognize it.
+/// Formats an invalid value for an error message, truncated to 60 characters.
 fn shown(value: &JsValue) -> String {
     const LONGEST: usize = 60;
     let text = match value.as_string() {
@@ -242,7 +242,7 @@ fn shown(value: &JsValue) -> String {
     text.chars().take(LONGEST).collect()
 }
 
-/// A shape as a plain JavaScript object; `None` becomes `undefined`.
+/// Serializes a value to a plain JavaScript object. `None` becomes `undefined`.
 #[must_use]
 pub fn object(shape: &impl Serialize) -> JsValue {
     shape.serialize(&Serializer::new().serialize_maps_as_objects(true)).expect("shapes hold only plain data")

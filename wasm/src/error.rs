@@ -1,36 +1,36 @@
-//! What goes wrong at the JavaScript edge, and what does it say?
+//! Errors of the JavaScript API.
 
 use quorumscope_core::types::NotANode;
 use quorumscope_lab::scenario::ScenarioError;
 
-/// Everything that a caller can do wrong. Thrown as an `Error` with a `code`.
+/// An invalid call to the API. Thrown as a JavaScript `Error` with a `code` property.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The options object could not be read.
+    /// The options are invalid.
     #[error("options: {0}")]
     Options(String),
-    /// The scenario could not be read, or cannot run.
+    /// The scenario cannot be parsed or cannot run.
     #[error("scenario: {0}")]
     Scenario(#[from] ScenarioError),
-    /// The operation could not be read.
+    /// The operation is invalid.
     #[error("operation: {0}; give {{set: {{key, value}}}}, {{get: {{key}}}} or {{delete: {{key}}}}")]
     Operation(String),
-    /// Not the name of a node.
+    /// The value is not a valid node ID.
     #[error(transparent)]
     Node(#[from] NotANode),
-    /// A node that the run does not have.
+    /// The node does not exist in this run.
     #[error("{0}")]
     UnknownNode(String),
-    /// The run cannot do that now.
+    /// The command is not allowed in the current state of the run.
     #[error("{0}")]
     Command(String),
-    /// Not a time.
+    /// The value is not a valid time.
     #[error("{0} is not a time: give milliseconds of the run, 0 or more and below 2^53 / 1000")]
     Time(String),
 }
 
 impl Error {
-    /// The code that programs look at.
+    /// Returns the machine-readable error code, such as `bad-options`.
     #[must_use]
     pub fn code(&self) -> &'static str {
         match self {

@@ -1,4 +1,4 @@
-//! The laboratory for JavaScript: a deterministic cluster without a screen.
+//! JavaScript bindings for the simulator: a deterministic, headless cluster.
 //!
 //! ```js
 //! import init, { Simulation } from "quorumscope";
@@ -8,8 +8,8 @@
 //! sim.crash(sim.view().nodes.find(n => n.role === "leader").id);
 //! ```
 //!
-//! The same scenario, seed and commands give the same digest as natively. Read
-//! `simulation` for what can be done, `shapes` for what a view holds.
+//! The same scenario, seed and commands give the same digest as a native build. See `simulation` for the API and
+//! `shapes` for the objects that it returns.
 
 mod convert;
 mod error;

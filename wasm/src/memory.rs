@@ -1,7 +1,7 @@
-//! How does a long run get its memory?
+//! Grows the wasm memory in a few large steps during long runs.
 //!
-//! In a few large steps. The allocator grows the memory page by page, and Node may run a full garbage collection each
-//! time. A large block that is allocated and freed at once stays with the allocator.
+//! The allocator grows the memory page by page, and Node may run a full garbage collection each time. Allocating a
+//! large block and freeing it immediately leaves that memory with the allocator.
 
 use std::hint::black_box;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -9,16 +9,16 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 /// The size of the memory after the last reservation. Short runs stay below the first value and reserve nothing.
 static RESERVED_BYTES: AtomicUsize = AtomicUsize::new(4 << 20);
 
-/// Bounds what is reserved and never used.
+/// The maximum size of one reservation, which limits unused memory.
 const STEP_BYTES_MAX: usize = 128 << 20;
 
-/// Reserves half the memory's size again if the last reservation is used up.
+/// Reserves another 50 % of the current memory size once the last reservation is used up.
 pub fn reserve() {
     if size_bytes() <= RESERVED_BYTES.load(Ordering::Relaxed) {
         return;
     }
     let mut block = Vec::<u8>::new();
-    // If the host refuses, the run goes on with small steps.
+    // If the allocation fails, the memory continues to grow page by page.
     let _refused = block.try_reserve_exact((size_bytes() / 2).min(STEP_BYTES_MAX));
     drop(black_box(block));
     RESERVED_BYTES.store(size_bytes(), Ordering::Relaxed);

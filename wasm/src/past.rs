@@ -1,7 +1,7 @@
-//! What is kept of a run so that it can be asked about, and gone back in?
+//! The history of a run, for queries and for seeking backwards.
 //!
-//! The newest records, within a bound, and which steps of the scenario were
-//! commands by hand. The run itself is not kept: it is repeated.
+//! It consists of a bounded number of recent records and the indices of the scenario steps that came from API commands.
+//! Past simulator states are not stored; seeking replays the scenario.
 
 use std::collections::VecDeque;
 
@@ -12,15 +12,15 @@ use quorumscope_lab::scenario::Scenario;
 
 use crate::shapes::RecordShape;
 
-/// Most records that are kept: minutes of a busy run, within some hundred megabytes.
+/// The maximum number of retained records: a few minutes of a busy run, or a few hundred megabytes.
 pub const MAX_RECORDS: usize = 200_000;
 
-/// The newest records, oldest first; their ids rise.
+/// The most recent records, in ascending ID order.
 #[derive(Clone, Default)]
 pub struct History(VecDeque<Record>);
 
 impl History {
-    /// Takes newer records in, and lets go of the oldest beyond the bound.
+    /// Appends records and evicts the oldest beyond `MAX_RECORDS`.
     pub fn extend(&mut self, records: Vec<Record>) {
         self.0.extend(records);
         let surplus = self.0.len().saturating_sub(MAX_RECORDS);
@@ -31,7 +31,7 @@ impl History {
         self.0.binary_search_by_key(&id, |record| record.id).ok().and_then(|place| self.0.get(place))
     }
 
-    /// What JavaScript sees of the records after one, or of all; with their lines of a trace file if wanted.
+    /// Converts the records after `since`, or all records, for JavaScript. `lines` adds their trace file lines.
     #[must_use]
     pub fn shapes(&self, protocol: ProtocolName, since: Option<RecordId>, lines: bool) -> Vec<RecordShape> {
         let first = since.map_or(0, |since| self.0.partition_point(|record| record.id <= since));
@@ -39,19 +39,20 @@ impl History {
     }
 }
 
-/// The places of the commands by hand among the scenario's steps.
+/// The indices of the scenario steps that came from API commands.
 ///
-/// A command follows all steps that have run. Positions therefore rise, and a later command never moves an earlier one.
+/// A command is inserted after all executed steps, so the indices ascend and a later command never shifts an earlier
+/// one.
 #[derive(Clone, Debug, Default)]
 pub struct ByHand(Vec<usize>);
 
 impl ByHand {
-    /// A command was just written into the scenario as the last of the steps that are done.
+    /// Records that the last executed step was an API command.
     pub fn note(&mut self, steps_done: usize) {
         self.0.extend(steps_done.checked_sub(1));
     }
 
-    /// The scenario without the commands that were given after a time.
+    /// Forgets the commands issued after `time` and returns the scenario without them.
     #[must_use]
     pub fn drop_after(&mut self, time: Time, scenario: &Scenario) -> Scenario {
         let mut kept = scenario.clone();

@@ -1,9 +1,8 @@
-//! What does JavaScript see of a run?
+//! The objects that the API returns to JavaScript.
 //!
-//! Plain objects: node ids are strings, times numbers in milliseconds, digests
-//! hex strings, entries and operations as people read them. The TypeScript
-//! declarations stand beside the shapes they describe; the tests in JavaScript
-//! hold them together.
+//! All are plain objects: node IDs are strings, times are milliseconds, digests are hex strings, and entries and
+//! operations are human-readable text. Their TypeScript declarations are in `shapes.d.ts`; the JavaScript tests check
+//! that the two agree.
 
 use quorumscope_core::record::{Endpoint, Fate, Record, Verdict};
 use quorumscope_core::types::{Mono, RecordId, Time};
@@ -17,13 +16,13 @@ use serde::Serialize;
 /// The TypeScript declarations of the shapes in this file and of the options that callers pass.
 pub const DECLARATIONS: &str = include_str!("shapes.d.ts");
 
-/// Milliseconds as JavaScript counts them.
+/// Converts a time to fractional milliseconds.
 #[must_use]
 pub fn millis(time: Time) -> f64 {
     time.0 as f64 / 1_000.0
 }
 
-/// Everything that can be known at one instant.
+/// The state of the whole simulation at one instant.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ViewShape {
@@ -54,7 +53,7 @@ struct NodeShape {
     timer: Option<TimerShape>,
     /// Index of the newest snapshot.
     snapshot: Option<u64>,
-    /// The last entry that is no longer in the log: a snapshot has taken the place of all up to it.
+    /// The index of the last entry that log compaction has replaced with a snapshot.
     compacted: u64,
     log: Vec<EntryShape>,
 }
@@ -62,7 +61,7 @@ struct NodeShape {
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct TimerShape {
-    /// On the node's own clock.
+    /// Both times are in milliseconds on the node's local clock.
     armed: f64,
     deadline: f64,
 }
@@ -109,7 +108,7 @@ struct OperationShape {
     result: Option<String>,
 }
 
-/// A broken property.
+/// A property violation.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ViolationShape {
@@ -119,7 +118,7 @@ pub struct ViolationShape {
     detail: String,
 }
 
-/// What became of an expectation.
+/// The result of a scenario expectation.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ExpectationShape {
@@ -128,7 +127,7 @@ pub struct ExpectationShape {
     detail: String,
 }
 
-/// One thing that happened.
+/// A trace record.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RecordShape {

@@ -1,8 +1,9 @@
-//! What can JavaScript do with a run?
+//! The `Simulation` class of the JavaScript API.
 //!
-//! Every argument is taken as it comes and checked here or in `convert`: a wrong one throws an `Error` with a `code`
-//! and changes nothing. A method called after `free()` throws too, but without a code: there is no object left that
-//! could know one. Time does not pass by itself: call `runUntil` from a timer. Read `past` next.
+//! Every argument arrives as a raw `JsValue` and is validated here or in `convert`. An invalid argument throws an
+//! `Error` with a `code` and leaves the run unchanged. A method called after `free()` also throws, but without a code,
+//! because the Rust object no longer exists. Time advances only on request: call `runUntil` from a timer. Read `past`
+//! next.
 
 use quorumscope_core::record::Command;
 use quorumscope_core::types::{NodeId, Time};
@@ -20,33 +21,33 @@ use crate::shapes::{ExpectationShape, ViewShape, ViolationShape, millis};
 /// The default number of nodes: the smallest cluster that survives two crashes.
 const DEFAULT_NODES: u32 = 5;
 
-/// The default end of a run without a scenario: the longest time that a scenario may take.
+/// The default end time of a run without a scenario, and the maximum for any run: one hour.
 const LONGEST: Time = Time(3_600_000_000);
 
-/// How many events happen between two collections of their records, which bounds what waits to be collected.
+/// The number of events between calls to `collect`. It bounds the simulator's record buffer.
 const EVENTS_PER_COLLECTION: u32 = 1_024;
 
-/// How much virtual time a run without records covers between two looks at its memory.
+/// The virtual time between calls to `memory::reserve` when recording is off.
 const SLICE_MICROS: u64 = 250_000;
 
-/// A cluster, its network, its disks and its clients, in virtual time. The
-/// same options and commands give the same run, and the same digest, anywhere.
+/// A simulated cluster with its network, disks and clients, in virtual time. The same options and commands give the
+/// same run and the same digest on every platform.
 #[wasm_bindgen]
 #[derive(Clone)]
 pub struct Simulation {
     run: Run,
     by_hand: ByHand,
-    /// `None` where no records are made.
+    /// `None` if recording is off.
     history: Option<History>,
 }
 
 #[wasm_bindgen]
 impl Simulation {
-    /// Builds a run at time 0: of a scenario, or of a protocol and a number of nodes with one client.
+    /// Creates a run at time 0, either from a scenario or from a protocol and a node count with one client.
     /// Throws `bad-options` or `bad-scenario`.
     ///
     /// # Errors
-    /// Options that cannot be read, or a scenario that cannot run.
+    /// The options are invalid, or the scenario cannot run.
     #[wasm_bindgen(constructor)]
     pub fn new(
         #[wasm_bindgen(unchecked_optional_param_type = "SimulationOptions")] options: &JsValue,
@@ -60,29 +61,29 @@ impl Simulation {
         Ok(simulation)
     }
 
-    /// Lets one thing happen: an event, a step of the scenario, or its end. False where nothing is left.
+    /// Processes the next event, the next scenario step, or the end of the scenario. Returns false if none is left.
     pub fn step(&mut self) -> bool {
         let stepped = self.run.step();
         self.collect();
         stepped
     }
 
-    /// Lets everything up to a time happen, and time reach it; nothing where it has passed. A run ends at its
-    /// scenario's end. Throws `bad-time`.
+    /// Processes all events up to `ms` and advances the clock to that time, but not beyond the end of the scenario.
+    /// Does nothing if that time has already passed. Throws `bad-time`.
     ///
     /// # Errors
-    /// Not a time.
+    /// `ms` is not a valid time.
     #[wasm_bindgen(js_name = runUntil)]
     pub fn run_until(&mut self, #[wasm_bindgen(unchecked_param_type = "number")] ms: &JsValue) -> Result<(), Error> {
         self.advance(convert::time(ms)?);
         Ok(())
     }
 
-    /// A client proposes an operation to a node, or to the node that it believes to lead. The outcome appears in
+    /// Has a client propose an operation to node `to`, or by default to its presumed leader. The result appears in
     /// `view().clients`. Throws `bad-operation`, `bad-node` or `bad-command`.
     ///
     /// # Errors
-    /// The operation or node cannot be read, or no client can propose.
+    /// The operation or the node is invalid, or no client can propose.
     pub fn propose(
         &mut self,
         #[wasm_bindgen(unchecked_param_type = "Operation")] operation: &JsValue,
@@ -93,43 +94,43 @@ impl Simulation {
         self.command(Command::Propose { to, operation })
     }
 
-    /// Crashes a node: its memory is gone, and so are writes that were not synced. Throws `bad-node` or `bad-command`.
+    /// Crashes a node, which loses its volatile state and unsynced writes. Throws `bad-node` or `bad-command`.
     ///
     /// # Errors
-    /// No such node, or one that is down already.
+    /// The node does not exist or is already down.
     pub fn crash(&mut self, #[wasm_bindgen(unchecked_param_type = "string")] node: &JsValue) -> Result<(), Error> {
         self.on_node(node, Command::Crash)
     }
 
-    /// Starts a crashed node from its disk. Throws `bad-node` or `bad-command`.
+    /// Restarts a crashed node from its disk. Throws `bad-node` or `bad-command`.
     ///
     /// # Errors
-    /// No such node, or one that runs.
+    /// The node does not exist or is running.
     pub fn restart(&mut self, #[wasm_bindgen(unchecked_param_type = "string")] node: &JsValue) -> Result<(), Error> {
         self.on_node(node, Command::Restart)
     }
 
-    /// Stops a node from reacting; it keeps its memory. Throws `bad-node` or `bad-command`.
+    /// Pauses a node, which keeps its volatile state. Throws `bad-node` or `bad-command`.
     ///
     /// # Errors
-    /// No such node, or one that does not run.
+    /// The node does not exist or is not running.
     pub fn pause(&mut self, #[wasm_bindgen(unchecked_param_type = "string")] node: &JsValue) -> Result<(), Error> {
         self.on_node(node, Command::Pause)
     }
 
-    /// Lets a paused node go on. Throws `bad-node` or `bad-command`.
+    /// Resumes a paused node. Throws `bad-node` or `bad-command`.
     ///
     /// # Errors
-    /// No such node, or one that is not paused.
+    /// The node does not exist or is not paused.
     pub fn resume(&mut self, #[wasm_bindgen(unchecked_param_type = "string")] node: &JsValue) -> Result<(), Error> {
         self.on_node(node, Command::Resume)
     }
 
-    /// Only nodes of one group hear each other; nodes in no group form one together; clients hear all.
-    /// Throws `bad-options`, `bad-node` or `bad-command`.
+    /// Partitions the network so that nodes can communicate only within their group. Unlisted nodes form one more
+    /// group, and clients can reach all nodes. Throws `bad-options`, `bad-node` or `bad-command`.
     ///
     /// # Errors
-    /// The groups cannot be read, or a node is in two groups.
+    /// The groups are invalid, or a node is in two groups.
     pub fn partition(
         &mut self,
         #[wasm_bindgen(unchecked_param_type = "string[][]")] groups: &JsValue,
@@ -137,7 +138,7 @@ impl Simulation {
         self.command(Command::Partition(convert::groups(groups)?))
     }
 
-    /// Mends all links. Throws `bad-command` where the run has ended.
+    /// Heals all network links. Throws `bad-command` if the run has ended.
     ///
     /// # Errors
     /// The run has ended.
@@ -145,7 +146,7 @@ impl Simulation {
         self.command(Command::Heal)
     }
 
-    /// Everything that can be known now.
+    /// Returns the current state of the nodes, clients and network.
     #[wasm_bindgen(unchecked_return_type = "View")]
     pub fn view(&self) -> JsValue {
         let mut view = self.run.simulation().view();
@@ -153,11 +154,11 @@ impl Simulation {
         convert::object(&ViewShape::from(&view))
     }
 
-    /// What happened, oldest first: all that is kept, or what came after one record. The newest 200,000 are
-    /// kept; there are none with `records: false`. Throws `bad-options`.
+    /// Returns the retained trace records, oldest first, optionally only those after a given record. The newest 200,000
+    /// are retained, or none with `records: false`. Throws `bad-options`.
     ///
     /// # Errors
-    /// Options that cannot be read.
+    /// The options are invalid.
     #[wasm_bindgen(unchecked_return_type = "TraceRecord[]")]
     pub fn records(
         &self,
@@ -169,19 +170,20 @@ impl Simulation {
         Ok(convert::object(&shapes.unwrap_or_default()))
     }
 
-    /// A digest of all inputs, effects and faults so far: 16 hexadecimal digits, equal wherever the run is repeated.
+    /// Returns a digest of all inputs, effects and faults so far: 16 hexadecimal digits, equal on every platform.
     pub fn digest(&self) -> String {
         self.run.simulation().digest().to_string()
     }
 
-    /// Properties that were broken so far.
+    /// Returns the property violations found so far.
     #[wasm_bindgen(unchecked_return_type = "Violation[]")]
     pub fn violations(&self) -> JsValue {
         let violations = self.run.simulation().violations();
         convert::object(&violations.iter().map(ViolationShape::from).collect::<Vec<_>>())
     }
 
-    /// What became of the scenario's expectations so far; a step that could not be carried out is one that failed.
+    /// Returns the results of the scenario's expectations so far. A step that could not be executed counts as a failed
+    /// expectation.
     #[wasm_bindgen(unchecked_return_type = "Expectation[]")]
     pub fn expectations(&self) -> JsValue {
         let now = self.run.simulation().now();
@@ -190,11 +192,11 @@ impl Simulation {
         convert::object(&all.map(ExpectationShape::from).collect::<Vec<_>>())
     }
 
-    /// Goes to a time, forward or back. The way back runs the scenario anew, with the commands given up to that
-    /// time; those given later are dropped: fork first to keep them. Throws `bad-time`.
+    /// Seeks forward or backward to `ms`. Seeking backward replays the scenario with the commands issued up to that
+    /// time and discards later ones; fork first to keep them. Throws `bad-time`.
     ///
     /// # Errors
-    /// Not a time.
+    /// `ms` is not a valid time.
     pub fn seek(&mut self, #[wasm_bindgen(unchecked_param_type = "number")] ms: &JsValue) -> Result<(), Error> {
         let to = convert::time(ms)?;
         if to < self.run.simulation().now() {
@@ -209,33 +211,33 @@ impl Simulation {
         Ok(())
     }
 
-    /// A second run that has come as far as this one; each goes its own way from here.
+    /// Returns an independent copy of the run in its current state.
     #[must_use]
     pub fn fork(&self) -> Self {
         self.clone()
     }
 
-    /// How many events have happened.
+    /// Returns the number of events processed so far.
     pub fn events(&self) -> f64 {
         self.run.simulation().events() as f64
     }
 
-    /// The time of the run, in milliseconds.
+    /// Returns the current virtual time in milliseconds.
     pub fn now(&self) -> f64 {
         millis(self.run.simulation().now())
     }
 
-    /// Whether nothing more will happen.
+    /// Returns whether the run has ended.
     pub fn finished(&self) -> bool {
         self.run.finished()
     }
 
-    /// The scenario as a document (TOML), with what was done by hand as further steps.
+    /// Returns the scenario as TOML, including the commands issued through this API as additional steps.
     pub fn scenario(&self) -> String {
         self.run.scenario().to_toml()
     }
 
-    /// The fragment of an address that opens this run on the page at this time.
+    /// Returns a URL fragment that opens this run in the web UI at the current time.
     #[wasm_bindgen(js_name = shareLink)]
     pub fn share_link(&self) -> String {
         let simulation = self.run.simulation();

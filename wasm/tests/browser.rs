@@ -1,4 +1,4 @@
-//! Does the laboratory work in a browser?
+//! Tests that run in a browser.
 #![cfg(target_arch = "wasm32")]
 
 #[path = "browser/federation.rs"]

@@ -1,6 +1,6 @@
-//! Do the simulations of agents and shards give their golden digests in 32-bit wasm?
+//! Checks that the agent and shard simulations reproduce their golden digests in 32-bit wasm.
 //!
-//! This build is not optimised, so it replays a part of each file. The native tests replay all.
+//! This build is not optimised, so it replays only part of each file. The native tests replay everything.
 
 use quorumscope_federation::rules::{Rule, Rules};
 use quorumscope_federation::shard;

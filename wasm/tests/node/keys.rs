@@ -1,13 +1,13 @@
-//! Are signatures and verdicts the same in wasm as natively?
+//! Checks that signing and verification give the same results in wasm as in a native build.
 //!
-//! Runs in Node only: the browser's engine is the same, and one is enough.
+//! These tests run only in Node, because the browser uses the same engine.
 
 use quorumscope_core::crypto::{Claim, Domain, Family, Forged, Identity, Statement};
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::keys::{Keys, Scheme};
 use wasm_bindgen_test::wasm_bindgen_test;
 
-/// Held against what is signed natively by the tests of `lab/src/keys.rs`.
+/// The tests in `lab/src/keys.rs` compare this file with native signatures.
 const SEEN_NATIVELY: &str = include_str!("../../../tests/golden/signatures.txt");
 
 const DOMAIN: Domain = Domain { cluster: 1, configuration: 1, instance: 1, family: Family::Hybrid };
@@ -33,6 +33,7 @@ fn signatures_are_the_ones_that_are_made_natively() {
     }
 }
 
+/// Valid signatures verify singly and in a batch, and a forged one is attributed to its signer.
 #[wasm_bindgen_test]
 fn claims_hold_alone_and_together_and_one_forged_among_them_is_named() {
     for (scheme, _) in schemes() {

@@ -1,4 +1,4 @@
-//! Does the laboratory work in Node?
+//! Tests that run in Node.
 #![cfg(target_arch = "wasm32")]
 
 mod keys;

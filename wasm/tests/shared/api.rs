@@ -1,4 +1,4 @@
-//! Does the face for JavaScript do what it says, and refuse what makes no sense?
+//! Tests of the JavaScript API and its argument validation.
 
 use js_sys::{Array, Error, JSON, Reflect};
 use quorumscope_wasm::Simulation;
@@ -31,7 +31,7 @@ fn leader(simulation: &Simulation) -> Option<String> {
     nodes.iter().find(leads).map(|node| text(&node, "id"))
 }
 
-/// What JavaScript would catch.
+/// Returns the `code` and `message` of the error that JavaScript would catch.
 fn caught(error: Option<quorumscope_wasm::Error>) -> (String, String) {
     let value = JsValue::from(error.expect("this must be refused"));
     let error: &Error = value.dyn_ref().expect("what is thrown is an Error");

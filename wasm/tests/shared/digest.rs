@@ -1,10 +1,10 @@
-//! Does the core count the same as natively?
+//! Checks that the digest is the same in wasm as in a native build.
 
 use quorumscope_core::digest::Chain;
 use std::hash::{Hash as _, Hasher as _};
 use wasm_bindgen_test::wasm_bindgen_test;
 
-/// The number that the unit test of `core/src/digest.rs` holds natively.
+/// The value that the native unit test in `core/src/digest.rs` expects.
 const SEEN_NATIVELY: u64 = 1_064_122_250_598_105_011;
 
 #[wasm_bindgen_test]

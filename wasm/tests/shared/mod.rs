@@ -1,4 +1,4 @@
-//! What must hold in every JavaScript host, whoever runs it.
+//! Tests that run in every JavaScript host.
 
 mod api;
 mod digest;
