@@ -1,4 +1,4 @@
-//! The root component. It applies actions to the model, and performs what reaches outside the page.
+//! The root component, which applies actions to the model and performs browser side effects.
 
 use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::scenario::share::{self, Link};
@@ -28,7 +28,7 @@ impl From<Action> for Message {
 pub struct App {
     model: Model,
     on: Callback<Message>,
-    /// The selection has changed since the last render.
+    /// Whether the selection has changed since the last render and must be scrolled into view.
     reveal: bool,
     /// The element that gets the focus after the next render.
     focus: Option<&'static str>,
@@ -97,7 +97,7 @@ impl Component for App {
     }
 }
 
-/// The address at which the laboratory simulates the cluster from this point on, and how its run differs.
+/// Returns a laboratory URL that simulates the cluster from `at` onwards, and a description of how that run differs.
 fn laboratory(story: &Story, at: At) -> Result<(String, String), String> {
     let toml = quorumscope_story::import::what_if(story, at).map_err(|error| error.to_string())?;
     let scenario = Scenario::from_toml(&toml).map_err(|error| error.to_string())?;

@@ -1,4 +1,4 @@
-//! A story, with the lookups that the page needs at every move of the cursor.
+//! Lookup tables over a `Story`, for the queries that run on every cursor movement.
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -9,10 +9,10 @@ use quorumscope_story::{Arrow, At, Axis, Check, LaneId, LineId, Mark, Span, Span
 /// Overlapping faults and operations of one lane get this many tracks. Further ones share the last.
 pub const MAX_TRACKS: u8 = 4;
 
-/// A message looks for its place among this many marks of its instant.
+/// The maximum number of simultaneous marks to scan when ordering a message among them.
 const MAX_AT_ONCE: usize = 64;
 
-/// A shared index. Two are equal if they are the same one, so that a component compares its story at no cost.
+/// A reference-counted index. Equality is by identity, so components compare it in constant time.
 #[derive(Clone)]
 pub struct Index(Rc<Lookups>);
 
@@ -40,15 +40,15 @@ pub struct Lookups {
     pub lanes: Vec<Content>,
     /// Each span's track in its lane; `None` for a role.
     pub tracks: Vec<Option<u8>>,
-    /// The spans that quote a line of a violation.
+    /// The indices of the spans that cite an input line involved in a violation.
     pub violating: Vec<usize>,
-    /// The arrows that quote a line of a violation, in order.
+    /// The sorted indices of the arrows that cite an input line involved in a violation.
     pub violating_arrows: Vec<usize>,
     /// The positions in `story.values` of each variable, by owner and name.
     variables: BTreeMap<Option<LaneId>, BTreeMap<String, Vec<usize>>>,
 }
 
-/// A position in one of the story's lists.
+/// An index into the story's marks, spans or arrows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Event {
     Mark(usize),
@@ -63,7 +63,7 @@ pub struct Content {
     pub has_marks: bool,
     /// The end of the last span on each track.
     pub tracks: Vec<At>,
-    /// Its positions in `story.spans`.
+    /// The indices of the lane's spans in `story.spans`.
     spans: Vec<usize>,
 }
 
@@ -75,7 +75,7 @@ pub fn is_role(kind: SpanKind) -> bool {
     }
 }
 
-/// Orders the events of one instant: a message follows the mark that tells of it, and precedes its effect.
+/// Returns a sort key for simultaneous events: a message follows the mark that reports it and precedes its effect.
 fn place_at_instant(story: &Story, event: Event) -> usize {
     let arrow = match event {
         Event::Mark(n) => return 2 * n + 1,
@@ -123,7 +123,7 @@ impl Index {
         events.extend(story.arrows.iter().enumerate().map(|(n, arrow)| (arrow.sent, Event::Arrow(n))));
         events.sort_by_cached_key(|(at, event)| (*at, place_at_instant(&story, *event), *event));
 
-        // A story of steps may end after its last step, to give the last state a width.
+        // A step-based story may end after its last step, so that the last state has a width. That end is not a stop.
         let mut stops = vec![story.begin, if story.axis == Axis::Step { story.begin } else { story.end }];
         stops.extend(events.iter().map(|(at, _)| *at));
         stops.extend(story.spans.iter().map(|span| span.from).chain(story.values.iter().map(|value| value.at)));
@@ -169,7 +169,7 @@ impl Lookups {
         self.stops.get(self.stops.partition_point(|stop| *stop < at).checked_sub(1)?).copied()
     }
 
-    /// The stop nearest to a point if it is within `reach`, and else the point. Steps have nothing between them.
+    /// Snaps `point` to the nearest stop within `reach`, if there is one. On a step axis it always snaps.
     pub fn snap(&self, point: f64, reach: f64) -> At {
         let at = (point.round() as At).min(self.story.end).max(self.story.begin);
         let near = [self.stop_before(at), self.stop_after(at.saturating_sub(1))].into_iter().flatten();
@@ -177,7 +177,7 @@ impl Lookups {
         near.filter(reaches).min_by_key(|stop| stop.abs_diff(at)).unwrap_or(at)
     }
 
-    /// The spans of a lane that hold at a point. The last ones still hold at the story's end.
+    /// Returns the spans of a lane that are active at `at`. The final spans are still active at the story's end.
     pub fn spans_at(&self, lane: LaneId, at: At) -> Vec<&Span> {
         let positions = self.lanes.get(lane.0 as usize).map_or(&[][..], |content| &content.spans);
         let started = positions.iter().map(|n| &self.story.spans[*n]).take_while(|span| span.from <= at);
@@ -193,7 +193,7 @@ impl Lookups {
         arrows.filter(|arrow| arrow.lines.iter().any(|line| check.lines.contains(line)))
     }
 
-    /// What a member has written to stderr up to a point, the latest line first.
+    /// Returns the lines that a member has written to stderr up to `at`, newest first.
     pub fn stderr_at(&self, lane: LaneId, at: At) -> impl Iterator<Item = &Mark> {
         let written = &self.story.stderr[..self.story.stderr.partition_point(|line| line.at <= at)];
         written.iter().rev().filter(move |line| line.lane == Some(lane))

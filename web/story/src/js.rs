@@ -1,6 +1,6 @@
-//! The boundary to `static/story-browser.js` and `static/story-worker.js`.
+//! The interface to `static/story-browser.js` and `static/story-worker.js`.
 //!
-//! A story crosses from the worker to the page as JSON, which the module reads and writes anyway.
+//! The worker sends a `Story` to the page as JSON, because the module already includes that codec.
 
 use quorumscope_story::import::Reader;
 use wasm_bindgen::prelude::*;
@@ -20,20 +20,20 @@ extern "C" {
     /// Reads the text of the event's form. Its button says whether the text joins the files already shown.
     #[wasm_bindgen(js_name = openPasted)]
     pub fn open_pasted(event: &Event, name: &str);
-    /// Sends the form of the event's field at Ctrl+Enter.
+    /// Submits the enclosing form on Ctrl+Enter.
     #[wasm_bindgen(js_name = submitByKey)]
     pub fn submit_by_key(event: &Event);
-    /// The position of the chosen option in the event's list.
+    /// Returns the selected index of the event's `<select>`.
     #[wasm_bindgen(js_name = chosenOption)]
     pub fn chosen_option(event: &Event) -> usize;
-    /// Moves the keyboard's focus to the first element that fits.
+    /// Focuses the first element that matches `selector`.
     pub fn focus(selector: &str);
     #[wasm_bindgen(js_name = openExample)]
     pub fn open_example();
     /// Removes the story's files from the browser's storage.
     #[wasm_bindgen(js_name = forgetFiles)]
     pub fn forget_files();
-    /// Stops reading.
+    /// Cancels the file import in progress.
     pub fn cancel();
     #[wasm_bindgen(js_name = tickEvery)]
     pub fn tick_every(period_ms: u32);
@@ -69,7 +69,7 @@ impl Reading {
         self.0.push(bytes);
     }
 
-    /// The story as JSON.
+    /// Finishes the import and returns the `Story` as JSON.
     pub fn finish(self) -> Result<Vec<u8>, JsError> {
         Ok(serde_json::to_vec(&self.0.finish())?)
     }
@@ -79,7 +79,7 @@ impl Reading {
 #[wasm_bindgen]
 pub struct Page(AppHandle<App>);
 
-/// Starts the page in place of an element's content.
+/// Mounts the page in `root`, replacing its content.
 #[wasm_bindgen]
 pub fn start(root: Element) -> Page {
     Page(yew::Renderer::<App>::with_root(root).render())
@@ -95,12 +95,13 @@ impl Page {
         self.act(Action::Say(Some(Notice::Problems(vec![text]))));
     }
 
-    /// The worker has read `done` of `total` bytes.
+    /// Reports that the worker has read `done` of `total` bytes.
     pub fn progress(&self, done: f64, total: f64) {
         self.act(Action::Say(Some(Notice::Reading { done, total })));
     }
 
-    /// Shows a story, and tells whether it holds anything. An update keeps the user's view.
+    /// Shows a `Story` given as JSON and returns whether it has any content. With `update`, the user's view is
+    /// preserved.
     pub fn show(&self, json: &[u8], live: bool, update: bool) -> Result<bool, JsError> {
         let index = Index::new(serde_json::from_slice(json)?);
         let has_content = !index.is_empty();
@@ -108,42 +109,42 @@ impl Page {
         Ok(has_content)
     }
 
-    /// Whether the browser holds a copy of the story's files.
+    /// Reports whether the browser has stored a copy of the input files.
     pub fn kept(&self, is_kept: bool) {
         self.act(Action::Kept(is_kept));
     }
 
-    /// A file is a trace for the laboratory.
+    /// Reports that the file `name` is a Quorumscope trace, which belongs in the laboratory.
     pub fn trace(&self, name: String) {
         self.act(Action::Say(Some(Notice::Trace(name))));
     }
 
-    /// The user gave more files than the page reads.
+    /// Reports that the user supplied more than `most` files.
     pub fn too_many(&self, most: u32) {
         self.say(words::too_many(most));
     }
 
-    /// The browser could not read the files.
+    /// Reports that the browser could not read the files.
     pub fn unreadable(&self, reason: &str) {
         self.say(words::unreadable(reason));
     }
 
-    /// The server did not deliver the story.
+    /// Reports that the story could not be fetched from the server.
     pub fn unreachable(&self, address: &str, reason: &str, live: bool) {
         self.act(Action::Offline(if live { words::OFFLINE.into() } else { words::unreachable(address, reason) }));
     }
 
-    /// The address names a file of another server.
+    /// Reports that the URL refers to a file on another origin.
     pub fn foreign(&self) {
         self.say(words::FOREIGN.into());
     }
 
-    /// The laboratory could not hand its files over.
+    /// Reports that the laboratory could not pass its files to this page.
     pub fn not_handed(&self) {
         self.say(words::NOT_HANDED.into());
     }
 
-    /// Carries out a command of the shell, if the page knows it.
+    /// Executes a shell command. Unknown commands are ignored.
     pub fn command(&self, name: &str, value: &str) {
         let message = match name {
             "save-report" => Some(Message::SaveReport),
@@ -153,17 +154,17 @@ impl Page {
         message.into_iter().for_each(|message| self.0.send_message(message));
     }
 
-    /// The timeline has a new width.
+    /// Sets the timeline's width in pixels.
     pub fn resize_strip(&self, width: f64) {
         self.act(Action::ResizeStrip(width));
     }
 
-    /// The timer of the playing cursor has fired.
+    /// Advances playback by one tick.
     pub fn tick(&self) {
         self.act(Action::Tick);
     }
 
-    /// The picture has a new width.
+    /// Sets the picture's width in pixels.
     pub fn resize(&self, width: f64) {
         self.act(Action::Resize(width));
     }

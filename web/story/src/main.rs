@@ -1,7 +1,7 @@
-//! `story.html`: shows what the logs, traces and histories of other systems tell.
+//! The wasm module of `story.html`, which visualizes logs, traces and histories from other systems.
 //!
-//! The module has two roles. In a worker it reads files into a story; in the window it shows one. Read `model` next for
-//! the state, `scene` for the geometry, and `parts` for the markup.
+//! The module has two roles: in a worker it parses files into a `Story`, and in the window it displays one. Read
+//! `model` next for the state, `scene` for the geometry, and `parts` for the markup.
 
 mod app;
 #[path = "../../src/parts/icons.rs"]

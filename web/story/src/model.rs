@@ -1,4 +1,4 @@
-//! The page's state, and the one function that changes it.
+//! The page's state and its reducer.
 
 use quorumscope_story::{At, Axis, Story};
 
@@ -6,21 +6,21 @@ use crate::index::Index;
 use crate::window::{Scale, Window};
 use crate::words;
 
-/// A playing cursor moves this often.
+/// The interval between playback frames.
 const FRAME_MS: u32 = 40;
-/// It crosses the window in this many frames, so zooming in slows it down.
+/// At normal speed, playback crosses the visible window in this many frames, so zooming in slows it down.
 const FRAMES_PER_WINDOW: f64 = 300.0;
-/// A story without a clock shows each step this long.
+/// The playback time per step on a step axis.
 const STEP_MS: u32 = 900;
 /// The name of each speed, and its factor.
 pub const SPEEDS: [(&str, f64); 3] = [(words::SLOW, 0.25), (words::NORMAL, 1.0), (words::FAST, 4.0)];
-/// The room at each end of the timeline.
+/// The margin at each end of the timeline.
 const STRIP_MARGIN_PX: f64 = 8.0;
-/// A click this near to an event means that event. A pointer that moves further drags.
+/// The snapping distance of a click. A pointer that moves further than this starts a drag.
 const REACH_PX: f64 = 5.0;
-/// A selected change of leader shows at least this much before and after it: a few election timeouts.
+/// The minimum time shown before and after a selected leader change: a few election timeouts.
 const CONTEXT_US: f64 = 3e6;
-/// The same in steps.
+/// The equivalent of `CONTEXT_US` on a step axis.
 const CONTEXT_STEPS: f64 = 12.0;
 
 #[derive(Default)]
@@ -36,21 +36,21 @@ pub struct Model {
 /// The content of the banner.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Notice {
-    /// Bytes; `total` is 0 if it is unknown.
+    /// Import progress in bytes. `total` is 0 if unknown.
     Reading {
         done: f64,
         total: f64,
     },
     Problems(Vec<String>),
-    /// The server does not answer.
+    /// The server is unreachable.
     Offline(String),
-    /// The file of this name belongs in the laboratory.
+    /// The named file is a trace that must be opened in the laboratory.
     Trace(String),
-    /// The laboratory continues the story with this description.
+    /// The cluster was opened in the laboratory as a scenario with this description.
     Continued(String),
 }
 
-/// A story and the user's place in it.
+/// A `Story` with the user's cursor, zoom and selection.
 #[derive(Clone, PartialEq)]
 pub struct View {
     pub index: Index,
@@ -62,18 +62,18 @@ pub struct View {
     pub playing: bool,
     /// The position in [`SPEEDS`].
     pub speed: usize,
-    /// The leader at whose mark the playing cursor will stop.
+    /// The index of the leader at whose change playback will stop.
     leg: Option<usize>,
     pub selected: Option<Finding>,
     /// The picture's width in pixels.
     pub width: f64,
     /// The timeline's width in pixels.
     strip: f64,
-    /// The pointers that are down.
+    /// The currently pressed pointers.
     pointers: Vec<Pointer>,
 }
 
-/// A position in the story's leaders or checks.
+/// An index into the story's leaders or checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Finding {
     Leader(usize),
@@ -107,7 +107,7 @@ pub enum Action {
     },
     Kept(bool),
     TogglePaste,
-    /// Shows a group: 0 is the story's own, and the others follow.
+    /// Shows a consensus group: 0 is the main one, and `n` is `other_groups[n - 1]`.
     Group(usize),
     Resize(f64),
     ResizeStrip(f64),
@@ -118,13 +118,13 @@ pub enum Action {
     Forward,
     Back,
     TogglePlay,
-    /// Plays up to the next change of leader, or goes there at once if it already does.
+    /// Plays to the next leader change, or jumps there if already doing so.
     LeadOn,
     Speed(usize),
     Faster,
     Slower,
     Tick,
-    /// Multiplies the window's length, around a pixel or else around the cursor.
+    /// Scales the window's length by a factor, around the given x coordinate or else around the cursor.
     Zoom(f64, Option<f64>),
     /// Moves the window by pixels.
     Pan(f64),
@@ -138,7 +138,7 @@ pub enum Action {
         id: i32,
         x: f64,
     },
-    /// A pointer that the browser has cancelled does not click.
+    /// Releases a pointer. `clicks` is false if the browser cancelled it.
     Release {
         id: i32,
         clicks: bool,
@@ -149,7 +149,7 @@ impl Action {
     pub const ZOOM_IN: Self = Self::Zoom(0.5, None);
     pub const ZOOM_OUT: Self = Self::Zoom(2.0, None);
 
-    /// The action of a command of the shell. `static/shell-keys.js` lists their keys.
+    /// Maps a shell command to an action. `static/shell-keys.js` lists the keys.
     pub fn of_command(name: &str, value: &str) -> Option<Self> {
         Some(match name {
             "step-back" => Self::Back,
@@ -210,7 +210,8 @@ impl Model {
 }
 
 impl View {
-    /// Opens on the first violation, or else on the whole story. If it ends without a leader, the cursor is there.
+    /// Opens on the first violation, or else on the whole story. The cursor starts at the end if the story is live or
+    /// ends without a leader.
     fn new(index: Index, live: bool, (width, strip): (f64, f64)) -> Self {
         let story = &index.story;
         let first = story.leaders.first().map_or(story.begin, |first| first.from);
@@ -235,7 +236,8 @@ impl View {
         view
     }
 
-    /// Takes a later version of the story. A cursor or window at the end follows the end; otherwise they stay.
+    /// Switches to a newer version of the story. A cursor or window at the end follows the new end; otherwise they
+    /// stay.
     fn update(&mut self, index: Index, live: bool) {
         let (old, new) = (&self.index.story, &index.story);
         if self.window == Window::whole(old) {
@@ -245,7 +247,7 @@ impl View {
         }
         self.window = self.window.within(new);
         self.cursor = if self.cursor == old.end { new.end } else { self.cursor.min(new.end).max(new.begin) };
-        // A long watch forgets its oldest leaders, so positions change.
+        // A long `watch` session drops its oldest leaders, so indices can shift.
         self.selected = self.selected.and_then(|finding| match finding {
             Finding::Leader(n) => {
                 let from = old.leaders.get(n)?.from;
@@ -269,7 +271,7 @@ impl View {
         Scale { window: Window::whole(self.story()), left: STRIP_MARGIN_PX, right }
     }
 
-    /// The period of [`Action::Tick`]; 0 while the cursor rests.
+    /// The period of [`Action::Tick`] in milliseconds, or 0 while paused.
     pub fn tick_ms(&self) -> u32 {
         match (self.playing, self.story().axis) {
             (false, _) => 0,

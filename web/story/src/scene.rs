@@ -1,4 +1,4 @@
-//! The geometry of the picture. Shapes that share a few pixels merge, so any story gives a bounded picture.
+//! The geometry of the picture. Shapes within a few pixels of each other merge, so the number of shapes is bounded.
 
 use quorumscope_story::{At, LaneId, LaneKind, MarkKind, Span, SpanKind};
 
@@ -6,21 +6,23 @@ use crate::index::{Index, is_role};
 use crate::window::Scale;
 use crate::words;
 
-/// More lanes than fit on two screens. A history with more shows those that have something in the window.
+/// The maximum number of lanes, which is more than fit on two screens. Beyond it, clients without activity in the
+/// window are hidden.
 pub const MAX_LANES: usize = 40;
 /// The most bars, flags, arrows and outlines of a picture. A browser redraws that many within a frame or two.
 pub const MAX_SHAPES: usize = 1200;
-/// The narrowest bar.
+/// The minimum width of a bar.
 const BAR_PX: f64 = 2.0;
-/// The least distance between two flags.
+/// The minimum distance between two flags.
 const FLAG_PX: f64 = 9.0;
-/// A lost message ends this far before its receiver. It leans twice as far, so that the cursor does not hide it.
+/// A lost message ends this far before its receiver, and is offset sideways by twice as much so that the cursor does
+/// not hide it.
 const LOST_PX: f64 = 7.0;
 /// The width of a letter in a label, a little above the average.
 const LETTER_PX: f64 = 6.6;
-/// A shorter part of a label says nothing.
+/// A label that must be truncated to fewer characters than this is omitted.
 const MIN_LETTERS: usize = 7;
-/// A sentence cut shorter than this is only clutter.
+/// The minimum width at which a truncated sentence is still shown.
 const SENTENCE_PX: f64 = 220.0;
 const FLAGS_HEIGHT: f64 = 17.0;
 const TRACK_HEIGHT: f64 = 19.0;
@@ -40,15 +42,15 @@ pub enum Owner {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Row {
     pub owner: Owner,
-    /// The height of its name, its line and the ends of its arrows.
+    /// The y coordinate of the row's name, line and arrow ends.
     pub middle: f64,
     flags: f64,
-    /// The height of its roles.
+    /// The height of the row's role bars.
     role: f64,
     tracks: f64,
 }
 
-/// A span, or several that share their pixels.
+/// A span, or several merged spans that overlap on screen.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Bar {
     pub area: Area,
@@ -67,29 +69,29 @@ pub struct Area {
     pub height: f64,
 }
 
-/// A mark or a change of leader, or several that share their pixels.
+/// A mark or a leader change, or several merged ones that overlap on screen.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Flag {
     pub x: f64,
     pub y: f64,
     /// `None` for a change of leader.
     pub kind: Option<MarkKind>,
-    /// It stands on its lane's line, so its label goes above.
+    /// Whether the flag sits on its lane's line, in which case its label goes above.
     pub on_line: bool,
     pub label: String,
     pub title: String,
     pub count: usize,
 }
 
-/// A message.
+/// The arrow of a message.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Stroke {
     pub from: (f64, f64),
     pub to: (f64, f64),
     pub received: bool,
-    /// It never arrives, so it ends on its way.
+    /// Whether the message was lost, in which case the arrow stops short of the receiver.
     pub is_lost: bool,
-    /// It shows a violation.
+    /// Whether the message is evidence of a violation.
     pub violates: bool,
     pub title: String,
 }
@@ -98,12 +100,12 @@ pub struct Stroke {
 pub struct Scene {
     pub height: f64,
     pub rows: Vec<Row>,
-    /// How many lanes have no row.
+    /// The number of lanes that are not shown.
     pub hidden: usize,
     pub bars: Vec<Bar>,
     pub flags: Vec<Flag>,
     pub strokes: Vec<Stroke>,
-    /// The spans of a violation.
+    /// The outlines of the spans involved in a violation.
     pub outlines: Vec<Area>,
 }
 
@@ -169,7 +171,7 @@ fn rows(index: &Index, lanes: &[LaneId], tall: bool) -> (Vec<Row>, f64) {
             Owner::Changes | Owner::System => (false, false, 0.0),
         };
         let (role, is_bare) = (if has_roles { role_height } else { 0.0 }, !has_roles && tracks == 0.0);
-        // On a bare lane the flags stand on the line, and their labels above it.
+        // In a lane without bars, the flags sit on the line with their labels above it.
         let body = top + if has_marks && !is_bare { FLAGS_HEIGHT } else { 0.0 };
         let first = if is_bare {
             2.0 * FLAGS_HEIGHT
@@ -200,12 +202,12 @@ impl Layout<'_> {
         Some((position, &self.rows[position]))
     }
 
-    /// The narrowest width at which `lines` full lines of shapes stay within the bound.
+    /// Returns the minimum shape width at which `lines` full lines stay within `MAX_SHAPES`.
     fn grain(&self, lines: usize, least: f64) -> f64 {
         least.max((self.scale.right - self.scale.left) / (MAX_SHAPES / lines.max(1) - 1) as f64)
     }
 
-    /// A span's row and place, if it is in the picture.
+    /// Returns a span's row index and area, if it is visible.
     fn area(&self, position: usize) -> Option<(usize, Area)> {
         let span = &self.index.story.spans[position];
         let (number, row) = self.row(span.lane).filter(|_| self.scale.window.overlaps(span.from, span.until))?;
@@ -320,7 +322,8 @@ impl Layout<'_> {
     }
 }
 
-/// Lays ordered areas side by side, each at least `grain` wide. One that has no pixels left joins the one before.
+/// Lays out sorted areas side by side, each at least `grain` wide. An area that the previous one covers is merged into
+/// it.
 fn merge<T: Copy>(line: &[(Area, T)], grain: f64, kind: impl Fn(T) -> SpanKind) -> Vec<(Area, T, usize)> {
     let mut merged: Vec<(Area, T, usize)> = Vec::new();
     for &(area, item) in line {
@@ -353,7 +356,7 @@ fn bar(area: Area, span: &Span, count: usize) -> Bar {
     Bar { area, kind: span.kind, term: span.term, label, title, count }
 }
 
-/// The leaders of the whole story, for the overview.
+/// Returns a bar for each leadership period, for the overview.
 pub fn reigns(index: &Index, scale: Scale, top: f64, height: f64) -> Vec<Bar> {
     let mut line: Vec<_> = (index.story.leaders.iter())
         .map(|one| {
@@ -370,7 +373,7 @@ pub fn reigns(index: &Index, scale: Scale, top: f64, height: f64) -> Vec<Bar> {
     bars.collect()
 }
 
-/// The pixels of the overview at which something happens.
+/// Returns the x coordinates of the overview columns that contain events.
 pub fn activity(index: &Index, scale: Scale) -> Vec<f64> {
     let columns =
         (0..((scale.right - scale.left) / BAR_PX) as u32).map(|column| scale.left + f64::from(column) * BAR_PX);
@@ -403,7 +406,7 @@ fn fits(text: &str, room: f64) -> bool {
     text.chars().count() as f64 * LETTER_PX <= room
 }
 
-/// As much of a text as fits into `room` pixels.
+/// Truncates a text to `room` pixels.
 pub fn shorten(text: &str, room: f64) -> String {
     match (room / LETTER_PX) as usize {
         _ if fits(text, room) => text.into(),
@@ -412,7 +415,7 @@ pub fn shorten(text: &str, room: f64) -> String {
     }
 }
 
-/// A lane's name in `room` pixels of bold letters. Members' names tend to differ at their ends, so the middle goes.
+/// Fits a lane's name into `room` pixels of bold text. Member names tend to differ at the end, so the middle is elided.
 pub fn name(name: &str, room: f64) -> String {
     let (letters, most) = (name.chars().count(), (room / (LETTER_PX * 1.35)) as usize);
     if letters <= most {

@@ -1,4 +1,4 @@
-//! The geometry and the reducer, on stories made by hand.
+//! Tests of the geometry and the reducer on hand-written `Story` values.
 
 use quorumscope_story::{
     Arrow, At, Axis, Cause, Check, Ending, Lane, LaneId, LaneKind, Leadership, LineId, Mark, MarkKind, Span, SpanKind,
@@ -54,6 +54,7 @@ fn scene_of(view: &View) -> Scene {
     Scene::new(&view.index, view.scale())
 }
 
+/// The number of shapes is bounded, and the merged shapes account for every span and mark.
 #[test]
 fn a_large_story_gives_a_bounded_picture_that_counts_every_span_and_mark() {
     let points = || (0..60_000).map(|n: u32| (n % 30, At::from(n) * 10));

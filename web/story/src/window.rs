@@ -1,24 +1,24 @@
-//! The stretch of time that the picture shows, its pixels, and the ticks of its ruler.
+//! The visible time window, its mapping to pixels, and the ticks of its ruler.
 
 use quorumscope_story::{At, Axis, Story, time};
 
-/// The room of one tick's label.
+/// The width reserved for one tick label.
 const TICK_PX: f64 = 90.0;
-/// A window reaches this share of its content's length beyond it, so that the ends are not on the edge.
+/// The margin on each side of the content, as a fraction of its length.
 const MARGIN: f64 = 0.03;
 const SECOND: i64 = 1_000_000;
 const DAY: i64 = 86_400 * SECOND;
-/// Round distances between ticks from ten seconds on, in seconds.
+/// Round tick intervals of ten seconds and more, in seconds.
 const ROUND_SECONDS: [i64; 13] = [10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 21_600, 43_200];
 
-/// A stretch of the axis. An `f64` holds today's microseconds exactly.
+/// An interval on the axis. An `f64` represents current Unix times in microseconds exactly.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Window {
     pub from: f64,
     pub until: f64,
 }
 
-/// The shortest window.
+/// Returns the minimum window length.
 fn least(axis: Axis) -> f64 {
     match axis {
         Axis::Wall | Axis::Elapsed => 100.0,
@@ -27,10 +27,10 @@ fn least(axis: Axis) -> f64 {
 }
 
 impl Window {
-    /// Shows all of a story.
+    /// Returns the window that shows the whole story.
     pub fn whole(story: &Story) -> Self {
         let length = (story.end as f64 - story.begin as f64).max(least(story.axis));
-        // A step's label stands to its right.
+        // A step's label is drawn to its right, so leave space after the last one.
         let after = if story.axis == Axis::Step { 0.5 } else { 0.0 };
         let from = story.begin as f64 - length * MARGIN;
         Self { from, until: from + length * (1.0 + 2.0 * MARGIN) + after }
@@ -62,7 +62,7 @@ impl Window {
         Self { from: anchor - (anchor - self.from) * factor, until: anchor + (self.until - anchor) * factor }
     }
 
-    /// The nearest window inside the story.
+    /// Clamps the window to the story's extent.
     pub fn within(self, story: &Story) -> Self {
         let whole = Self::whole(story);
         let length = self.length().max(least(story.axis));
@@ -74,12 +74,12 @@ impl Window {
     }
 }
 
-/// The room for the names of the lanes in a picture of this width.
+/// Returns the width reserved for lane names in a picture of this width.
 pub fn names_width(width: f64) -> f64 {
     if width < 600.0 { 64.0 } else { 104.0 }
 }
 
-/// A window between two pixels.
+/// A linear mapping from a window to the pixel range `left..right`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Scale {
     pub window: Window,
@@ -88,7 +88,7 @@ pub struct Scale {
 }
 
 impl Scale {
-    /// The scale of a picture of this width. The names of the lanes stand to its left.
+    /// Creates the scale for a picture of this width, leaving space on the left for the lane names.
     pub fn new(window: Window, width: f64) -> Self {
         let left = names_width(width);
         Self { window, left, right: (width - 16.0).max(left + 1.0) }
@@ -102,7 +102,7 @@ impl Scale {
         self.left + (at - self.window.from) / self.per_pixel()
     }
 
-    /// The pixel of a point, or the nearer edge.
+    /// Returns the x coordinate of `at`, clamped to the picture's edges.
     pub fn clipped(self, at: At) -> f64 {
         self.x(at as f64).max(self.left).min(self.right)
     }
@@ -111,7 +111,7 @@ impl Scale {
         self.window.from + (x - self.left) * self.per_pixel()
     }
 
-    /// Round points with their pixels and labels.
+    /// Returns the x coordinate and label of each tick.
     pub fn ticks(self, axis: Axis) -> Vec<(f64, String)> {
         let step = round_step(self.per_pixel() * if axis == Axis::Step { TICK_PX / 2.0 } else { TICK_PX }, axis);
         let first = (self.window.from / step as f64).ceil() as i64;
@@ -121,7 +121,7 @@ impl Scale {
     }
 }
 
-/// The smallest round distance of at least `wanted`.
+/// Returns the smallest round tick interval that is at least `wanted`.
 fn round_step(wanted: f64, axis: Axis) -> i64 {
     let decimal =
         |unit: i64| (0..18).flat_map(move |power| [1, 2, 5].map(|n| unit.saturating_mul(n * 10_i64.pow(power))));
@@ -134,7 +134,7 @@ fn round_step(wanted: f64, axis: Axis) -> i64 {
     step.unwrap_or(i64::MAX)
 }
 
-/// A point with as many digits as ticks at this distance need.
+/// Formats a tick label with the precision that the interval `step` needs.
 fn label(axis: Axis, at: At, step: i64) -> String {
     let digits = 6_usize.saturating_sub(step.ilog10() as usize);
     let fraction = |us: u64| if digits == 0 { String::new() } else { format!(".{us:06}")[..=digits].to_owned() };

@@ -1,4 +1,4 @@
-//! The page's own texts. The story brings its own sentences.
+//! The page's static text. Descriptions of findings come from the `Story` itself.
 
 use quorumscope_story::{At, Axis, Cause, Check, Ending, MarkKind, Offset, Span, SpanKind, Story, report, time};
 
@@ -20,7 +20,7 @@ pub const EXAMPLE: &str = "Open an example";
 pub const PASTE_HERE: &str = "Paste lines of a log";
 pub const OR_PASTE_HERE: &str = "Or paste lines of a log";
 pub const PASTE_HINT: &str = "A few lines of one member are enough to begin.";
-/// The name that the story gives to such lines in place of a file's.
+/// The file name given to pasted lines.
 pub const PASTED: &str = "pasted";
 pub const READ: &str = "Read the lines";
 pub const READ_ALONE: &str = "Read as a new story";
@@ -131,7 +131,7 @@ pub fn no_what_if(reason: &str) -> String {
     format!("The laboratory cannot continue from here: {}.", reason.trim_end_matches('.'))
 }
 
-/// The answer in one line.
+/// Summarizes the findings in one line.
 pub fn headline(story: &Story) -> String {
     let verdict = report::of_checks(story);
     if !verdict.is_empty() {
@@ -158,7 +158,7 @@ pub fn group(story: &Story) -> String {
     format!("{}: {}", story.group, headline(story))
 }
 
-/// The formats, and the time that they cover.
+/// Describes the input formats and the time range that they cover.
 pub fn extent(story: &Story) -> String {
     let (formats, length) = (story.formats.join(", "), length(story.axis, story.begin, story.end));
     match story.axis {
@@ -174,13 +174,14 @@ pub fn length(axis: Axis, from: At, until: At) -> String {
     }
 }
 
-/// A point, without its date if the story is shorter than a day.
+/// Formats a time, omitting the date if the story is shorter than a day.
 pub fn instant(story: &Story, at: At) -> String {
     let is_short = story.axis == Axis::Wall && story.end.abs_diff(story.begin) < 86_400_000_000;
     if is_short { time::of_day(at) } else { time::format(story.axis, at) }
 }
 
-/// The time of a value that the input told before the cursor. A log tells an index only now and then.
+/// Formats the time at which a value was last reported, if that is before the cursor. Logs report an index only
+/// occasionally.
 pub fn told_at(story: &Story, at: At, cursor: At) -> Option<String> {
     (story.axis != Axis::Step && at < cursor).then(|| format!(" at {}", instant(story, at)))
 }

@@ -1,6 +1,6 @@
-//! The wasm module of a tab that is a node. `static/tab-worker.js` runs it.
+//! The wasm module that runs a cluster node in a browser tab. `static/tab-worker.js` drives it.
 //!
-//! This file only converts values. `quorumscope_live::tab` has the logic. Times are `performance.now()`.
+//! This file only converts values; `quorumscope_live::tab` has the logic. Times are `performance.now()` milliseconds.
 
 use js_sys::{Array, Uint8Array};
 use quorumscope_core::machine::kv::Operation;
@@ -15,14 +15,14 @@ use wasm_bindgen::prelude::*;
 #[global_allocator]
 static ALLOCATOR: talc::wasm::WasmDynamicTalc = talc::wasm::new_wasm_dynamic_allocator();
 
-/// The name of an invitation's room, or `undefined` if the link is no invitation.
+/// Returns the room name in an invitation link, or `undefined` if the link is not an invitation.
 #[wasm_bindgen(js_name = roomOf)]
 #[must_use]
 pub fn room_of(link: &str) -> Option<String> {
     Invitation::from_link(link).map(|invitation| invitation.room.to_string())
 }
 
-/// One start of a tab.
+/// One incarnation of the node in a browser tab.
 #[wasm_bindgen]
 pub struct Tab {
     tab: tab::Tab,
@@ -31,10 +31,10 @@ pub struct Tab {
 
 #[wasm_bindgen]
 impl Tab {
-    /// Starts from the keys and frames of the store, and 32 random bytes.
+    /// Starts the node from the stored keys and frames, and a seed of 32 random bytes.
     ///
     /// # Errors
-    /// The link is no invitation, or the seed has another length.
+    /// The link is not an invitation, or the seed is not 32 bytes long.
     #[wasm_bindgen(constructor)]
     pub fn new(link: &str, keys: &[f64], frames: &Array, seed: &[u8], now: f64) -> Result<Self, JsError> {
         let invitation = Invitation::from_link(link).ok_or_else(|| JsError::new("the link is no invitation"))?;
@@ -44,18 +44,19 @@ impl Tab {
         Ok(Self { tab, start: Some(start) })
     }
 
-    /// The frame that begins this start, as `[key, bytes, ranges to prune]`.
+    /// Takes the storage frame that begins this incarnation, as `[key, bytes, ranges to prune]`.
     #[wasm_bindgen(js_name = startFrame)]
     pub fn start_frame(&mut self) -> JsValue {
         store(self.start.take())
     }
 
-    /// Queues a frame of the relay, or the end of the connection.
+    /// Queues a frame from the relay. `None` means that the connection has closed.
     pub fn receive(&mut self, frame: Option<Vec<u8>>) {
         self.tab.push(frame.map_or(Input::Closed, Input::Frame));
     }
 
-    /// Queues `get`, `set`, `delete`, `name`, `predict` or `leave`. The first three have an outcome with this number.
+    /// Queues a request: `get`, `set`, `delete`, `name`, `predict` or `leave`. The first three produce a result tagged
+    /// with `number`.
     pub fn ask(&mut self, number: u32, what: &str, key: String, value: String) {
         let execute = |operation| Some(Input::Execute(number.into(), operation));
         let input = match what {
@@ -70,19 +71,19 @@ impl Tab {
         input.into_iter().for_each(|input| self.tab.push(input));
     }
 
-    /// When the next turn is due.
+    /// Returns the time at which the next event loop turn is due, in milliseconds.
     #[wasm_bindgen(js_name = nextTurn)]
     pub fn next_turn(&mut self) -> f64 {
         self.tab.next_turn().0 as f64 / 1_000.0
     }
 
-    /// Begins a turn. Returns its frame, or `null`.
+    /// Begins an event loop turn. Returns the frame to persist, or `null`.
     #[wasm_bindgen(js_name = beginTurn)]
     pub fn begin_turn(&mut self, now: f64) -> JsValue {
         store(self.tab.begin_turn(mono(now)))
     }
 
-    /// Ends a turn. Returns the frames for the relay, and each outcome as `[number, value, code, sentence]`.
+    /// Ends the turn. Returns the frames to send to the relay, and each result as `[number, value, code, message]`.
     #[wasm_bindgen(js_name = endTurn)]
     pub fn end_turn(&mut self) -> JsValue {
         let output = self.tab.end_turn();
@@ -93,7 +94,7 @@ impl Tab {
         to_js(&(output.frames, output.outcomes.into_iter().map(outcome).collect::<Vec<_>>()))
     }
 
-    /// The tab's state.
+    /// Returns the state that the tab displays.
     #[must_use]
     pub fn screen(&self) -> JsValue {
         to_js(&self.tab.screen())
@@ -108,7 +109,7 @@ fn store(store: Option<Store>) -> JsValue {
     to_js(&store.map(|Store { key, bytes, prune }| (key, bytes, prune)))
 }
 
-/// `null` if a number is too large for JavaScript. Terms, indexes and keys never are.
+/// Serializes a value, or returns `null` if a number is too large for JavaScript. Terms, indexes and keys never are.
 fn to_js(value: &impl Serialize) -> JsValue {
     value.serialize(&serde_wasm_bindgen::Serializer::new().serialize_missing_as_null(true)).unwrap_or(JsValue::NULL)
 }

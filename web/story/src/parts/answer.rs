@@ -1,4 +1,4 @@
-//! The answer: violations, leaders with the cause of each change, checks, and the limits of the input.
+//! The findings panel: violations, leaders with the cause of each change, checks, and the limits of the input.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::index::Index;
 use crate::model::{Action, Finding};
 use crate::words;
 
-/// The leaders on one page of the list.
+/// The number of leaders per page of the list.
 const PAGE: usize = 50;
 
 #[derive(PartialEq, Properties)]
@@ -56,7 +56,7 @@ pub fn Answer(props: &Props) -> Html {
     }
 }
 
-/// The choice among the groups of a server that runs several, each with its answer.
+/// Renders the group selector for a server that runs several consensus groups, with each group's headline.
 fn groups(props: &Props) -> Html {
     let (whole, on) = (&props.whole.story, props.on.clone());
     if whole.group.is_empty() {
@@ -82,7 +82,7 @@ fn sentences(title: &'static str, name: &'static str, sentences: &[String]) -> H
     }
 }
 
-/// An entry that moves the picture to its finding, and then shows its proof.
+/// Renders a finding. Selecting it moves the picture there and expands its evidence.
 fn finding(props: &Props, which: Finding, class: &'static str, summary: Html, proof: impl Fn() -> Html) -> Html {
     let selected = props.selected == Some(which);
     html! {
@@ -120,7 +120,7 @@ fn check(props: &Props, position: usize, check: &Check) -> Html {
     finding(props, Finding::Check(position), class, summary, || evidence(props, check))
 }
 
-/// The messages and the lines that show a violation. Each message moves the cursor to its sending.
+/// Renders the messages and input lines that show a violation. Clicking a message seeks to its send time.
 fn evidence(props: &Props, check: &Check) -> Html {
     let index = &props.index;
     let message = |arrow: &Arrow| {
@@ -193,7 +193,7 @@ fn leaders(props: &Props) -> Html {
     }
 }
 
-/// How often each cause occurs, the most frequent first.
+/// Summarizes how often each cause of a leader change occurs, most frequent first.
 fn tally(leaders: &[Leadership]) -> String {
     let mut counts = BTreeMap::new();
     for ending in leaders.iter().filter_map(|leader| leader.ending.as_ref()) {

@@ -15,7 +15,7 @@ use crate::icons::{Icon, glyph};
 use crate::model::{Action, Model, Notice, View};
 use crate::{js, words};
 
-/// The most sentences or lines in one list. The saved report has them all.
+/// The maximum number of items in one list. The saved report has all of them.
 const MAX_LISTED: usize = 30;
 
 type On = Callback<Message>;
@@ -80,7 +80,7 @@ fn bar(view: Option<&View>, pasting: bool, on: &On) -> Html {
 enum Choice {
     Files,
     Folder,
-    /// Files that join those of the story.
+    /// Additional files for the current story.
     More,
 }
 
@@ -93,7 +93,7 @@ fn chooser(label: Html, choice: Choice, class: &'static str) -> Html {
     }
 }
 
-/// The box for lines from a terminal, a ticket or a chat.
+/// Renders the text area for pasting log lines.
 fn paste_box(has_story: bool) -> Html {
     html! {
         <form class="paste" onsubmit={|event: SubmitEvent| js::open_pasted(&event, words::PASTED)}>
@@ -164,7 +164,7 @@ fn listed(items: impl ExactSizeIterator<Item = Html>) -> Html {
     }
 }
 
-/// Lines of the input, each after its file and number.
+/// Renders input lines, each prefixed with its file name and line number.
 fn quotes(story: &Story, lines: &[LineId]) -> Html {
     let quote = |id: &LineId| {
         let line = story.lines.get(id.0 as usize)?;

@@ -9,12 +9,12 @@ use crate::model::{Action, View};
 use crate::scene::shown_lanes;
 use crate::words;
 
-/// The most variables that one lane shows: more than a screen holds.
+/// The maximum number of variables shown per lane, which is more than fit on a screen.
 const MAX_VARIABLES: usize = 60;
-/// How many events the list shows before the current one, and in all.
+/// The number of events listed before the current one. `EVENTS` is the total.
 const EVENTS_BEFORE: usize = 2;
 const EVENTS: usize = 14;
-/// How many of its last lines on stderr a member shows.
+/// The number of recent stderr lines shown per member.
 const STDERR_LINES: usize = 3;
 
 pub fn now(view: &View, on: &On) -> Html {
@@ -59,7 +59,7 @@ fn state(view: &View, lane: LaneId) -> Option<Html> {
     })
 }
 
-/// A member's last lines up to the cursor, and more if it wrote them at the cursor.
+/// Renders a member's last stderr lines up to the cursor, including further lines written exactly at the cursor.
 fn stderr(view: &View, lane: LaneId) -> Html {
     let written = view.index.stderr_at(lane, view.cursor).take(MAX_LISTED).enumerate();
     let shown = written.take_while(|(n, line)| *n < STDERR_LINES || line.at == view.cursor);
@@ -101,7 +101,7 @@ fn variables(view: &View, lane: Option<LaneId>) -> Option<Html> {
     })
 }
 
-/// The latest events at or before the cursor are current, and show their lines.
+/// Renders the events around the cursor. The latest ones at or before it are highlighted and show their input lines.
 fn events(view: &View, on: &On) -> Html {
     let all = &view.index.events;
     let past = all.partition_point(|(at, _)| *at <= view.cursor);

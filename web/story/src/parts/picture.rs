@@ -1,4 +1,4 @@
-//! The picture's frame: the ruler, the cursor and the zoom, with their pointers.
+//! The frame around the picture: the ruler, the cursor, the zoom controls and pointer handling.
 
 use web_sys::Element;
 use yew::prelude::*;
@@ -12,7 +12,7 @@ use crate::{js, words};
 
 /// This many pixels of wheel movement double the window.
 const WHEEL_PX: f64 = 240.0;
-/// The pixels of a line, for a wheel that counts lines.
+/// Pixels per line, for wheel events that report their delta in lines.
 const LINE_PX: f64 = 32.0;
 
 #[derive(PartialEq, Properties)]
@@ -25,7 +25,7 @@ pub struct Props {
 pub fn Picture(Props { view, on }: &Props) -> Html {
     let lanes = use_node_ref();
     use_effect_with(lanes.clone(), |lanes| lanes.cast::<Element>().iter().for_each(js::measure));
-    // The cursor moves over these without redrawing them.
+    // Memoize the scene so that moving the cursor does not redraw it.
     let scale = view.scale();
     let drawn = use_memo((view.index.clone(), scale, view.width), |(index, scale, width)| {
         let scene = Scene::new(index, *scale);
@@ -103,7 +103,7 @@ impl Pointers {
         self.listen(move |_, event: PointerEvent| Some(Action::Release { id: event.pointer_id(), clicks }))
     }
 
-    /// Over the names of the lanes the wheel scrolls, as usual.
+    /// Handles the wheel by zooming or panning. Over the lane names it scrolls normally.
     fn wheel(&self) -> Callback<WheelEvent> {
         self.listen(|this, event: WheelEvent| {
             let width = this.origin.cast::<Element>()?.client_width();

@@ -1,4 +1,4 @@
-//! A scene as SVG, and its legend.
+//! Renders a `Scene` and its legend as SVG.
 
 use quorumscope_story::{MarkKind, SpanKind};
 use yew::prelude::*;
@@ -10,9 +10,9 @@ use crate::scene::{self, Area, Bar, Flag, Owner, Row, Scene, Stroke};
 use crate::window::Scale;
 use crate::words;
 
-/// More messages than these are drawn faintly, so that the roles stay readable.
+/// Above this many messages, arrows are drawn faintly so that the roles stay readable.
 const FEW_STROKES: usize = 40;
-/// The least distance between two marks of the timeline.
+/// The minimum distance between two timeline marks.
 const MARK_PX: f64 = 13.0;
 
 pub fn px(value: f64) -> String {
@@ -72,7 +72,7 @@ pub fn overview(index: &Index, scale: Scale) -> Html {
     }
 }
 
-/// A line at each point where a check stops holding.
+/// Renders a vertical line at each check violation.
 fn breaches(index: &Index, scale: Scale, height: f64) -> Html {
     let points = index.story.checks.iter().filter(|check| check.holds == Some(false)).filter_map(|check| check.at);
     let points = points.filter(|at| scale.window.contains(*at)).take(MAX_LISTED);
@@ -130,7 +130,7 @@ fn outline(area: &Area) -> Html {
     }
 }
 
-/// The class and the outline of a flag, around its point.
+/// Returns the CSS class and the relative SVG path of a flag.
 fn sign(kind: Option<MarkKind>) -> (&'static str, &'static str) {
     match kind {
         None => ("change", "m0 5-6-10h12z"),

@@ -9,7 +9,7 @@ use super::shapes::{self, px};
 use crate::model::{SPEEDS, Surface};
 use crate::{js, words};
 
-/// The bar at the bottom. It has the laboratory's classes, and so its look.
+/// The bottom bar. It uses the laboratory's CSS classes, so it looks the same.
 #[function_component]
 pub fn Timeline(Props { view, on }: &Props) -> Html {
     let strip = use_node_ref();
