@@ -1,8 +1,7 @@
-//! The root component, which connects the model, the source and the components.
+//! The root component, which connects the model, the source and the child components.
 //!
-//! The application holds the model, passes actions to its reducer and executes the effects. During playback it requests
-//! one frame after another; while paused, nothing runs. `address` handles links, and `caption` the line below the
-//! picture and its notices.
+//! `App` owns the model, passes actions to its reducer and executes the resulting effects. It requests animation frames
+//! only during playback. `address` handles links, and `caption` renders the caption and notices.
 
 use quorumscope_core::types::NodeId;
 use web_sys::Element;
@@ -46,12 +45,12 @@ fn pace(still: bool) -> Pace {
     if still { Pace::Steps } else { Pace::Smooth }
 }
 
-/// The whole page.
+/// The root component.
 pub struct App {
     model: Model,
     source: Box<dyn Source>,
     on: Callback<Action>,
-    /// The receivers for the two sides of a pair.
+    /// The action callbacks of the two runs in a side-by-side comparison.
     sides: [Callback<Action>; 2],
     reseed: Callback<Option<u64>>,
     files: Callback<web_sys::File>,
@@ -69,15 +68,15 @@ pub struct App {
     address: address::Address,
     /// The selector of the element to focus after the next render.
     wanted: Option<&'static str>,
-    /// The layout that was last drawn: whether it is a lesson's, and whether its list is open.
+    /// The state at the last render: whether a lesson was open, and whether the lesson list was.
     staged: Option<(bool, bool)>,
     /// Whether to scroll to a question's answer after the next render.
     answered: bool,
-    /// The scenario list's text and mark at the last render.
+    /// The scenario list's filter text and highlighted index at the last render.
     listed: Option<(String, usize)>,
-    /// The place for the signs in the help sheet.
+    /// The element of the help dialog into which the symbol legend is rendered.
     help: Option<Element>,
-    /// The tabs of a live cluster with their chosen names, which may be empty.
+    /// The browser tabs that are nodes of a live cluster, with their display names, which may be empty.
     names: Shared<Vec<(NodeId, String)>>,
     focus: js::focus::Focus,
     frames: FrameTimes,
@@ -87,13 +86,13 @@ pub struct App {
     noticed: (Option<Notice>, u32),
 }
 
-/// The messages of the application.
+/// Messages of the root component.
 pub enum Message {
     /// An action for the reducer.
     Action(Action),
-    /// A frame is due.
+    /// An animation frame, with its timestamp in milliseconds.
     Frame(f64),
-    /// A key or a button of the shell has sent this command and this value.
+    /// A command name and value from a keyboard shortcut or a shell button.
     Command(String, String),
     /// The ring was resized.
     RingSize(Size),
@@ -105,15 +104,15 @@ pub enum Message {
     WindowSize(Size),
     /// The notice with this number has timed out.
     Forget(u32),
-    /// The address has changed.
+    /// The URL fragment has changed.
     Address,
-    /// It is time to write the current state to the address.
+    /// The timer for the delayed URL update has fired.
     WriteAddress,
     /// The user has supplied a file.
     File(web_sys::File),
     /// The file has been read.
     Read(files::Turn, Result<Trace, String>),
-    /// Runs the scenario with this seed, or with the next.
+    /// Reruns the scenario with this seed, or with the next seed if `None`.
     Reseed(Option<u64>),
     /// The preference for reduced motion has changed.
     Still(bool),
@@ -206,7 +205,7 @@ impl Component for App {
             }
         }
         self.model.has_two = self.room().has_two() && !(self.model.pair.is_some() && self.room().is_phone());
-        // A panel that fits beside the stage is no sheet, and cannot be closed.
+        // A panel that fits beside the stage is always visible, so it cannot be open as a sheet.
         self.model.sheet = self.model.sheet.filter(|sheet| self.is_sheet(*sheet));
         self.let_pass(context);
         self.keep_address(context);
@@ -233,7 +232,7 @@ impl Component for App {
             Views::Board => "board-only",
         };
         let name = model.name();
-        // While something covers the page, nothing behind it takes keys or focus.
+        // While the screen is blanked, the content behind the overlay must not receive keys or focus.
         let inert = model.blank;
         let room = self.room();
         let focus = self.focus.clone();
@@ -295,7 +294,7 @@ impl Component for App {
             js::bring_into_view("[role=option][aria-selected=true]");
         }
         self.focus.restore();
-        // The picture's box comes and goes with the views and with a pair, and its size watch with it.
+        // The picture element is recreated when the views change or a comparison opens, so observe the new one.
         let ring = self.ring.cast::<Element>();
         if self.ring_watch.as_ref().map(|(watched, _)| watched) != ring.as_ref() {
             let link = context.link().clone();
@@ -357,7 +356,7 @@ impl App {
         js::next_frame(move |now| {
             let begun = js::now_ms();
             link.send_message(Message::Frame(now));
-            // Drawing is queued as a task of its own; this one comes after it.
+            // Rendering is queued as a separate task. This task runs after it, so the time includes the render.
             wasm_bindgen_futures::spawn_local(async move { frames.push(js::now_ms() - begun) });
         });
     }
@@ -366,7 +365,7 @@ impl App {
         Room::new(self.window, self.model.lecture)
     }
 
-    /// Whether this panel covers the stage, because there is no room beside it.
+    /// Whether the panel overlays the stage because it does not fit beside it.
     fn is_sheet(&self, sheet: Sheet) -> bool {
         match sheet {
             Sheet::Lesson => self.room().is_snug(),

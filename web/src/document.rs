@@ -1,6 +1,7 @@
-//! A scenario as the page holds it.
+//! A scenario in both text and parsed form.
 //!
-//! The page parses it once and keeps the text. The worker and trace files use the text, and everything else the value.
+//! The page parses a scenario once and keeps the text. The worker and trace files use the text; everything else uses
+//! the parsed value.
 
 use std::rc::Rc;
 
@@ -12,10 +13,10 @@ use quorumscope_lab::scenario::{Fact, Scenario, Step, StepCommand};
 
 use crate::model::speed::{Speed, latency};
 
-/// The end of a prolonged run. It leaves time to continue by hand.
+/// The end time of a prolonged run (ten minutes), which leaves time for manual commands.
 const LONG: Time = Time(600_000_000);
 
-/// A scenario with its canonical text. A live cluster has an empty one. A text that cannot be read stays as it is.
+/// A scenario with its canonical TOML text. It is empty for a live cluster. Unparsable text is kept unchanged.
 #[derive(Clone, Debug, Default)]
 pub struct Document {
     text: Rc<str>,
@@ -41,7 +42,7 @@ impl From<&str> for Document {
 }
 
 impl Document {
-    /// The TOML.
+    /// Returns the TOML text.
     pub fn text(&self) -> &str {
         &self.text
     }
@@ -51,27 +52,27 @@ impl Document {
         self.text.is_empty()
     }
 
-    /// The scenario, if the text is one.
+    /// Returns the scenario, or `None` if the text could not be parsed.
     pub fn parsed(&self) -> Option<&Scenario> {
         self.parsed.as_deref()
     }
 
-    /// Its name.
+    /// Returns the scenario's name.
     pub fn name(&self) -> &str {
         self.parsed().map_or("", |scenario| &scenario.name)
     }
 
-    /// Its description.
+    /// Returns the scenario's description.
     pub fn about(&self) -> &str {
         self.parsed().map_or("", |scenario| &scenario.about)
     }
 
-    /// Its steps.
+    /// Returns the scenario's steps.
     pub fn steps(&self) -> &[Step] {
         self.parsed().map_or(&[], |scenario| &scenario.steps)
     }
 
-    /// The state machine that its log drives.
+    /// Returns the kind of replicated state machine.
     pub fn machine(&self) -> MachineKind {
         self.parsed().map(|scenario| scenario.machine.kind).unwrap_or_default()
     }
@@ -81,7 +82,7 @@ impl Document {
         self.parsed().map_or(Speed::NORMAL, |scenario| Speed::suiting(latency(scenario)))
     }
 
-    /// The names that edges subscribe to, each once.
+    /// Returns the distinct first path segments of the keys that edges subscribe to.
     pub fn subscribed(&self) -> Vec<String> {
         let keys = self.steps().iter().filter_map(|step| match &step.command {
             Some(StepCommand::Subscribe { keys, .. }) => Some(keys),
@@ -90,12 +91,12 @@ impl Document {
         few::distinct(keys.flatten().map(|key| key.split('/').next().unwrap_or_default().to_owned()))
     }
 
-    /// The rules that are off.
+    /// Returns the disabled rules.
     pub fn off(&self) -> &[Rule] {
         self.parsed().map_or(&[], |scenario| &scenario.rules_off)
     }
 
-    /// The same scenario with a rule on or off. `None` if that is no change, or if the protocol lacks the rule.
+    /// Returns a copy with `rule` enabled or disabled, or `None` if nothing changes or the protocol lacks the rule.
     pub fn with_rule(&self, rule: Rule, on: bool) -> Option<Self> {
         if !self.parsed()?.protocol.has(rule) || self.off().contains(&rule) != on {
             return None;
@@ -111,12 +112,12 @@ impl Document {
         })
     }
 
-    /// The same scenario with time to continue by hand after its last step.
+    /// Returns a copy that runs at least until `LONG`, so that the user can continue after the last step.
     pub fn prolonged(&self) -> Self {
         self.edited(&|scenario| scenario.until = scenario.until.max(LONG)).unwrap_or_else(|| self.clone())
     }
 
-    /// The same scenario with this seed, or the next.
+    /// Returns a copy with this seed, or with the next seed if `None`.
     pub fn reseeded(&self, seed: Option<u64>) -> Option<Self> {
         self.edited(&|scenario| scenario.seed = seed.unwrap_or(scenario.seed + 1))
     }

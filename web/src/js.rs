@@ -1,7 +1,7 @@
-//! The page's interface to the browser.
+//! Wrappers around the browser APIs.
 //!
-//! All JavaScript values are converted here; the rest of the crate is Rust. If the browser refuses something (storage,
-//! clipboard), a function returns `None` or false and never panics: the page works without it.
+//! All JavaScript values are converted here; the rest of the crate is plain Rust. If the browser denies access
+//! (storage, clipboard), a function returns `None` or false and never panics, and the page works without that feature.
 
 use core::cell::RefCell;
 use std::rc::Rc;
@@ -37,7 +37,7 @@ pub fn now_ms() -> f64 {
 pub fn next_frame(callback: impl FnOnce(f64) + 'static) {
     let closure = Closure::once_into_js(callback);
     if let Some(window) = window() {
-        // A page that is going away gives no more frames; nothing is lost by that.
+        // Failure is harmless: a page that is unloading needs no more frames.
         let _ = window.request_animation_frame(closure.unchecked_ref());
     }
 }
@@ -46,27 +46,27 @@ pub fn next_frame(callback: impl FnOnce(f64) + 'static) {
 pub fn after(milliseconds: i32, callback: impl FnOnce() + 'static) {
     let closure = Closure::once_into_js(callback);
     if let Some(window) = window() {
-        // A page that is going away needs no timer.
+        // Failure is harmless: a page that is unloading needs no timers.
         let _ = window.set_timeout_with_callback_and_timeout_and_arguments_0(closure.unchecked_ref(), milliseconds);
     }
 }
 
-/// Whether a media query holds.
+/// Whether a media query matches.
 #[must_use]
 pub fn media(query: &str) -> bool {
     window().and_then(|window| window.match_media(query).ok().flatten()).is_some_and(|list| list.matches())
 }
 
-/// Calls back whenever the answer to a media query changes, for as long as the page lives.
+/// Calls back whenever the result of a media query changes, for the lifetime of the page.
 pub fn watch_media(query: &str, callback: impl Fn(bool) + 'static) {
     let Some(list) = window().and_then(|window| window.match_media(query).ok().flatten()) else { return };
     let asked = list.clone();
     let closure = Closure::<dyn FnMut()>::new(move || callback(asked.matches())).into_js_value();
-    // A browser that cannot listen keeps the first answer.
+    // If the listener cannot be added, the initial result stays in effect.
     let _ = list.add_event_listener_with_callback("change", closure.unchecked_ref());
 }
 
-/// Calls back whenever the part of the address after `#` changes, for as long as the page lives.
+/// Calls back whenever the URL fragment changes, for the lifetime of the page.
 pub fn watch_fragment(callback: impl Fn() + 'static) {
     let closure = Closure::<dyn FnMut()>::new(callback).into_js_value();
     if let Some(window) = window() {
@@ -75,7 +75,7 @@ pub fn watch_fragment(callback: impl Fn() + 'static) {
     }
 }
 
-/// Reloads the page with its current address.
+/// Reloads the page.
 pub fn reload() {
     if let Some(window) = window() {
         // If reloading is forbidden, the page stays as it is.
@@ -89,7 +89,7 @@ pub fn body() -> Option<Element> {
     Some(window()?.document()?.body()?.into())
 }
 
-/// Whether there is an element of this selector.
+/// Whether any element matches `selector`.
 #[must_use]
 pub fn is_there(selector: &str) -> bool {
     find(selector).is_some()
@@ -111,13 +111,13 @@ pub fn leave_field(tags: &[&str]) -> bool {
     field.blur().is_ok()
 }
 
-/// The value that an earlier visit stored under this name.
+/// Reads a value from `localStorage`.
 #[must_use]
 pub fn kept(name: &str) -> Option<String> {
     window()?.local_storage().ok()??.get_item(name).ok()?
 }
 
-/// Stores a value for later visits, if the browser allows it.
+/// Writes a value to `localStorage`, if the browser allows it.
 pub fn keep(name: &str, value: &str) {
     if let Some(storage) = window().and_then(|window| window.local_storage().ok().flatten()) {
         // A full or forbidden storage only means that the next visit starts afresh.
@@ -125,13 +125,13 @@ pub fn keep(name: &str, value: &str) {
     }
 }
 
-/// The part of the address after `#`, with the `#`.
+/// Returns the URL fragment, including the `#`.
 #[must_use]
 pub fn fragment() -> String {
     window().and_then(|window| window.location().hash().ok()).unwrap_or_default()
 }
 
-/// Writes the part of the address after `#`. With `as_another` it adds a history entry instead of replacing one.
+/// Sets the URL fragment. With `as_another`, pushes a history entry instead of replacing the current one.
 pub fn set_fragment(fragment: &str, as_another: bool) {
     if let Some(history) = window().and_then(|window| window.history().ok()) {
         // A sandboxed frame may forbid it; the page works without.
@@ -143,7 +143,7 @@ pub fn set_fragment(fragment: &str, as_another: bool) {
     }
 }
 
-/// The whole address.
+/// Returns the page's full URL.
 #[must_use]
 pub fn address() -> String {
     window().and_then(|window| window.location().href().ok()).unwrap_or_default()
@@ -193,7 +193,7 @@ pub fn field_text(event: &Event) -> String {
         .unwrap_or_default()
 }
 
-/// The value of the named list in the event's form. Then sets the list to `after`, if given.
+/// Returns the value of the `<select>` with test ID `name` in the event's form, then sets it to `after` if given.
 pub fn take_choice(event: &Event, name: &str, after: Option<&str>) -> String {
     let form = event.target().and_then(|target| target.dyn_into::<Element>().ok());
     let list = form.and_then(|form| form.query_selector(&format!("[data-testid=\"{name}\"]")).ok().flatten());
@@ -203,7 +203,7 @@ pub fn take_choice(event: &Event, name: &str, after: Option<&str>) -> String {
     chosen
 }
 
-/// The values of the boxes that are ticked in the element of this selector.
+/// Returns the values of the checked inputs inside the element that matches `selector`.
 pub fn ticked(selector: &str) -> Vec<String> {
     let found = window()
         .and_then(|window| window.document())
@@ -220,12 +220,12 @@ pub fn line(event: &Event) -> String {
     line.and_then(|line| line.dyn_into::<HtmlInputElement>().ok()).map(|line| line.value()).unwrap_or_default()
 }
 
-/// Moves the focus to the first element of this selector.
+/// Focuses the first element that matches `selector`.
 pub fn focus(selector: &str) {
     focus::give(find(selector));
 }
 
-/// Calls back with every event of these kinds before anything else gets it, for as long as the page lives.
+/// Adds a capture-phase listener for these event types to the document, for the lifetime of the page.
 fn listen(kinds: &[&str], callback: impl Fn(Event) + 'static) {
     let Some(document) = window().and_then(|window| window.document()) else { return };
     // Handling one event may fire the next, so the listener must be re-entrant.
@@ -264,12 +264,12 @@ pub fn pointer_in(event: &PointerEvent, selector: &str) -> Option<Point> {
 /// Captures the pointer in the enclosing element that matches this selector.
 pub fn capture(event: &PointerEvent, selector: &str) {
     if let Some(element) = place_of(event, selector) {
-        // A pointer that is gone already needs no capture.
+        // Capturing fails harmlessly if the pointer is no longer active.
         let _ = element.set_pointer_capture(event.pointer_id());
     }
 }
 
-/// Watches an element's size for as long as it is kept.
+/// Observes an element's size until dropped.
 pub struct SizeWatch {
     observer: web_sys::ResizeObserver,
     _callback: Closure<dyn FnMut()>,
@@ -300,7 +300,7 @@ impl Drop for SizeWatch {
     }
 }
 
-/// Takes the focus away from a control that was clicked, so that keys go to the page again. A click by key keeps it.
+/// Blurs a clicked control so that keyboard shortcuts reach the page again. Keyboard activation keeps the focus.
 pub fn release(event: &MouseEvent) {
     let Some(active) = active().filter(|_| event.detail() > 0) else { return };
     if active.tag_name() == "BUTTON" || active.has_attribute("data-keys") {
@@ -323,11 +323,11 @@ struct Ring {
     next: usize,
 }
 
-/// How many frames are remembered: about half a minute.
+/// The capacity of the ring buffer: about 30 seconds of frames.
 const FRAMES: usize = 2_048;
 
 impl FrameTimes {
-    /// Remembers one frame's script time.
+    /// Records one frame's script time.
     pub fn push(&self, milliseconds: f64) {
         let mut ring = self.0.borrow_mut();
         if ring.times.len() < FRAMES {
@@ -358,18 +358,18 @@ impl FrameTimes {
 pub struct Touch {
     /// The term's index in the glossary; `None` if the target is not a term.
     pub word: Option<usize>,
-    /// Whether the pointer only hovers. It must rest before the tip appears.
+    /// Whether this is a hover, which shows the tooltip only after a delay.
     pub rests: bool,
-    /// The tip's horizontal anchor, in pixels of the window.
+    /// The tooltip's horizontal anchor, in pixels from the window's left edge.
     pub x: f64,
-    /// The tip's vertical anchor, in pixels from the window's top, or from its bottom if `above`.
+    /// The tooltip's vertical anchor, in pixels from the window's top, or from its bottom if `above`.
     pub y: f64,
-    /// Whether the tip appears above that point.
+    /// Whether the tooltip appears above the anchor.
     pub above: bool,
 }
 
 /// Calls back when a glossary term is hovered, focused or tapped, and when that ends. Passes `None` while the pointer
-/// is in the tip. Escape only closes the tip. The listener lives as long as the page.
+/// is over the tooltip. Escape only closes the tooltip. The listener lasts for the lifetime of the page.
 pub fn watch_words(callback: Callback<Option<Touch>>) {
     const TIP: &str = ".tip";
     listen(&["pointerover", "focusin", "click", "keydown"], move |event| {
@@ -391,12 +391,12 @@ pub fn watch_words(callback: Callback<Option<Touch>>) {
                 event.stop_propagation();
             }
             "focusin" if !target.matches(":focus-visible").unwrap_or(false) => return,
-            // A node that has the focus explains its number.
+            // A focused node shows the tooltip for the number drawn on it.
             "focusin" => {
                 let node = target.closest("[data-node]").ok().flatten();
                 word = word.or_else(|| node?.query_selector("[data-drawn]").ok().flatten());
             }
-            // A click on a node's number selects the node. A phone has no room for a tip as well.
+            // A click on a node's number selects the node. On a phone there is no space for a tooltip as well.
             "click" if is_drawn && (by_mouse || media("(max-width: 900px)")) => word = None,
             "pointerover" if !by_mouse => return,
             _ => {}

@@ -1,6 +1,6 @@
-//! The meaning of the shell's commands in the laboratory.
+//! Maps the shell's commands to laboratory actions.
 //!
-//! `static/shell-keys.js` has the table of keys. It gives each key a named command, and so do the shell's buttons.
+//! `static/shell-keys.js` maps each key to a named command. The shell's buttons send the same commands.
 
 use std::collections::BTreeSet;
 
@@ -15,14 +15,14 @@ use crate::model::{Action, Model, Notice};
 use crate::parts::search;
 use crate::words::notice as words;
 
-/// What the application does for a command.
+/// The application's response to a shell command.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Command {
-    /// An action.
+    /// Dispatches an action to the model.
     Do(Action),
     /// Opens the sheet, if any, and focuses the element that matches this selector.
     Focus(&'static str, Option<Sheet>),
-    /// Adds the signs to the help sheet.
+    /// Adds the symbol legend to the help dialog.
     Help,
     /// Opens the list of rules.
     Rules,
@@ -30,12 +30,12 @@ pub enum Command {
     Embed,
     /// Copies a link. The command's value is its note.
     Link {
-        /// Whether it opens in lecture mode.
+        /// Whether the link opens in lecture mode.
         lecture: bool,
     },
 }
 
-/// The meaning of a command and its value; `None` if it has none now.
+/// Resolves a shell command and its value. Returns `None` if it does not apply in the current state.
 #[must_use]
 pub fn command(name: &str, value: &str, model: &Model) -> Option<Command> {
     if model.blank {
@@ -45,7 +45,7 @@ pub fn command(name: &str, value: &str, model: &Model) -> Option<Command> {
     in_lesson.map(|learn| Command::Do(Action::Learn(learn))).or_else(|| meaning(name, value, model))
 }
 
-/// The commands that mean something else in a lesson.
+/// Resolves the commands that have a different meaning in a lesson.
 fn in_lesson(name: &str, value: &str, learning: &Learning) -> Option<Learn> {
     match name {
         "lead-on" => Some(Learn::Forward),
@@ -117,7 +117,7 @@ fn meaning(name: &str, value: &str, model: &Model) -> Option<Command> {
     Some(Command::Do(action))
 }
 
-/// Whether the source can do what a command asks for.
+/// Whether the source supports a command.
 fn is_offered(name: &str, model: &Model) -> bool {
     match name {
         "crash" => model.offers.crash,
@@ -129,7 +129,7 @@ fn is_offered(name: &str, model: &Model) -> bool {
     }
 }
 
-/// Why the source does not take a command. Outside a live cluster, the notice already says why.
+/// Returns the reason why the source rejects commands. After a failed live connection, the notice already gives it.
 fn refusal(model: &Model) -> Option<&'static str> {
     match model.file {
         Some(_) => Some(words::ONLY_RECORDED),
@@ -143,12 +143,12 @@ fn said(text: &str) -> Action {
     Action::Notice(Some(Notice { text: text.into(), bad: false, undo: false }))
 }
 
-/// Opens a panel, or closes it.
+/// Toggles a panel.
 fn sheet(sheet: Sheet, model: &Model) -> Action {
     Action::Sheet((model.sheet != Some(sheet)).then_some(sheet))
 }
 
-/// The view of this number, in the order of the bar.
+/// Returns the view for a digit key, in toolbar order.
 fn view(digit: &str, model: &Model) -> Option<Views> {
     match digit {
         "1" => Some(Views::Ring),
@@ -159,7 +159,7 @@ fn view(digit: &str, model: &Model) -> Option<Views> {
     }
 }
 
-/// Leaves the innermost thing that is open.
+/// Closes or clears the innermost open sheet, tool, search, notice or selection.
 fn escape(model: &Model) -> Action {
     if model.sheet.is_some() {
         Action::Sheet(None)
@@ -223,7 +223,7 @@ mod tests {
         let names: Vec<_> =
             ours.flat_map(|(keys, _)| keys.split(": \"").skip(1)).filter_map(|rest| rest.split('"').next()).collect();
         assert!(names.len() > 30, "{names:?}");
-        // The shell carries out the first two itself. The others need a run, and the browser tests press them.
+        // The shell handles the first two itself. The others need a run and are covered by the browser tests.
         let elsewhere = ["share", "theme", "number", "confirm", "undo", "redo"];
         for name in names.into_iter().filter(|name| !elsewhere.contains(name)) {
             assert!(command(name, "", &model(Offers::SIMULATION)).is_some(), "{name}");
@@ -236,6 +236,7 @@ mod tests {
         assert_eq!(command("number", "0", &model(Offers::SIMULATION)), None);
     }
 
+    /// In lecture mode, digits select views, and any key ends a blank screen.
     #[test]
     fn a_lecture_has_digits_for_views_and_any_key_brings_the_picture_back() {
         let mut model = model(Offers::SIMULATION);

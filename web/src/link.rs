@@ -1,8 +1,8 @@
 //! Creates and opens share links.
 //!
-//! The lab encodes and decodes links (`scenario::share`). This module builds a link from the model, and turns one into
-//! a scenario, a moment and the views. The link to a pair names the inspected run. Its layout holds the other scenario
-//! after the first line, and its branch is the inspected side.
+//! The lab crate encodes and decodes links (`scenario::share`). This module builds a link from the model, and turns a
+//! link into a scenario, a cursor position and views. For a comparison, the link's scenario is the inspected run,
+//! `layout` holds the other scenario after its first line, and `branch` is the inspected side.
 
 use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::scenario::share::{self, Link};
@@ -22,7 +22,7 @@ const LECTURE: &str = ", lecture";
 /// The end of a link that opens a lesson in lecture mode.
 pub const LESSON_LECTURE: &str = "&lecture";
 
-/// The address of the laboratory without a run of its own.
+/// The URL fragment that opens the laboratory without naming a run.
 pub const LABORATORY: &str = "#laboratory";
 
 /// The content of an opened link.
@@ -34,13 +34,13 @@ pub struct Opened {
     pub place: Option<Place>,
     /// The views to show.
     pub views: Views,
-    /// Whether it opens in lecture mode.
+    /// Whether the link opens in lecture mode.
     pub lecture: bool,
     /// The note attached to the link.
     pub note: String,
     /// The other run of a pair, and the side of `scenario`.
     pub pair: Option<(Document, Side)>,
-    /// Whether another version made the link.
+    /// Whether a different engine version created the link.
     pub other_engine: bool,
 }
 
@@ -99,7 +99,7 @@ fn without(name: &str) -> Option<Opened> {
     all.find_map(|opened| Some(Opened { scenario: opened.scenario.with_rule(rule, false)?, ..opened }))
 }
 
-/// The link to this moment, optionally in lecture mode.
+/// Builds a link to the current moment, optionally in lecture mode.
 #[must_use]
 pub fn make(model: &Model, lecture: bool) -> Option<String> {
     if let Some(learning) = &model.learning {

@@ -11,7 +11,7 @@ use std::rc::Rc;
 pub struct Shared<T>(Rc<T>);
 
 impl<T> Shared<T> {
-    /// A new value, equal to no other.
+    /// Wraps a value in a new allocation, which is unequal to all existing ones.
     pub fn new(value: T) -> Self {
         Self(Rc::new(value))
     }

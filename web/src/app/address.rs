@@ -1,9 +1,9 @@
-//! Keeps the address and the page in sync.
+//! Keeps the URL and the page state in sync.
 //!
-//! The page opens the link in the address at the start of a visit, and whenever the address changes: by pasting, by
-//! following a link or by going back. An invalid link shows a notice, and the current run continues.
+//! The page opens the link in the URL on load and whenever the URL changes, for example by pasting, following a link or
+//! going back. An invalid link shows a notice, and the current run continues.
 //!
-//! The address also follows the page: an edit at once, and the cursor after a short delay. A reload therefore keeps the
+//! The URL also tracks the page: edits immediately, and the cursor after a short delay. A reload therefore keeps the
 //! state, and Back returns to the previous run.
 
 use yew::prelude::*;
@@ -20,10 +20,10 @@ use crate::scenarios;
 use crate::source::live;
 use crate::words::notice;
 
-/// The delay before the address follows the cursor, in milliseconds. Browsers refuse to update it on every frame.
+/// The delay before the URL follows the cursor, in milliseconds. Browsers rate-limit history updates.
 const LATER_MS: i32 = 700;
 
-/// The state that the address holds, and its pending update.
+/// The state encoded in the URL, and any pending update.
 #[derive(Default)]
 pub(super) struct Address {
     said: Option<Said>,
@@ -36,7 +36,8 @@ pub(super) struct Address {
 }
 
 impl Address {
-    /// Whether the address lacks more than a move of the cursor. An edit counts once its run has reached the cursor.
+    /// Whether the URL is out of date in more than the cursor position. An edit counts once its run has reached the
+    /// cursor.
     fn lacks_edit(&self, model: &Model) -> bool {
         let differs = |said: &Said| *said != Said { place: said.place, ..Said::of(model) };
         model.has_arrived() && self.said.as_ref().is_some_and(differs)
@@ -49,7 +50,7 @@ impl Address {
         }
     }
 
-    /// The link to the run that was left, if this fragment leads from a lesson to the laboratory.
+    /// Returns the link to the previous run if `fragment` navigates from a lesson back to the laboratory.
     fn way_back(&self, fragment: &str, model: &Model) -> Option<String> {
         self.left.clone().filter(|_| fragment == link::LABORATORY && model.learning.is_some())
     }
@@ -75,17 +76,17 @@ impl Said {
     }
 }
 
-/// The source of a run.
+/// How a run was opened.
 #[derive(Clone, Copy, PartialEq)]
 enum Origin {
-    /// The address bar, which needs no update.
+    /// From the URL, which therefore needs no update.
     Address,
-    /// The page itself. The run gets its own entry in the browser's history.
+    /// From within the page. The run gets its own entry in the browser history.
     Page,
 }
 
 impl App {
-    /// Opens the run in the address, or else the learner's next lesson.
+    /// Opens the run in the URL, or else the learner's next lesson.
     pub(super) fn open_what_the_address_says(&mut self, context: &Context<Self>) {
         let fragment = js::fragment();
         match link::open(&fragment).filter(|_| !learn::is_addressed(&fragment)) {
@@ -99,7 +100,7 @@ impl App {
     }
 
     fn show_lesson(&mut self, context: &Context<Self>, fragment: &str) {
-        // The header's link opens the list, and can do so again only once the address has changed.
+        // The header's `#learn` link opens the list. Rewrite the URL so that the link works a second time.
         let lists = fragment == "#learn";
         self.address.opening = Some(Origin::Address);
         self.open_lesson(context, fragment);
@@ -108,7 +109,7 @@ impl App {
         }
     }
 
-    /// Opens the run in an address that changed while the page was open. Undo restores the previous run.
+    /// Opens the run in the URL after a `hashchange` event. Undo restores the previous run.
     pub(super) fn follow_the_address(&mut self, context: &Context<Self>) {
         let mut fragment = js::fragment();
         let live = !self.model.offers.past || live::Attachment::from_fragment(&fragment).is_some();
@@ -129,7 +130,7 @@ impl App {
         }
     }
 
-    /// Puts the link to this moment into the address and copies it.
+    /// Writes a link to the current moment to the URL and copies it to the clipboard.
     pub(super) fn share(&mut self, context: &Context<Self>, lecture: bool) {
         // The dialog offers no link for a run without a scenario.
         let Some(fragment) = link::make(&self.model, lecture) else { return };
@@ -158,7 +159,7 @@ impl App {
         }
     }
 
-    /// Updates the address, or schedules an update.
+    /// Updates the URL now, or schedules an update.
     pub(super) fn keep_address(&mut self, context: &Context<Self>) {
         if !self.is_addressed() {
             return;
@@ -176,7 +177,7 @@ impl App {
         }
     }
 
-    /// Writes the current state to the address, if it has changed.
+    /// Writes the current state to the URL if it has changed.
     pub(super) fn write_address_now(&mut self) {
         self.address.waits = false;
         if self.is_addressed() && self.address.opening.is_none() {
@@ -184,7 +185,7 @@ impl App {
         }
     }
 
-    /// Whether there is a run that an address can name.
+    /// Whether the current run can be encoded in the URL.
     fn is_addressed(&self) -> bool {
         let is_open = self.model.computing().is_none() && self.model.pair.as_ref().is_none_or(|pair| pair.is_open());
         self.model.offers.past && is_open && !self.model.cursor.view.nodes.is_empty()
@@ -194,7 +195,7 @@ impl App {
         let said = Some(Said::of(&self.model));
         if self.address.said != said {
             self.address.said = said;
-            // A trace without a scenario has no link: the address stays as it is.
+            // A trace without a scenario has no link, so the URL stays unchanged.
             if let Some(fragment) = link::make(&self.model, self.model.lecture) {
                 js::set_fragment(&fragment, as_another);
             }

@@ -1,4 +1,4 @@
-//! Connects the rules' switches and the search for a run that breaks to the page.
+//! Connects the rule switches and the counterexample search to the page.
 
 use core::cmp::Ordering;
 
@@ -16,12 +16,12 @@ use crate::parts::rules::{self, StripProps, Switches};
 use crate::words;
 
 impl App {
-    /// The switches of the open run.
+    /// Returns the props for the current run's rule switches.
     pub(super) fn switches(&self) -> Switches {
         Switches { scenario: self.model.scenario.clone(), movable: self.model.has_switches(), on: self.on.clone() }
     }
 
-    /// The button of the tool bar that opens the list of rules.
+    /// Renders the toolbar button that opens the rule list.
     pub(super) fn rules_button(&self) -> Html {
         let button = |(): &()| {
             bar::tool(
@@ -34,12 +34,12 @@ impl App {
         html! { if self.model.has_switches() { { part((), button) } } }
     }
 
-    /// The strip below the stage, and the list of rules.
+    /// Renders the status bar below the stage and the rule list dialog.
     pub(super) fn rules_strip(&self) -> Html {
         let (search, pin) = (self.model.hunt().cloned(), self.model.pin().cloned());
         let cursor = pin.as_ref().map_or(Ordering::Less, |pin| instant(self.model.cursor.time).cmp(&pin.found.at));
         let props = StripProps { switches: self.switches(), search, pin, cursor };
-        // In a pair, the titles name the rules that differ and the properties that break.
+        // In a comparison, the titles already show the differing rules and the violated properties.
         let has_strip = self.model.pair.is_none() || props.search.is_some();
         html! { <>if has_strip { { part(props, rules::strip) } }{ part(self.switches(), rules::list) }</> }
     }

@@ -1,8 +1,8 @@
 //! The caption below the picture, and temporary notices.
 //!
-//! The caption suggests what to try next; in a lecture it says what just happened. A link's note appears above it. A
-//! notice replaces the caption, never the picture or the board. It disappears by itself unless it has the pointer or
-//! the focus.
+//! The caption suggests what to try next; in lecture mode it describes the latest event. A share link's note appears
+//! above it. A notice replaces the caption, never the picture or the board, and times out unless it is hovered or
+//! focused.
 
 use quorumscope_figure::glossary::literal;
 use quorumscope_lab::view::Liveness;
@@ -61,7 +61,7 @@ impl App {
         html! { <div class="caption">{ self.note() }{ part(props, hint_line) }{ self.search() }{ self.notice() }</div> }
     }
 
-    /// The page that asks for the link of a live cluster.
+    /// Renders the page that prompts for the link to a live cluster.
     pub(super) fn door(&self) -> Html {
         let problem = self.model.notice.as_ref().map(|notice| notice.text.clone()).unwrap_or_default();
         html! { <div class={classes!("app", self.room().names())}>{ self.top(false) }<Door {problem} /></div> }
@@ -114,9 +114,9 @@ impl App {
         }
     }
 
-    /// Removes the notice with this number after its timeout, if it is still shown and has neither pointer nor focus.
+    /// Dismisses notice `number` after its timeout if it is still shown and is neither hovered nor focused.
     pub(super) fn forget(&mut self, context: &Context<Self>, number: u32) {
-        // Outside a live cluster, the notice says why.
+        // If the connection to a live cluster failed, keep the notice, which gives the reason.
         if self.noticed.1 != number || self.model.is_outside() {
             return;
         }

@@ -14,7 +14,8 @@ fn said(text: String, bad: bool) -> Action {
     Action::Notice(Some(Notice { text, bad, undo: false }))
 }
 
-/// The number of a supplied file, and of the run shown at the time. A result for an older pair is discarded.
+/// Identifies a file read by its sequence number and the number of the run shown at the time, so that stale results can
+/// be discarded.
 pub(super) type Turn = (u32, u32);
 
 impl App {
@@ -30,7 +31,7 @@ impl App {
                     Ok(text) => super::learn::opening(&file.name(), &text),
                     Err(reason) => said(notice::no_file(&file.name(), &reason), true),
                 };
-                // A lesson that has lost its pages may be a valid scenario.
+                // A lesson file without pages may parse as a valid scenario, so warn the user.
                 let leaves_lesson = is_learning && matches!(action, Action::Open { .. });
                 on.emit(action);
                 if leaves_lesson {

@@ -1,4 +1,4 @@
-//! The lesson stage: a page of a lesson beside its picture, and only the panels that the page names.
+//! The lesson layout: a lesson page beside its picture, with only the panels that the page specifies.
 
 use std::sync::Arc;
 
@@ -17,9 +17,9 @@ use crate::parts::learn::{ListProps, PageProps, list, page};
 use crate::parts::part::part;
 use crate::words::{learn as words, notice, regions};
 
-/// The action that opens a TOML file: a lesson on its stage, and a plain scenario in the laboratory.
+/// Returns the action that opens a TOML file, either as a lesson or as a plain scenario in the laboratory.
 pub(super) fn opening(name: &str, text: &str) -> Action {
-    // Only a lesson builds on a scenario, so that key marks one that has lost its pages.
+    // Only lessons have a `scenario` key, so it identifies a lesson file even if the pages are missing.
     let builds_on = text.lines().filter_map(|line| line.split_once('=')).any(|(key, _)| key.trim() == "scenario");
     let action = if File::is_meant(text) || builds_on {
         let open = |lesson| Action::Learn(Learn::Open(Arc::new(lesson), 0));
@@ -31,13 +31,14 @@ pub(super) fn opening(name: &str, text: &str) -> Action {
     action.unwrap_or_else(|text| Action::Notice(Some(Notice { text, bad: true, undo: false })))
 }
 
-/// Whether an address belongs to the lesson stage.
+/// Whether a URL fragment refers to the lessons.
 pub(super) fn is_addressed(fragment: &str) -> bool {
     matches!(fragment, "" | "#" | "#learn") || fragment.starts_with(link::PREFIX)
 }
 
 impl App {
-    /// Opens the lesson in an address. One that names no lesson resumes the last, or lists all if a lesson is open.
+    /// Opens the lesson in a URL fragment. If none is named, resumes the last lesson, or shows the list if a lesson is
+    /// already open.
     pub(super) fn open_lesson(&mut self, context: &Context<Self>, fragment: &str) {
         let named = fragment.strip_prefix(link::PREFIX);
         let opened = named.map(|text| link::open(text.trim_end_matches(LESSON_LECTURE)));
@@ -69,11 +70,11 @@ impl App {
         before.map(|(had_lesson, _)| had_lesson) != Some(now.0)
     }
 
-    /// The whole page while a lesson is open.
+    /// Renders the whole page while a lesson is open.
     pub(super) fn lesson_stage(&self, learning: &Learning) -> Html {
         let (model, room, show) = (&self.model, self.room(), &learning.slide().show);
         let inert = model.blank || learning.listing;
-        // The timeline shows the future, so it waits for the answer. A small room has no place for it.
+        // The timeline would reveal the outcome, so it appears only after the answer. Small viewports omit it.
         let has_bar = show.timeline && room.has_two() && !room.is_narrow();
         let shows_bar = has_bar && matches!(learning.phase, Phase::Answered(_));
         let class = classes!(

@@ -1,6 +1,6 @@
-//! Draws two runs side by side.
+//! Renders two runs side by side.
 //!
-//! Each side has the picture and the table that one run has. A click in a side first makes it the inspected one.
+//! Each side has the same picture and table as a single run. A click on a side first makes it the inspected side.
 
 use yew::html::Scope;
 use yew::prelude::*;
@@ -14,7 +14,7 @@ use crate::parts::part::part;
 use crate::parts::timeline::Second;
 use crate::words::{self as all_words, pair as words};
 
-/// The receivers of each side's actions.
+/// Returns the action callback of each side.
 pub(super) fn receivers(link: &Scope<App>) -> [Callback<Action>; 2] {
     Side::BOTH.map(|side| {
         let (link, inspect) = (link.clone(), Action::Pair(Pairing::Inspect(side)));
@@ -31,7 +31,7 @@ pub(super) fn is_new_page(action: &Action) -> bool {
 }
 
 impl App {
-    /// The button "Compare" with its menu, if the run can run a second time.
+    /// Renders the "Compare" button and its menu, if the run can be replayed.
     pub(super) fn compare_button(&self) -> Html {
         let model = &self.model;
         let Some(scenario) = model.scenario.parsed().filter(|_| model.offers.past) else { return Html::default() };
@@ -43,7 +43,7 @@ impl App {
         )
     }
 
-    /// Both runs, and below them what they have to do with each other.
+    /// Renders both runs, with their first divergence and their metrics below.
     pub(super) fn pair_stage(&self, pair: &Pair) -> Html {
         let runs = pair.inspected.order(&self.model, &pair.other);
         let (by_answers, known) = (pair.by_answers(), runs[0].cursor.known.min(runs[1].cursor.known));
@@ -93,7 +93,7 @@ impl App {
         }
     }
 
-    /// The part of the inspector that is about the pair.
+    /// Renders the inspector section that describes the comparison.
     pub(super) fn about_pair(&self) -> Html {
         let (Some(pair), Some(runs)) = (&self.model.pair, self.model.both()) else { return Html::default() };
         let (skipped, whole) = (runs.map(|run| run.skipped().to_vec()), self.model.selection.is_none());

@@ -14,21 +14,21 @@ use crate::parts::stage::Stage;
 use crate::parts::{board, lanes, table};
 use crate::scene::sides::is_weakened;
 
-/// The least scale of the board of one of two runs.
+/// The minimum scale of the board in a side-by-side comparison.
 const SMALLEST: f64 = 0.65;
 
 impl App {
-    /// What the picture of the cluster shows.
+    /// Returns the optional elements to show in the cluster picture.
     fn details(&self) -> Details {
         let Some(learning) = &self.model.learning else {
-            // A small picture needs its room for the nodes.
+            // A small picture needs all its space for the nodes.
             let roomy = self.model.has_two || self.model.pair.is_none() && self.model.shown_views() != Views::Both;
             return Details { legend: roomy, disks: roomy, ..Details::default() };
         };
         self.room().details(&learning.slide().show)
     }
 
-    /// The cluster or the lanes of a run.
+    /// Renders a run's cluster picture or its sequence diagram (lanes).
     pub(super) fn picture_of(&self, run: &Model, on: &Callback<Action>) -> Html {
         if self.model.shown_views().has_lanes() { self.lanes_of(run, on) } else { self.cluster_of(run, on) }
     }
@@ -61,7 +61,7 @@ impl App {
         part(props, lanes::lanes)
     }
 
-    /// The board of a run, or its logs if the views ask for them or it has no board.
+    /// Renders a run's board, or its logs if the log view is selected or the protocol has no board.
     pub(super) fn table_of(&self, run: &Model, on: &Callback<Action>) -> Html {
         let (view, shown, width) = (run.cursor.view.clone(), self.model.shown_views(), self.table_width());
         let (selection, on) = (run.selection, on.clone());
@@ -69,7 +69,7 @@ impl App {
             self.model.learning.as_ref().is_some_and(|learning| learning.slide().show.below == Some(Panel::Logs));
         if shown != Views::Log && !wants_log && face::board_kind(&view).is_some() {
             let (alone, tall) = (shown == Views::Board, shown == Views::Board && self.room().has_two());
-            // Half a stage has no room for two rows of grids, so one row is drawn smaller.
+            // Two rows of grids do not fit in half the stage, so scale down a single row instead.
             let one_row = width_of_row(view.nodes.len()).min(width / SMALLEST);
             let width = if self.model.pair.is_some() { width.max(one_row) } else { width };
             part(board::Props { view, width, alone, tall, selection, on }, board::board)
@@ -78,7 +78,8 @@ impl App {
         }
     }
 
-    /// The width for logs and grids, in their own pixels. They are enlarged in lecture mode, and if they fill the stage.
+    /// Returns the width for logs and grids in unscaled pixels. They are enlarged in lecture mode and when they fill
+    /// the stage.
     fn table_width(&self) -> f64 {
         const ENLARGED: f64 = 1.45;
         let below = self.model.learning.as_ref().and_then(|learning| learning.slide().show.below);

@@ -1,6 +1,7 @@
-//! The laboratory's side of the shell: the header's attributes, the tool bar, and the commands of keys and buttons.
+//! Integrates the laboratory with the shared page shell: header attributes, the toolbar, and commands from shortcuts
+//! and buttons.
 //!
-//! `static/shell.js` draws the header and its dialogs for all pages, and explains the attributes.
+//! `static/shell.js` renders the header and its dialogs for all pages, and documents the attributes.
 
 use yew::prelude::*;
 
@@ -16,7 +17,7 @@ use crate::shared::Shared;
 use crate::words::regions;
 
 impl App {
-    /// The header. The laboratory has its tool bar below it, and a lesson has none.
+    /// Renders the header and, if `has_tools` is set, the toolbar. Lessons have no toolbar.
     pub(super) fn top(&self, has_tools: bool) -> Html {
         let model = &self.model;
         let page = match (has_tools, model.offers.past) {
@@ -56,7 +57,7 @@ impl App {
         part(props, bar::bar)
     }
 
-    /// The buttons of the tool bar that change or compare the whole run.
+    /// Renders the toolbar buttons that change or compare the whole run.
     fn tools(&self) -> Html {
         html! {
             <>
@@ -66,7 +67,7 @@ impl App {
         }
     }
 
-    /// Carries out the command of a key, or of a button of the shell.
+    /// Executes a command from a keyboard shortcut or a shell button.
     pub(super) fn obey(&mut self, context: &Context<Self>, name: &str, value: &str) {
         // `static/room.js` sends a line for each tab: its id, a space, and its name.
         if name == "names" {
@@ -98,7 +99,7 @@ impl App {
     }
 }
 
-/// The panels of a figure that come closest to the page's views.
+/// Returns the panels of an embedded figure that best match the page's views.
 fn panels(views: Views) -> &'static str {
     match views {
         Views::Both => "ring+log",

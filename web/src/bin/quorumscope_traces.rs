@@ -15,10 +15,10 @@ static ALLOCATOR: talc::wasm::WasmDynamicTalc = talc::wasm::new_wasm_dynamic_all
 
 fn main() {}
 
-/// The scenario and the records of a trace file, in postcard.
+/// Parses a trace file and returns its scenario and records, encoded with postcard.
 ///
 /// # Errors
-/// The first error, with its line.
+/// The file is malformed. The message gives the first error and its line number.
 #[wasm_bindgen]
 pub fn read(text: &str) -> Result<Vec<u8>, String> {
     let (summary, records) = file::read(text).map_err(|error| error.to_string())?;
@@ -26,10 +26,10 @@ pub fn read(text: &str) -> Result<Vec<u8>, String> {
     postcard::to_allocvec(&(scenario, records)).map_err(|error| error.to_string())
 }
 
-/// A trace file of these records, which come in postcard. A run without a scenario names an empty one.
+/// Formats postcard-encoded records as a trace file. Pass an empty `scenario` if the run has none.
 ///
 /// # Errors
-/// The bytes hold no records.
+/// `records` cannot be decoded.
 #[wasm_bindgen]
 pub fn write(protocol: &str, name: &str, scenario: &str, records: &[u8]) -> Result<String, String> {
     let records: Vec<Record> = postcard::from_bytes(records).map_err(|error| error.to_string())?;

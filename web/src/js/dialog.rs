@@ -15,11 +15,11 @@ extern "C" {
 
 /// Opens the dialog with this selector.
 pub fn open(selector: &str) {
-    // It fails only if the dialog is open already.
+    // This fails only if the dialog is already open.
     let _ = find(selector).map(|dialog| dialog.unchecked_into::<Dialog>().show_modal());
 }
 
-/// Closes it.
+/// Closes the dialog that matches `selector`.
 pub fn close(selector: &str) {
     if let Some(dialog) = find(selector) {
         dialog.unchecked_into::<Dialog>().close();

@@ -12,7 +12,7 @@ use web_sys::{Element, Event, HtmlElement, KeyboardEvent};
 
 use super::{active, leave_field, listen, window};
 
-/// Elements with the same value of this attribute, in one region, are one stop.
+/// Elements in one region with the same value of this attribute share a tab stop.
 const STOP: &str = "data-stop";
 
 /// The controls that can take over the focus from a removed element.
@@ -31,7 +31,7 @@ struct State {
 }
 
 impl Focus {
-    /// Follows the focus for as long as the page lives.
+    /// Tracks the focus for the lifetime of the page.
     #[must_use]
     pub fn watch() -> Self {
         let focus = Self::default();
@@ -63,7 +63,8 @@ impl Focus {
         }
     }
 
-    /// Blurs a list after a choice by pointer, so that keys go to the page again. A choice by key keeps the focus.
+    /// Blurs a `<select>` after a pointer selection, so that shortcuts reach the page again. A keyboard selection keeps
+    /// the focus.
     pub fn leave_list(&self) {
         if !self.0.borrow().by_key {
             leave_field(&["SELECT"]);
@@ -107,7 +108,7 @@ fn stop(item: &Element) -> (Option<Element>, Option<String>) {
     (item.closest("main, aside").ok().flatten(), item.get_attribute(STOP))
 }
 
-/// Leaves one element of each stop to the Tab key: the one that has the focus, or else the first.
+/// Makes one element of each group reachable by Tab: the focused one, or else the first.
 fn leave_one_stop(active: &Element) {
     let mut left = vec![stop(active)];
     for item in items() {
@@ -117,12 +118,12 @@ fn leave_one_stop(active: &Element) {
             left.push(of);
         }
         let index = if is_first || item == *active { "0" } else { "-1" };
-        // Only an invalid name fails, and this one is ours.
+        // This fails only for an invalid attribute name.
         let _ = item.set_attribute("tabindex", index);
     }
 }
 
-/// Moves the focus within a stop.
+/// Moves the focus to the next or previous element with the same tab stop.
 fn go_on(from: &Element, forward: bool) {
     let of = stop(from);
     let mut beside: Vec<Element> = items().into_iter().filter(|item| stop(item) == of).collect();

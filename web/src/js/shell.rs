@@ -1,4 +1,4 @@
-//! The boundary to `static/shell.js`, which has the header, the keys and the dialogs of all pages.
+//! The interface to `static/shell.js`, which provides the header, keyboard shortcuts and dialogs of all pages.
 
 use js_sys::Reflect;
 use wasm_bindgen::JsValue;
@@ -6,7 +6,7 @@ use web_sys::Element;
 
 use super::{find, listen, window};
 
-/// Calls back with the name and the value of each command, for as long as the page lives.
+/// Calls back with the name and value of each shell command, for the lifetime of the page.
 pub fn watch_commands(callback: impl Fn(String, String) + 'static) {
     listen(&["shell-command"], move |event| {
         let detail = Reflect::get(&event, &"detail".into()).unwrap_or(JsValue::NULL);
@@ -15,16 +15,16 @@ pub fn watch_commands(callback: impl Fn(String, String) + 'static) {
     });
 }
 
-/// The place for the page's signs in the help sheet, while that is open.
+/// Returns the container for the page's symbol legend while the help dialog is open.
 #[must_use]
 pub fn help_place() -> Option<Element> {
     find("#help-more")
 }
 
-/// Goes to another page.
+/// Navigates to a URL.
 pub fn go_to(address: &str) {
     if let Some(window) = window() {
-        // If the browser refuses, the page stays as it is.
+        // If the browser blocks the navigation, the page stays unchanged.
         let _ = window.location().assign(address);
     }
 }

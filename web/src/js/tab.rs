@@ -1,4 +1,4 @@
-//! What one tab remembers until it closes, and how it goes to another address.
+//! Session storage and navigation for the current browser tab.
 
 use web_sys::Storage;
 
@@ -6,13 +6,13 @@ fn storage() -> Option<Storage> {
     super::window()?.session_storage().ok()?
 }
 
-/// The value that this tab has stored under a name.
+/// Reads a value from `sessionStorage`.
 #[must_use]
 pub fn remembered(name: &str) -> Option<String> {
     storage()?.get_item(name).ok()?
 }
 
-/// Stores a value for this tab, and tells whether the browser allowed that.
+/// Writes a value to `sessionStorage`. Returns whether the write succeeded.
 #[must_use]
 pub fn remember(name: &str, value: &str) -> bool {
     storage().is_some_and(|storage| storage.set_item(name, value).is_ok())
@@ -20,16 +20,16 @@ pub fn remember(name: &str, value: &str) -> bool {
 
 /// Removes a stored value.
 pub fn forget(name: &str) {
-    // A browser that refuses storage has stored nothing.
+    // If storage is unavailable, there is nothing to remove.
     let _ = storage().map(|storage| storage.remove_item(name));
 }
 
-/// Opens an address, or loads it again if it is the present one.
+/// Navigates to a URL, or reloads the page if that is the current URL.
 pub fn go(address: &str) {
     if address == super::address() {
         super::reload();
     } else {
-        // The browser refuses only an address that it cannot parse, and then the page stays.
+        // This fails only for an unparsable URL, and then the page stays unchanged.
         let _ = super::window().map(|window| window.location().set_href(address));
     }
 }

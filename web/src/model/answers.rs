@@ -1,4 +1,4 @@
-//! Applies the source's answers to the model.
+//! Applies the source's responses to the model.
 
 use quorumscope_core::record::Command;
 use quorumscope_core::types::Time;
@@ -64,13 +64,13 @@ impl Model {
             }
             Answer::Hunted(number, reply) => return self.hunted(number, reply),
             Answer::Attached { offers } => self.offers = offers,
-            // Its pair has ended.
+            // The comparison that this response belongs to has ended.
             Answer::Second { .. } => {}
         }
         Vec::new()
     }
 
-    /// Whether an answer belongs to an abandoned run. The source keeps answering for that run until the next one opens.
+    /// Whether a response belongs to an abandoned run. The source keeps sending those until the next run opens.
     fn is_late(&mut self, answer: &Answer) -> bool {
         let failed = matches!(answer, Answer::Failed { .. });
         let begins = failed || matches!(answer, Answer::Opened { .. });

@@ -1,8 +1,8 @@
-//! Switching rules off, and the search for a run that breaks.
+//! Rule switches and the counterexample search.
 //!
-//! A switch is an edit of the scenario. The search runs in the source (`source::hunt`); the model asks for one slice
-//! after another until the search ends or its time is up. Without a result it fetches the rule's witness. Either run
-//! opens shortly before its violation, plays, and pauses there.
+//! Toggling a rule edits the scenario. The search runs in the source (`source::hunt`); the model requests one slice of
+//! work after another until the search ends or times out. If it finds nothing, the model fetches the rule's witness. In
+//! both cases the run opens shortly before its violation, plays, and pauses at the violation.
 
 use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_lab::check::property;
@@ -19,17 +19,18 @@ use crate::source::hunt::{Ask, Counterexample, Progress, Reply, witness_address}
 
 /// The search stops trying new seeds after this many milliseconds.
 const TRYING_MS: i32 = 2_500;
-/// It stops shrinking this many milliseconds after its start. Opening the run takes the rest of ten seconds.
+/// Shrinking stops this many milliseconds after the search starts. The rest of the ten-second budget is for opening the
+/// run.
 const SHRINKING_MS: i32 = 5_000;
 /// A run opens this long before its decisive events, in milliseconds of playback: about eight message delays.
 const LEAD_MS: f64 = 8_000.0;
 
-/// What the user, a timer or a download does to the rules and the search.
+/// An action on the rule switches or the search, from the user, a timer or a download.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Breaking {
     /// Switch a rule on or off.
     Switch(Rule, bool),
-    /// Search for a run that breaks.
+    /// Search for a counterexample.
     Find,
     /// Play a rule's witness without a search.
     Witness(Rule),
@@ -39,25 +40,25 @@ pub enum Breaking {
     Jump,
     /// Play the events before the violation.
     Replay,
-    /// The search with this number has lasted so many milliseconds.
+    /// The search with this number has run for this many milliseconds.
     Lasted(u32, i32),
     /// The witness for the search with this number has arrived, or could not be fetched.
     Fetched(u32, Option<String>),
 }
 
-/// What the application does for the search with a number.
+/// A side effect that the application performs for a search.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Chore {
-    /// Send [`Breaking::Lasted`] after so many milliseconds.
+    /// Send [`Breaking::Lasted`] after this many milliseconds.
     Wake(i32),
-    /// Fetch this address, and send [`Breaking::Fetched`].
+    /// Fetch this URL, and send [`Breaking::Fetched`].
     Fetch(String),
 }
 
 /// The search and its last result.
 #[derive(Default)]
 pub struct State {
-    /// Counts the searches, so that a late reply is known.
+    /// The sequence number of the latest search, used to discard stale responses.
     number: u32,
     search: Option<Search>,
     pin: Option<Pin>,
@@ -65,35 +66,35 @@ pub struct State {
     starts: bool,
 }
 
-/// A search that is under way, or that has ended without a run.
+/// A search that is in progress or has ended without a counterexample.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Search {
-    /// The rules that are off.
+    /// The disabled rules.
     pub off: Vec<Rule>,
-    /// How many seeds it has tried.
+    /// The number of seeds tried so far.
     pub runs: usize,
-    /// What it does.
+    /// The current phase.
     pub phase: Phase,
     lasted_ms: i32,
-    /// The run that was open at its start. Another run ends the search.
+    /// The number of the run that was open when the search started. Opening another run cancels the search.
     beside: u32,
 }
 
-/// What a search does.
+/// The phase of a counterexample search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// It tries one seed after another.
+    /// Trying one seed after another.
     Trying,
-    /// It shortens a run that breaks.
+    /// Shrinking a counterexample.
     Shrinking {
-        /// The steps that the run had.
+        /// The number of steps before shrinking.
         from: usize,
-        /// The steps that are left.
+        /// The current number of steps.
         steps: usize,
     },
-    /// It waits for this rule's witness.
+    /// Waiting for this rule's witness.
     Witness(Rule),
-    /// It has found nothing, and there is no witness.
+    /// The search found nothing, and no witness exists.
     Nothing,
     /// The witness could not be loaded.
     Unfetched,
@@ -107,46 +108,46 @@ impl Phase {
     }
 }
 
-/// A run that breaks. The page shows its violation while exactly this scenario is open.
+/// A pinned counterexample. The page shows its violation while exactly this scenario is open.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Pin {
     /// The scenario.
     pub scenario: Document,
     /// The violation.
     pub found: Counterexample,
-    /// The rules whose absence causes it.
+    /// The disabled rules that cause the violation.
     pub blamed: Vec<Rule>,
-    /// Where the run comes from.
+    /// The source of the counterexample.
     pub origin: Origin,
 }
 
-/// Where a run that breaks comes from.
+/// The source of a counterexample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// The search found it.
+    /// Found by the search.
     Search {
-        /// The seeds that it tried.
+        /// The number of seeds tried.
         runs: usize,
-        /// The steps that the run had before shrinking.
+        /// The number of steps before shrinking.
         from: usize,
     },
-    /// It is the rule's witness.
+    /// The rule's stored witness.
     Witness {
-        /// The seeds that the search tried in vain.
+        /// The number of seeds that the search tried without success.
         runs: usize,
     },
-    /// The scenario expects the violation: it is a found run that came back from a link or a file.
+    /// A counterexample reopened from a link or a file, whose scenario expects the violation.
     Expected,
 }
 
 impl Pin {
-    /// The place shortly before the decisive events.
+    /// Returns the cursor position shortly before the decisive events.
     fn opening(&self) -> Place {
         Place { time: (self.found.decisive.0 as f64 - self.scenario.speed().span(LEAD_MS)).max(0.0), position: None }
     }
 }
 
-/// The rule among `off` whose witness stands in for a search: a safety rule, if one has a witness.
+/// Picks the rule in `off` whose witness is the fallback for a failed search. Safety rules take precedence.
 #[must_use]
 pub fn witnessed(off: &[Rule]) -> Option<Rule> {
     let with_witness = off.iter().copied().filter(|rule| witness_address(*rule).is_some());
@@ -160,7 +161,7 @@ impl Model {
         self.offers.past && self.file.is_none() && self.scenario.parsed().is_some()
     }
 
-    /// The search, until it opens a run or is closed.
+    /// Returns the current search until it opens a run or is dismissed.
     #[must_use]
     pub fn hunt(&self) -> Option<&Search> {
         self.breaking.search.as_ref()
@@ -215,7 +216,8 @@ impl Model {
         Vec::new()
     }
 
-    /// Runs the scenario again with one rule changed, and returns to the same time. A pair keeps its inspected run.
+    /// Reruns the scenario with one rule toggled and returns to the same time. A comparison ends and keeps its
+    /// inspected run.
     fn switch(&mut self, rule: Rule, on: bool) -> Vec<Effect> {
         let Some(scenario) = self.scenario.with_rule(rule, on).filter(|_| self.computing().is_none()) else {
             return Vec::new();
@@ -224,7 +226,7 @@ impl Model {
         self.remember(self.now());
         let place = Place { time: self.cursor.time, position: None };
         (self.playing, self.notice, self.key) = (false, None, None);
-        // The switch moves at once, and a second one builds on the first.
+        // Update the scenario now, so that the switch moves immediately and a second toggle builds on the first.
         self.scenario = scenario.clone();
         self.load(scenario, self.cursor.known.max(place.time), Goal::Place(place))
     }
@@ -243,7 +245,7 @@ impl Model {
         self.breaking.search.as_mut().filter(|search| is_current && search.phase.is_busy())
     }
 
-    /// Takes the reply to one slice, and asks for the next.
+    /// Handles the response to one search slice and requests the next.
     pub(super) fn hunted(&mut self, number: u32, Reply { runs, from, progress }: Reply) -> Vec<Effect> {
         let Some(search) = self.numbered(number) else { return Vec::new() };
         search.runs = search.runs.max(runs);
@@ -261,7 +263,7 @@ impl Model {
                 let blamed = search.off.clone();
                 return self.play(found, blamed, Origin::Search { runs, from });
             }
-            // Some servers answer any address with a page.
+            // Some servers return an HTML page for any URL, which does not parse as a witness.
             (Progress::Nothing, Phase::Witness(_)) => {
                 search.phase = Phase::Unfetched;
                 return Vec::new();
@@ -300,12 +302,12 @@ impl Model {
         self.seek(at.0 as f64)
     }
 
-    /// The pin of a found run that came back without one. It is known once the cursor has reached the violation.
+    /// Reconstructs the pin of a counterexample from a link or a file, once the cursor has reached the violation.
     fn expected_pin(&self) -> Option<Pin> {
         let (blamed, [expect]) = (self.scenario.off(), &self.scenario.parsed()?.expect[..]) else { return None };
         let (When::At(at), [Fact::Violation(Some(property))]) = (&expect.when, &expect.facts[..]) else { return None };
         let seen = self.cursor.view.violations.iter().find(|seen| seen.at == *at && seen.property == *property);
-        // These two leave no record. Only the expectation tells of them, and it has no details.
+        // These two violations produce no trace record. Only the expectation reports them, without details.
         let is_unrecorded = [property::LINEARIZABILITY, property::LIVENESS].contains(&property.as_str());
         let (detail, node) = match seen {
             Some(seen) => (seen.detail.clone(), seen.node),
@@ -317,8 +319,8 @@ impl Model {
         Some(Pin { scenario: self.scenario.clone(), found, blamed: blamed.to_vec(), origin: Origin::Expected })
     }
 
-    /// Follows an action that moved the cursor from `before`: ends a search whose run is gone, starts a pinned run that
-    /// has opened, and pauses it at its violation.
+    /// Runs after an action moved the cursor from `before`. Cancels a search whose run is no longer open, starts a
+    /// pinned run once it has opened, and pauses it at its violation.
     pub(super) fn follow_breaking(&mut self, before: Micros, is_frame: bool) -> Vec<Effect> {
         let (run, off) = (self.run, self.scenario.off());
         self.breaking.search.take_if(|search| search.beside != run || search.off != off);

@@ -1,4 +1,4 @@
-//! Claims about switches and the search, with the real engine and the witnesses of the repository.
+//! Tests of rule switches and the counterexample search, with the real engine and the repository's witnesses.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -13,10 +13,10 @@ use crate::model::tests::Page;
 use crate::source::{Answer, Offers};
 use crate::{sweep, words};
 
-/// The surroundings of a search. A count of slices stands in for the clock.
+/// The environment of a search. A slice count replaces the clock.
 #[derive(Clone, Copy)]
 struct World {
-    /// The slices after which each timer fires.
+    /// The number of slices after which each timer fires.
     slices: usize,
     fetch: fn(&str) -> Option<String>,
 }
@@ -28,7 +28,7 @@ fn from_disk(address: &str) -> Option<String> {
     std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/scenarios").join(address)).ok()
 }
 
-/// The laboratory as a link from the documentation opens it.
+/// Opens the laboratory with a `#without=` link, as the documentation does.
 fn without(rule: Rule) -> Page {
     let opened = link::open(&format!("#without={}", rule.name())).expect("a link").expect("it opens");
     let mut page = Page::open();
@@ -37,7 +37,7 @@ fn without(rule: Rule) -> Page {
     page
 }
 
-/// Runs an action and all that follows from it. Returns the sentences of the search.
+/// Applies an action and all its effects. Returns the search's status messages.
 fn run(page: &mut Page, action: Breaking, world: World) -> Vec<String> {
     let (mut actions, mut timers) = (VecDeque::from([Action::Break(action)]), VecDeque::new());
     let (mut slices, mut told) = (0, Vec::new());
@@ -63,7 +63,7 @@ fn run(page: &mut Page, action: Breaking, world: World) -> Vec<String> {
     told
 }
 
-/// Checks that the page plays a pinned run, and that this run breaks where the pin says.
+/// Checks that the page plays a pinned run and that the violation occurs at the pinned time.
 fn plays_its_pin(page: &mut Page, rule: Rule) -> Pin {
     let name = rule.name();
     let pin = page.model.pin().unwrap_or_else(|| panic!("{name}: {:?}", page.model.hunt())).clone();
@@ -132,6 +132,7 @@ fn the_search_reports_its_progress_and_its_run_pauses_at_the_violation() {
     assert_eq!(page.model.scenario, before);
 }
 
+/// Toggling a rule is an edit that keeps the cursor time and appears in share links.
 #[test]
 fn a_switch_is_an_edit_that_keeps_the_time_and_goes_into_links() {
     let mut page = Page::open();
@@ -149,6 +150,7 @@ fn a_switch_is_an_edit_that_keeps_the_time_and_goes_into_links() {
     assert_eq!(page.model.scenario, link.scenario);
 }
 
+/// A witness can be compared with the run that has its rule enabled, and toggling a rule ends the comparison.
 #[test]
 fn a_witness_compares_with_its_rule_on_and_a_switch_leaves_the_pair() {
     let mut page = without(Rule::UpToDateCheck);

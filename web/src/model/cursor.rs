@@ -1,7 +1,7 @@
 //! The cursor: the current moment of a run, and the view at that moment.
 //!
-//! A cursor is a time and a position among the records. The page shows the view at that position, drawn at that time.
-//! The position counts folded records. A step moves by one event, together with all records that follow from it.
+//! A cursor consists of a time and a position, which is the number of records applied to the view. The page renders the
+//! view at that position, animated to that time. A step moves by one event, including all the records that it causes.
 
 use std::sync::Arc;
 
@@ -33,25 +33,25 @@ pub struct Cursor {
     pub lines: Shared<Vec<Line>>,
     /// The events in the lanes' time window, if the lanes are shown.
     pub lanes: Shared<Lanes>,
-    /// That window.
+    /// The start and end of the lanes' time window.
     pub window: (Micros, Micros),
-    /// The marks at the last layout of the lanes. They change whenever the records do.
+    /// The marks when the lanes were last laid out. Marks change whenever the records do, so this is a cache key.
     laid: Shared<Marks>,
     /// The round at the cursor, if it is shown.
     pub chart: Shared<Chart>,
-    /// The rounds near the cursor, and the marks when they were found.
+    /// The cached rounds near the cursor, and the marks that the cache is valid for.
     charts: (Charts, Shared<Marks>),
     /// Counts the views shown, so that callers can detect a change.
     pub shown: u64,
     /// The marks and terms of all known records.
     pub marks: Shared<Marks>,
-    /// The time that is drawn.
+    /// The displayed time.
     pub time: Micros,
-    /// How many records are folded into the view.
+    /// The number of records applied to the view.
     pub position: u64,
     /// Every record up to this time is known.
     pub known: Micros,
-    /// The time of the first known record. A live cluster is older than the visit.
+    /// The time of the first known record. A live cluster starts before the page connects.
     pub began: Micros,
     /// The cached result of `next_line`: the position found, the number of records, and the search's start.
     next: (u64, u64, u64),
@@ -69,7 +69,7 @@ pub struct Place {
 /// The contents of the timeline.
 #[derive(Debug, Default)]
 pub struct Marks {
-    /// In order of time.
+    /// The marks, sorted by time.
     pub marks: Vec<Mark>,
     /// The terms and their leaders.
     pub terms: Vec<TermBand>,
@@ -79,7 +79,7 @@ pub struct Marks {
     pub records: u64,
     /// Descriptions of some marks, by position.
     pub words: Vec<(u64, String)>,
-    /// Whether the winner of a ballot leads nobody, as in single-decree Paxos.
+    /// Whether winning a ballot does not make a node a leader, as in single-decree Paxos.
     pub leaderless: bool,
 }
 
@@ -90,11 +90,11 @@ pub struct Recent {
     pub losses: Vec<Loss>,
     /// Entries that were decided.
     pub decided: Vec<(LogIndex, Term, Micros)>,
-    /// The nodes whose support commits the last of them.
+    /// The nodes whose quorum committed the last entry in `decided`.
     pub support: Support,
 }
 
-/// The most records to search for recent events. At high speed a moment holds thousands.
+/// The maximum number of records to scan for recent events. At high playback speed there can be thousands.
 const RECENT_LIMIT: u64 = 512;
 
 impl Default for Cursor {
@@ -134,8 +134,8 @@ impl Cursor {
 
     /// Appends records without moving the cursor.
     pub fn push(&mut self, records: Vec<Record>, known: Time) {
-        // Entries of a replaced future stay here until they are overwritten; none of them is decided. An edge's elided
-        // entry has no body, and adds nothing to a voter's entry.
+        // Entries from a discarded future stay here until they are overwritten; none of them is decided. An edge's
+        // elided entry has no payload, so it must not replace a voter's copy.
         for entry in records.iter().flat_map(appended).filter(|entry| entry.kind != EntryKind::Elided) {
             self.written.insert((entry.index, entry.term), entry);
         }
@@ -198,15 +198,15 @@ impl Cursor {
         }
     }
 
-    /// Seeks to a time within the known records, and folds all records up to it.
+    /// Seeks to a time within the known records, and applies all records up to it.
     pub fn seek(&mut self, time: Micros, linger: Micros) {
         self.time = time.clamp(self.began, self.known);
         let position = self.timeline.position_at(instant(self.time));
         self.show(position, linger);
     }
 
-    /// All known records. For a live cluster, at most about `most` of the newest: they start with a gap, at a record of
-    /// a node's full state.
+    /// Returns all known records, or roughly the newest `most` if there are more. A truncated result starts with a
+    /// header, a gap and a record of a node's full state.
     #[must_use]
     pub fn records(&self, most: u64) -> Vec<Record> {
         let from = |first: u64| (first..self.timeline.len()).filter_map(|position| self.timeline.record(position));
@@ -242,7 +242,7 @@ impl Cursor {
         Place { time: self.time, position: Some(self.position) }
     }
 
-    /// Seeks to a place. A position that does not match its time comes from another run, and is ignored.
+    /// Seeks to `place`. A position that does not match the time comes from a different run and is ignored.
     pub fn go_back_to(&mut self, place: Place, linger: Micros) {
         self.time = place.time.clamp(self.began, self.known);
         let now = instant(self.time);
@@ -260,7 +260,7 @@ impl Cursor {
         }
     }
 
-    /// The time of the next record that has a line, or else the end of the known records.
+    /// Returns the time of the next record that appears in the event list, or else the end of the known records.
     pub fn next_line(&mut self) -> Micros {
         let (found, records, from) = self.next;
         if records != self.timeline.len() || !(from..=found).contains(&self.position) {
@@ -283,8 +283,8 @@ impl Cursor {
         true
     }
 
-    /// The end of the event that contains the record before `position`. A node's notes in a step precede the state that
-    /// results from the step.
+    /// Returns the position at the end of the event that contains the record before `position`. The notes of a node's
+    /// step precede the resulting state record.
     #[must_use]
     pub fn after_event(&self, mut position: u64) -> u64 {
         while self.timeline.record(position).is_some_and(|record| !record.body.begins_an_event()) {
@@ -306,7 +306,7 @@ impl Cursor {
         true
     }
 
-    /// Goes to right after the record at `position - 1`, at its time.
+    /// Moves to `position` and to the time of the record before it.
     pub fn go_to(&mut self, position: u64, linger: Micros) {
         let last = position.checked_sub(1).and_then(|last| self.timeline.record(last));
         self.time = last.map_or(self.began, |record| record.at.0 as f64);
@@ -364,7 +364,7 @@ pub fn instant(time: Micros) -> Time {
     Time(time.max(0.0) as u64)
 }
 
-/// The entries that a node writes with a record.
+/// Returns the log entries that a `WriteBegan` record appends.
 fn appended(record: &Record) -> impl Iterator<Item = Arc<Entry>> {
     let write = if let Body::WriteBegan(write) = &record.body { Some(write) } else { None };
     write.into_iter().flat_map(|write| write.append.shared())

@@ -17,7 +17,7 @@ use crate::scene::motion::Micros;
 use crate::source::file::Trace;
 use crate::source::{Offers, Request};
 
-/// The most edits that can be undone. Each keeps a scenario.
+/// The maximum undo depth. Each level stores a scenario.
 pub(super) const UNDO_LIMIT: usize = 200;
 
 /// The state of a run before an edit, enough to restore it.
@@ -119,7 +119,7 @@ impl Model {
         self.run += 1;
     }
 
-    /// A built-in scenario opens with its protocol's classic picture, unless the user has chosen other views.
+    /// Selects the conventional diagram for a built-in scenario's protocol, unless the user has chosen other views.
     pub(super) fn choose_views(&mut self, next: &Document) {
         let usual = |document: &Document| {
             let is_built = scenarios::by_name(document.name()).is_some();
@@ -140,7 +140,7 @@ impl Model {
         self.begin(scenario, at)
     }
 
-    /// Begins a run at a place, or at its key moment.
+    /// Starts a run at `at`, or else at its key moment.
     pub(super) fn begin(&mut self, scenario: Document, at: Option<Place>) -> Vec<Effect> {
         self.leave(&scenario);
         let name = scenario.name().to_owned();

@@ -12,7 +12,7 @@ use crate::scene::ring;
 use crate::source::Offers;
 use crate::words::hints::{self as words, Device, Stopped};
 
-/// The line for this moment.
+/// Returns the hint for the current view.
 #[must_use]
 pub fn next(view: &View, playing: bool, offers: Offers, device: Device) -> String {
     let up = |node: &&NodeView| node.liveness == Liveness::Up;
@@ -31,7 +31,7 @@ pub fn next(view: &View, playing: bool, offers: Offers, device: Device) -> Strin
     let down = stopped(false).or_else(|| stopped(true));
     // A trace file and a watched cluster take no commands, so no hint suggests one.
     let only_looks = !offers.crash;
-    // A pre-vote beside a leader is no election: the leader's followers refuse it.
+    // A pre-vote does not count as an election while a leader exists, because its followers reject it.
     let campaigns = |role| role == Role::Candidate || role == Role::PreCandidate && leader.is_none();
     let asks = view.nodes.values().filter(up).any(|node| campaigns(node.status.role));
     let asked_for = view.clients.values().any(|client| !client.operations.is_empty());

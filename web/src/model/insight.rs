@@ -1,8 +1,7 @@
 //! Explanations of the selection, and the list of recent events.
 //!
-//! Texts come from the lab (`trace::why`, `trace::narrate`); here they are
-//! looked up among the records before the cursor. Searches are bounded, so that
-//! a long run costs no more than a short one.
+//! The texts come from the lab crate (`trace::why`, `trace::narrate`); this module finds the relevant records before
+//! the cursor. Searches are bounded, so a long run costs no more than a short one.
 
 use std::sync::Arc;
 
@@ -21,7 +20,7 @@ use quorumscope_lab::view::View;
 use super::selection::Selection;
 use crate::words::insight as words;
 
-/// Every entry that was ever written, by position and term.
+/// Every log entry ever written, by index and term.
 pub type Written = LiteMap<(LogIndex, Term), Arc<Entry>>;
 
 /// The inspector's explanations of the selection.
@@ -35,35 +34,35 @@ pub struct Insight {
     pub support: Option<(LogIndex, Support)>,
     /// The responses that a leader has received.
     pub rounds: Option<Rounds>,
-    /// How the selected node lies.
+    /// The selected node's Byzantine behaviour.
     pub lies: Option<Lies>,
     /// A node's applied index and the contents of its state machine.
     pub state: Option<(LogIndex, Vec<(String, String)>)>,
-    /// The reason why the selected message has not left yet, if it leaves later.
+    /// The reason why the selected message has not been sent yet, if it is sent later.
     pub unsent: Option<Unsent>,
     /// The time of the selected node's last record, if it has been silent for long.
     pub silent_since: Option<Time>,
 }
 
-/// The reason why a message has not left yet.
+/// The reason why a message has not been sent yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unsent {
-    /// It leaves at this time.
+    /// The message is sent at this later time.
     Until(Time),
-    /// It waits for its sender's disk.
+    /// The message is waiting for a disk write on its sender.
     Disk,
 }
 
-/// How a node lies at the cursor.
+/// A node's Byzantine behaviour at the cursor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lies {
-    /// The time at which it began to lie.
+    /// The time at which the node became Byzantine.
     pub since: Time,
-    /// The time at which it began to use these tricks.
+    /// The time at which the node started its current attacks.
     pub at: Time,
-    /// Its tricks, by their names in commands.
+    /// The current attacks, by their names in scenario commands.
     pub tricks: Vec<String>,
-    /// The endpoints that it deceives.
+    /// The endpoints that the attacks target.
     pub against: Vec<Endpoint>,
 }
 
@@ -74,7 +73,7 @@ pub struct Why {
     pub question: String,
     /// The answer.
     pub answer: Explanation,
-    /// The time of the event that it tells. `None` if it describes the state at the cursor.
+    /// The time of the described event. `None` if the answer describes the state at the cursor.
     pub at: Option<Time>,
 }
 
@@ -83,27 +82,27 @@ pub struct Why {
 pub struct Line {
     /// The record.
     pub id: RecordId,
-    /// Its time.
+    /// The time at which it occurs.
     pub at: Time,
     /// A short description.
     pub text: String,
-    /// Whether it is read aloud.
+    /// Whether the event is important enough to be announced to screen readers.
     pub headline: bool,
     /// How many earlier events have the same text, and the time of the first of them.
     pub repeats: Option<(u32, Time)>,
 }
 
-/// The most records to search backwards. An older answer no longer explains the present.
+/// The maximum number of records to search backwards. Older records no longer explain the current state.
 const SEARCHED: u64 = 6_000;
 /// At most this many lines are listed.
 const LINES: usize = 9;
-/// How many of those lines are reserved for turning points: crashes, elections and cuts.
+/// The number of lines reserved for major events: crashes, elections and partitions.
 const TURNS: usize = 4;
 /// At most this many events are folded into those lines.
 const FOLDED: usize = 48;
-/// A live node reports each heartbeat. After this many microseconds without a record, its numbers are old.
+/// A live node records each heartbeat, so its state is considered stale after this many microseconds without a record.
 const SILENT_US: u64 = 2_000_000;
-/// At most this many links of a chain are listed.
+/// The maximum number of causes listed for an event.
 const LINKS: usize = 12;
 
 /// Explains `selection` at a position.
@@ -139,7 +138,7 @@ pub fn about(
             insight.lies = lies(timeline, position, node);
             insight.silent_since = silent_since(timeline, position, node);
             insight.rounds = (view.presentation().rounds)(&mut newest_first(), &lookup, view, node);
-            // The reason why a node has no vote may lie far back, so marks lead to it.
+            // The reason why a node cannot vote may be older than the search window, so find it through the marks.
             let epochs: Vec<&Record> = marked(timeline, position, MarkKind::Epoch).collect();
             let mut crashes: Vec<&Record> = marked(timeline, position, MarkKind::Crash).collect();
             crashes.reverse();
@@ -155,7 +154,7 @@ pub fn about(
                 origin = Some(answer.record);
                 insight.why.push(told(words::role(view, node), answer));
             }
-            // The epoch's start may lie far back, so its mark leads to it.
+            // The start of the epoch may be older than the search window, so find it through its mark.
             if let Some(record) = epochs.last() {
                 origin.get_or_insert(record.id);
                 let answer = why::explain(record, view.runs(), lookup);
@@ -192,7 +191,7 @@ pub fn about(
                     answer: why::explain(record, view.runs(), lookup),
                     at: Some(record.at),
                 });
-                // A commit is explained by its copies or its proofs.
+                // Explain a commit by the replicas that store the entry, or by its proofs.
                 if let Body::Decided { index, .. } = record.body
                     && let Some(node) = view.nodes.keys().copied().find(|node| is_committed(view, *node, index))
                     && let Some(answer) = why_committed(newest_first(), view, node, index)
@@ -229,7 +228,7 @@ fn silent_since(timeline: &Timeline, position: u64, node: NodeId) -> Option<Time
     let now = timeline.record(position.checked_sub(1)?)?.at;
     let mut newest_first =
         (position.saturating_sub(SEARCHED * 10)..position).rev().filter_map(|at| timeline.record(at));
-    // The sender records the loss of a message under the name of its receiver.
+    // Skip `Dropped` records: the sender emits them, but with the receiver's node ID.
     let last = newest_first.find(|record| record.node == Some(node) && !matches!(record.body, Body::Dropped { .. }))?;
     ((now - last.at).0 > SILENT_US).then_some(last.at)
 }
@@ -242,7 +241,7 @@ fn since_it_leads(timeline: &Timeline, position: u64, leader: NodeId) -> impl It
     (position.saturating_sub(SEARCHED)..position).rev().filter_map(|at| timeline.record(at))
 }
 
-/// The records up to the moment at which an entry was committed, newest first, with those committed with it.
+/// Returns the records around the commit of an entry, newest first, including entries committed with it.
 fn since_committed(timeline: &Timeline, index: LogIndex) -> impl Iterator<Item = &Record> {
     let is_it = |record: &&Record| matches!(record.body, Body::Decided { index: of, .. } if of == index);
     let decided = marked(timeline, timeline.len(), MarkKind::Commit).find(is_it).and_then(|it| timeline.find(it.id));
@@ -264,7 +263,7 @@ fn crashed_by(record: &Record, node: NodeId, at: Time) -> bool {
     record.node == Some(node) && matches!(record.body, Body::Crashed { .. }) && soon
 }
 
-/// The reason why a copy of a message has not left at this position, if it has not.
+/// Returns the reason why a copy of a message has not been sent at `position`, or `None` if it has.
 fn unsent(timeline: &Timeline, view: &View, position: u64, id: RecordId, copy: u32) -> Option<Unsent> {
     // A message that the network drops at once has no departure.
     let sent = || timeline.find(id).map(|record| record + 1);
@@ -275,13 +274,13 @@ fn unsent(timeline: &Timeline, view: &View, position: u64, id: RecordId, copy: u
     Some(Unsent::Until(timeline.record(left.checked_sub(1)?)?.at))
 }
 
-/// The records behind marks of one kind before a position, oldest first.
+/// Returns the records of the marks of one kind before `position`, oldest first.
 fn marked(timeline: &Timeline, position: u64, kind: MarkKind) -> impl Iterator<Item = &Record> {
     let marks = timeline.marks().iter().filter(move |mark| mark.kind == kind && mark.position <= position);
     marks.filter_map(|mark| timeline.record(mark.position.checked_sub(1)?))
 }
 
-/// A node's current tricks. The latest command counts, and a liar never becomes honest again.
+/// Returns a node's current Byzantine behaviour. The latest command wins, and a node never becomes honest again.
 fn lies(timeline: &Timeline, position: u64, node: NodeId) -> Option<Lies> {
     let mut told: Option<Lies> = None;
     for record in marked(timeline, position, MarkKind::Lie).filter(|record| record.node == Some(node)) {
@@ -293,15 +292,15 @@ fn lies(timeline: &Timeline, position: u64, node: NodeId) -> Option<Lies> {
     told
 }
 
-/// The latest events before a position, latest first. Turning points stay in the list until newer ones replace them,
-/// however many heartbeats have passed since.
+/// Returns the latest events before `position`, newest first. Major events stay in the list until newer ones replace
+/// them, however many heartbeats have passed since.
 #[must_use]
 pub fn lines(timeline: &Timeline, position: u64) -> Vec<Line> {
     let newest = (position.saturating_sub(SEARCHED / 10)..position).rev();
     let told = |at: u64| Some((at, line(timeline, timeline.record(at)?)?));
     let mut lines: Vec<(u64, Line)> = Vec::new();
     for (at, line) in newest.filter_map(told).take(FOLDED) {
-        // A fault keeps a line of its own, however often it comes.
+        // Repeated faults are never collapsed into one line.
         let folds = !line.headline || timeline.record(at).is_some_and(|record| matches!(record.body, Body::Noted(_)));
         match lines.iter().position(|(_, later)| folds && later.text == line.text) {
             Some(same) => {
@@ -332,7 +331,7 @@ pub fn lines(timeline: &Timeline, position: u64) -> Vec<Line> {
 
 /// The line that describes a mark: that of its own record, or of a note by its node in the same event.
 fn turn(timeline: &Timeline, mark: &Mark) -> Option<(u64, Line)> {
-    /// A node notes no more than this in one event before its status.
+    /// An upper bound on the notes that a node emits in one event before its status record.
     const NOTES: u64 = 64;
     let own = timeline.record(mark.position.checked_sub(1)?)?;
     let event = (mark.position.saturating_sub(NOTES)..mark.position).rev();
@@ -354,7 +353,7 @@ fn stepped_down(timeline: &Timeline, position: u64) -> Option<(u64, Line)> {
     notes.find_map(|(at, record)| Some((at, line(timeline, record)?)))
 }
 
-/// The line of a record.
+/// Returns the event list line for a record, if it has one.
 pub(super) fn line(timeline: &Timeline, record: &Record) -> Option<Line> {
     let lookup = |id: RecordId| timeline.find(id).and_then(|found| timeline.record(found));
     let line = narrate::line(record, timeline.protocol(), lookup)?;
@@ -380,6 +379,7 @@ mod tests {
         timeline
     }
 
+    /// Major events stay listed after thousands of heartbeats.
     #[test]
     fn a_crash_and_the_election_after_it_outlast_thousands_of_heartbeats() {
         let timeline = run(

@@ -1,8 +1,8 @@
-//! The learner's place in a lesson.
+//! The learner's progress through a lesson.
 //!
-//! Each page has a run of its own, which waits at the page's time. The choices go to the source as expectations. After
-//! a prediction the run plays until it has decided and has shown the page's last event. It plays slowly enough for each
-//! caption to be read.
+//! Each page has its own run, which starts paused at the page's time. The answer choices are sent to the source as
+//! expectations. After a prediction, the run plays until the answer is known and the page's last event has been shown,
+//! slowly enough for each caption to be read.
 
 use std::sync::Arc;
 
@@ -18,13 +18,13 @@ use crate::scene::motion::Micros;
 use crate::source::Expectation;
 use crate::words::learn as words;
 
-/// A caption stays for this long, and this long for each of its words, in milliseconds.
+/// A caption's display time in milliseconds: a base time, and an additional time per word.
 const READING_MS: (f64, f64) = (700.0, 230.0);
 
-/// The least time that the timeline shows of a page.
+/// The minimum duration of a page when sizing the timeline window.
 const LEAST_WINDOW: Micros = 40_000.0;
 
-/// The learner's place in a lesson.
+/// The learner's current position in a lesson.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Learning {
     /// The lesson.
@@ -33,7 +33,7 @@ pub struct Learning {
     pub page: usize,
     /// The learner's prediction.
     pub chosen: Option<usize>,
-    /// How far the page has come.
+    /// The phase of the open page.
     pub phase: Phase,
     /// Whether the list of lessons covers the page.
     pub listing: bool,
@@ -42,12 +42,12 @@ pub struct Learning {
     judged: Micros,
 }
 
-/// How far a page has come.
+/// The phase of a lesson page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
     /// The run waits for a prediction.
     Asked,
-    /// The run plays towards its answer.
+    /// The run is playing until the answer is known.
     Running,
     /// The run has given this answer; `None` if no choice came true.
     Answered(Option<usize>),
@@ -62,18 +62,18 @@ pub enum Learn {
     Resume,
     /// Predict this choice.
     Predict(usize),
-    /// From the question to the run, to the answer, and to the next page.
+    /// Advance from the question to the run, then to the answer, then to the next page.
     Forward,
     /// Back to the question, and from there to the page before.
     Back,
     /// Show or hide the list of lessons.
     List(bool),
-    /// Go on in the laboratory, at this moment of the page's run.
+    /// Continue in the laboratory at the current moment of the page's run.
     Leave,
 }
 
 impl Learning {
-    /// The words of the open page.
+    /// Returns the text of the open page.
     #[must_use]
     pub fn words(&self) -> &Page {
         &self.lesson.file.pages[self.page]
@@ -110,14 +110,15 @@ impl Learning {
     }
 }
 
-/// How many pages of a lesson were answered. `progress` has `ID=PAGES` for each lesson that was begun, the latest last.
+/// Returns the number of answered pages of a lesson. `progress` has one `ID=PAGES` item per started lesson, the most
+/// recent last.
 #[must_use]
 pub fn read(progress: &str, lesson: &Lesson) -> usize {
     let pages = |word: &str| word.strip_prefix(lesson.id()?)?.strip_prefix('=')?.parse().ok();
     progress.split(' ').find_map(pages).unwrap_or(0).min(lesson.slides.len())
 }
 
-/// The action that opens a lesson where it was left, or anew if it is finished.
+/// Returns the action that resumes a lesson, or restarts it if it is finished.
 #[must_use]
 pub fn resume(progress: &str, lesson: Arc<Lesson>) -> Learn {
     let page = read(progress, &lesson) % lesson.slides.len();
@@ -152,7 +153,7 @@ impl Model {
         Vec::new()
     }
 
-    /// Opens the lesson that was read last, or the first later one with open pages. Without one it shows the list.
+    /// Resumes the most recent lesson, or the next unfinished one. Shows the list if there is none.
     fn resume(&mut self) -> Vec<Effect> {
         let last = self.progress.rsplit(' ').next().and_then(|word| word.split('=').next());
         let from = lessons::BUILT_IN.iter().position(|built| Some(built.id) == last).unwrap_or(0);
@@ -184,7 +185,7 @@ impl Model {
         let Some(learning) = &mut self.learning else { return Vec::new() };
         match learning.phase {
             Phase::Asked => (learning.phase, self.playing) = (Phase::Running, true),
-            // The cursor is still that of the page before.
+            // The cursor still belongs to the previous page.
             Phase::Running if self.opening.is_some() => {}
             Phase::Running => {
                 let (_, end) = learning.outcome();
@@ -229,7 +230,7 @@ impl Model {
         self.learning.as_ref().filter(|learning| learning.phase == Phase::Running)
     }
 
-    /// Whether a page's run plays towards its answer.
+    /// Whether the page is in `Phase::Running`.
     pub(super) fn awaits_answer(&self) -> bool {
         self.running().is_some()
     }
@@ -252,7 +253,7 @@ impl Model {
         time.min(limit).min(learning.outcome().1.max(now))
     }
 
-    /// Gives the answer once the cursor has reached the page's end.
+    /// Reveals the answer once the cursor has reached the page's end.
     pub(super) fn reveal(&mut self) -> Vec<Effect> {
         let Some(learning) = self.running().filter(|_| self.opening.is_none()) else { return Vec::new() };
         let (answer, end) = learning.outcome();

@@ -8,7 +8,7 @@ use super::*;
 use crate::document::Document;
 use crate::{lessons, link, scenarios};
 
-/// A frame of a common screen.
+/// The frame duration at about 60 Hz.
 const FRAME_MS: f64 = 16.0;
 
 /// Plays until the page pauses by itself. Returns the viewing time in milliseconds.
@@ -37,6 +37,7 @@ fn place(page: &Page) -> (&'static str, usize, Phase) {
     (learning.lesson.id().unwrap_or_default(), learning.page, learning.phase)
 }
 
+/// A presenter remote is enough for all lessons, and each page stops at the same time as its check.
 #[test]
 fn a_remote_alone_leads_through_all_lessons_and_each_page_stops_where_its_check_does() {
     let mut page = Page::open();

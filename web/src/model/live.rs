@@ -1,4 +1,4 @@
-//! What the page says of a live cluster's limits: no connection, an ended one, and missing records.
+//! Reports problems with a live cluster: a failed connection, a closed connection, and missing records.
 
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::Time;
@@ -8,17 +8,17 @@ use super::Model;
 use super::cursor::instant;
 use crate::words::live as words;
 
-/// The most records of a gap that are searched for its end. The relay keeps no more of its past.
+/// The maximum number of records to scan for the end of a gap. The relay retains no more history than this.
 const SEARCHED: u64 = 32_768;
 
 impl Model {
-    /// Whether a live cluster was asked for, and none has let the page in.
+    /// Whether the page failed to connect to a live cluster and has received no records.
     #[must_use]
     pub fn is_outside(&self) -> bool {
         self.gone && self.cursor.timeline.is_empty()
     }
 
-    /// Says how old the picture is, if it may be older than the cursor.
+    /// Returns a staleness warning if the cursor is in a gap or the connection has closed.
     #[must_use]
     pub fn age(&self) -> Option<String> {
         let now = instant(self.cursor.time);
@@ -27,7 +27,7 @@ impl Model {
     }
 }
 
-/// The times at which each gap begins and ends. It lasts until the next message or timer.
+/// Returns the start and end time of each gap. A gap lasts until the next delivered message or expired timer.
 pub(super) fn gaps(timeline: &Timeline) -> Vec<(Time, Time)> {
     let is_routine = |record: &&Record| matches!(record.body, Body::Delivered { .. } | Body::DeadlineReached);
     let span = |mark: &Mark| {

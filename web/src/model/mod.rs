@@ -1,9 +1,9 @@
 //! The page's state and its reducer.
 //!
 //! [`Model::update`] is the only reducer. It takes an action and returns effects, so all logic runs in native tests.
-//! The components draw the model and send actions, and the application executes the effects. `playing` handles time and
-//! the cursor, `edits` changes to the run and undo, `answers` the source's replies, `reading` the components' queries,
-//! and `lesson` the learner's questions.
+//! The components render the model and dispatch actions, and the application executes the effects. `playing` handles
+//! playback and the cursor, `edits` handles edits and undo, `answers` handles the source's responses, `reading` has the
+//! queries for components, and `lesson` handles lessons.
 
 use quorumscope_core::record::Command;
 use quorumscope_core::types::{NodeId, Time};
@@ -46,13 +46,13 @@ use search::Search;
 use selection::{Selection, Sheet, Tool, Views};
 use speed::Speed;
 
-/// Everything the page knows.
+/// The complete state of the page.
 pub struct Model {
     /// The records and the cursor on them.
     pub cursor: Cursor,
     /// The source's capabilities.
     pub offers: Offers,
-    /// The scenario, including the user's edits as steps.
+    /// The scenario, including the user's edits as additional steps.
     pub scenario: Document,
     /// The name of the trace file, if the records come from one.
     pub file: Option<String>,
@@ -70,7 +70,7 @@ pub struct Model {
     pub selection: Option<Selection>,
     /// The explanations of the selection.
     pub insight: Shared<Insight>,
-    /// Counts the opened runs, so that typed input resets with each run.
+    /// The number of runs opened so far. Used as a key so that forms reset with each run.
     pub run: u32,
     /// The search, while its field is open.
     pub search: Option<Search>,
@@ -80,13 +80,13 @@ pub struct Model {
     pub tool: Tool,
     /// The views on the stage.
     pub views: Views,
-    /// The open sheet.
+    /// The panel that is open as an overlay, if any.
     pub sheet: Option<Sheet>,
-    /// Whether lecture mode is on: the page is large and shows one thing at a time.
+    /// Whether lecture mode is on, which enlarges the page and shows one view at a time.
     pub lecture: bool,
     /// Whether the screen is blank, so that the audience looks at the speaker.
     pub blank: bool,
-    /// Whether the stage has room for two views.
+    /// Whether two views fit on the stage.
     pub has_two: bool,
     /// The note attached to a share link.
     pub note: String,
@@ -94,28 +94,28 @@ pub struct Model {
     pub pace: Pace,
     /// The temporary notice.
     pub notice: Option<Notice>,
-    /// How much time the timeline shows.
+    /// The timeline's visible duration. `None` shows the whole known run.
     pub window: Option<Micros>,
-    /// How much time the lanes show.
+    /// The visible duration of the lanes (the sequence diagram).
     pub span: Micros,
-    /// Whether the live cluster has disconnected, or has not let the page in.
+    /// Whether the connection to the live cluster has closed or was rejected.
     pub gone: bool,
-    /// How far the learner is in each lesson.
+    /// The learner's progress, as space-separated `ID=PAGES` items.
     pub progress: String,
-    /// The filter text of the scenario list, and the index of the marked match; `None` while the list is closed.
+    /// The scenario list's filter text and highlighted index. `None` while the list is closed.
     pub list: Option<(String, usize)>,
     /// The open lesson. Without one the page is the laboratory.
     pub learning: Option<Learning>,
-    /// The second run, while two runs share the cursor.
+    /// The second run of a side-by-side comparison.
     pub pair: Option<Box<pair::Pair>>,
     pairs: pair::Pairs,
-    /// Operations that were asked for and that no client has sent yet.
+    /// Operations that the user has proposed, which may still wait for a client to send them.
     pending: Vec<(Time, String)>,
     /// Steps that were skipped, and why.
     skipped: Vec<(Time, String)>,
     /// The nodes that the user has crashed, with the times.
     crashed: Vec<(Time, NodeId)>,
-    /// The search for a run that breaks, and its result.
+    /// The counterexample search and its result.
     breaking: breaking::State,
     /// The last command sent to the source.
     commanded: Option<Command>,
@@ -126,14 +126,14 @@ pub struct Model {
     /// The number of requested runs that have not opened yet. The page will show the last one.
     awaited: u32,
     goal: Option<Goal>,
-    /// The start position of a leg that plays to the next mark.
+    /// The position at which a play-to-next-mark segment started.
     leg: Option<u64>,
     /// The name of a requested run that is not shown yet, and the time at which it will open.
     opening: Option<(String, Micros)>,
     finished: bool,
-    /// The time at which the run opened, unless a link or an action named one.
+    /// The key moment at which the run opened. `None` if a link or an action specified the time.
     key: Option<Micros>,
-    /// Whether time passes quickly.
+    /// Whether playback is fast-forwarding through an idle period.
     hurries: bool,
     told: (u64, Option<Selection>),
     silent_ms: f64,
@@ -142,41 +142,41 @@ pub struct Model {
 /// A temporary notice, perhaps with an offer to undo.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Notice {
-    /// Its text.
+    /// The message text.
     pub text: String,
-    /// Whether it is bad news.
+    /// Whether the notice reports an error.
     pub bad: bool,
-    /// Whether it offers to undo.
+    /// Whether the notice has an Undo button.
     pub undo: bool,
 }
 
 /// A run that is being computed. The page shows it once it reaches its opening moment.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Computing {
-    /// Its name.
+    /// The name of the run.
     pub name: String,
-    /// How far it has come.
+    /// The time simulated so far.
     pub known: Micros,
-    /// How far it has to come.
+    /// The time at which the run will open.
     pub until: Micros,
 }
 
 /// An input of the reducer.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
-    /// A frame is due, this many milliseconds after the last.
+    /// An animation frame, this many milliseconds after the previous one.
     Frame(f64),
     /// Play or pause.
     TogglePlay,
-    /// One event forward.
+    /// Step forward by one event.
     StepForward,
-    /// One event back.
+    /// Step back by one event.
     StepBack,
-    /// To the next mark.
+    /// Jump to the next timeline mark.
     NextMark,
-    /// To the mark before.
+    /// Jump to the previous timeline mark.
     PreviousMark,
-    /// To a time.
+    /// Seek to a time.
     Seek(Micros),
     /// Play up to the next mark.
     LeadOn,
@@ -186,40 +186,40 @@ pub enum Action {
     Blank(bool),
     /// Set the note attached to a share link.
     Note(String),
-    /// To the end of the known records. A live stream is followed again.
+    /// Seek to the end of the known records, and resume following a live stream.
     ToEnd,
     /// Set the speed.
     Speed(Speed),
-    /// A wider or a narrower window of time.
+    /// Scale the timeline's visible duration by this factor.
     Zoom(f64),
-    /// More or less time in the lanes.
+    /// Scale the lanes' visible duration by this factor.
     Span(f64),
     /// Set the search text, or close the search.
     Search(Option<String>),
-    /// To the next or the previous search hit.
+    /// Go to the next or previous search hit.
     Hit {
         /// Whether to go to the next one.
         forward: bool,
     },
-    /// Show something in the inspector, or nothing.
+    /// Set or clear the selection that the inspector shows.
     Select(Option<Selection>),
     /// Choose the tool for clicks.
     Tool(Tool),
-    /// Add a node to the side of a partition, or take it out.
+    /// Toggle a node's membership in the partition being selected.
     Choose(NodeId),
-    /// Split the chosen nodes off.
+    /// Partition the chosen nodes from the rest.
     Split,
     /// Choose the views.
     Views(Views),
     /// Open or close a sheet.
     Sheet(Option<Sheet>),
-    /// Do something to the cluster, at the cursor.
+    /// Apply a command to the cluster at the cursor's time.
     Act(Command),
-    /// Switch a rule, or search for a run that breaks.
+    /// Toggle a rule, or control the counterexample search.
     Break(breaking::Breaking),
     /// Undo the last edit.
     Undo,
-    /// Redo it.
+    /// Redo the last undone edit.
     Redo,
     /// Open a scenario at the time `at`, or else at its key moment.
     Open {
@@ -228,7 +228,7 @@ pub enum Action {
         /// The cursor's time.
         at: Option<Micros>,
     },
-    /// A run from a file.
+    /// Open a run from a trace file.
     Trace(Trace),
     /// Run the file's scenario again, from the current moment.
     RunAgain,
@@ -238,20 +238,20 @@ pub enum Action {
     Return {
         /// The scenario.
         scenario: Document,
-        /// The cursor's place.
+        /// The cursor's time and position.
         place: Place,
     },
-    /// Open a lesson, or go on in it.
+    /// Open or navigate a lesson.
     Learn(Learn),
-    /// Set the filter text of the scenario list and its marked entry; `None` closes the list.
+    /// Set the scenario list's filter text and highlighted index. `None` closes the list.
     List(Option<(String, usize)>),
-    /// Open, inspect or leave a pair of runs.
+    /// Open, inspect or close a side-by-side comparison.
     Pair(pair::Pairing),
-    /// The source has answered.
+    /// A response from the source.
     Answered(Answer),
     /// Copy a link to this moment.
     Share {
-        /// Whether it opens in lecture mode.
+        /// Whether the link opens in lecture mode.
         lecture: bool,
     },
     /// Show a temporary notice, or remove it.
@@ -261,14 +261,14 @@ pub enum Action {
 /// An effect that the application performs for the reducer.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
-    /// Ask the source.
+    /// Send a request to the source.
     Ask(Request),
-    /// Make the link for this moment, show it in the address bar and copy it.
+    /// Write a link to this moment to the URL and copy it to the clipboard.
     Share {
-        /// Whether it opens in lecture mode.
+        /// Whether the link opens in lecture mode.
         lecture: bool,
     },
-    /// Do this for the search with this number.
+    /// Start a timer or a download for the search with this number.
     Break(u32, breaking::Chore),
     /// Save the run as a file.
     Save,
@@ -283,11 +283,11 @@ const SPAN: Micros = 120_000.0;
 /// A shorter span would show a single message, and a longer one would blur all messages.
 const LEAST_SPAN: Micros = 3_750.0;
 const MOST_SPAN: Micros = 3_840_000.0;
-/// A line is read aloud no sooner than this after the one before, in milliseconds.
+/// The minimum interval between screen reader announcements, in milliseconds.
 const NARRATION_MS: f64 = 1_500.0;
 
 impl Model {
-    /// A page without a run.
+    /// Creates a model without a run.
     #[must_use]
     pub fn new(offers: Offers, pace: Pace) -> Self {
         let live = !offers.past;
@@ -362,7 +362,7 @@ impl Model {
         effects
     }
 
-    /// Says that a step was skipped, when the cursor passes it.
+    /// Shows a notice when the cursor passes a skipped step.
     fn tell_skipped(&mut self, before: Micros) {
         let passed = |at: Time| self.pair.is_none() && at.0 as f64 > before && at.0 as f64 <= self.cursor.time;
         if let Some((at, reason)) = self.skipped.iter().rev().find(|(at, _)| passed(*at)) {
@@ -379,7 +379,7 @@ impl Model {
         self.told = now;
         self.insight = Shared::new(self.cursor.about(self.selection, &self.crashed));
         let line = self.cursor.lines.iter().find(|line| line.headline);
-        // One line at a time, no faster than it can be heard.
+        // Rate-limit announcements during playback so that each can be heard.
         if let Some(line) = line
             && (!self.playing || self.silent_ms >= NARRATION_MS)
             && self.narration != line.text

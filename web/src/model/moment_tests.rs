@@ -14,7 +14,7 @@ use super::tests::{Page, opened};
 use super::*;
 use crate::scenarios;
 
-/// A page whose source answers only when it is told to.
+/// A page whose source responds only on demand.
 struct Slow {
     page: Page,
     answers: VecDeque<Answer>,
@@ -210,6 +210,7 @@ fn a_file_of_a_long_live_run_has_its_newest_part_behind_a_gap() {
     assert_eq!(kept[2..], [told, last]);
 }
 
+/// PBFT opens in the round view unless the user has chosen other views.
 #[test]
 fn pbft_opens_with_its_round_unless_the_user_has_chosen_other_views() {
     let mut model = Model::new(Offers::SIMULATION, Pace::Smooth);
@@ -217,7 +218,7 @@ fn pbft_opens_with_its_round_unless_the_user_has_chosen_other_views() {
         let built = scenarios::all().find(|built| built.id == id).expect(id);
         model.views = chosen.unwrap_or(model.views);
         model.update(Action::Open { scenario: built.toml.into(), at: None });
-        // The source answers with the scenario.
+        // Simulate the source's `Opened` response.
         model.scenario = built.toml.into();
         model.views
     };

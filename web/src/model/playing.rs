@@ -1,8 +1,8 @@
 //! Playback and cursor movement.
 //!
-//! Frames move the cursor during playback; steps and jumps move it by hand. Playback speeds up while no event has a
-//! line, and slows down before the next one. If records are missing, the model requests them and keeps a goal until
-//! they arrive.
+//! Frames move the cursor during playback; steps and jumps move it manually. Playback fast-forwards through periods
+//! without listed events and slows down before the next one. If records are missing, the model requests them and
+//! remembers the cursor's destination until they arrive.
 
 use super::cursor::{Place, instant};
 use super::search::Search;
@@ -12,17 +12,17 @@ use super::{Effect, Model};
 use crate::scene::motion::Micros;
 use crate::source::Request;
 
-/// The length of run that is computed at first, and its lead over the cursor.
+/// The duration that is simulated initially, and ahead of the cursor.
 pub(super) const AHEAD: Micros = 1_500_000.0;
 /// A run opens this long before its key moment, in milliseconds of playback at its default speed.
 pub(super) const BEFORE_MS: f64 = 900.0;
-/// The playback time before a mark, in milliseconds of real time: the length of an election.
+/// How long to play before a mark, in milliseconds of real time. An election takes about this long to watch.
 pub(super) const LEAD_MS: f64 = 4_000.0;
-/// The least lead of the known run over the cursor, so that the end of a silence is known in time.
+/// The minimum lead of the simulation over the cursor, so that the end of an idle period is known in advance.
 const FORESIGHT: Micros = 600_000.0;
 /// The cap on a frame's duration. A longer gap means that the tab slept, and time must not jump.
 const LONGEST_FRAME_MS: f64 = 100.0;
-/// How far a live cluster is shown behind its newest record, so that arrivals are known when they are drawn.
+/// The display lag behind a live cluster's newest record, so that a message's arrival is known when it is drawn.
 const LIVE_DELAY: Micros = 120_000.0;
 
 /// The cursor's destination once the records have arrived.
@@ -30,7 +30,7 @@ const LIVE_DELAY: Micros = 120_000.0;
 pub(super) enum Goal {
     /// Just before the first timer runs out.
     FirstDeadline,
-    /// This place.
+    /// A specific time and position.
     Place(Place),
     /// One event further.
     Step,
@@ -63,7 +63,7 @@ impl Model {
         self.keep_ahead()
     }
 
-    /// The end of the silence around the cursor, in which no event has a line. `None` if time passes as usual.
+    /// Returns the end of the idle period (no listed events) around the cursor, or `None` to play at normal speed.
     fn silence(&mut self) -> Option<Micros> {
         if self.speed.span(1.0) >= Speed::REAL.span(1.0) {
             return None;
@@ -71,7 +71,7 @@ impl Model {
         let told = self.cursor.lines.first().map_or(0.0, |line| line.at.0 as f64);
         let next = self.cursor.next_line();
         let (told, next) = self.silent_in_both((told, next));
-        // After the last step nothing may ever happen again, so there is nothing to hurry to.
+        // After the last step there may be no further event to fast-forward to.
         let last_step = self.scenario.steps().last().map_or(0.0, |step| step.at.0 as f64);
         if next >= self.cursor.known && self.cursor.known > last_step && !self.awaits_answer() {
             return None;
@@ -79,7 +79,7 @@ impl Model {
         self.speed.silence(self.cursor.time, (told, next), self.hurries)
     }
 
-    /// Whether time passes quickly because nothing happens.
+    /// Whether playback is fast-forwarding through an idle period.
     #[must_use]
     pub fn hurries(&self) -> bool {
         self.playing && self.hurries
@@ -95,7 +95,7 @@ impl Model {
         vec![Effect::Ask(Request::Until(instant(self.asked)))]
     }
 
-    /// A round is drawn to its end, so it needs the run beyond a paused cursor too.
+    /// The round view shows a whole round, so it needs records beyond the cursor even while paused.
     pub(super) fn foresee_round(&mut self) -> Vec<Effect> {
         if self.views == Views::Round && self.opening.is_none() { self.keep_ahead() } else { Vec::new() }
     }
@@ -121,8 +121,8 @@ impl Model {
         vec![Effect::Ask(Request::Until(instant(self.asked)))]
     }
 
-    /// Advances like a presenter: plays to the next mark and pauses, or jumps there if already playing. Plays only the
-    /// end of a long idle period.
+    /// Plays to the next mark and pauses, or jumps there if already doing so. Skips all but the end of a long idle
+    /// period. This is the presenter's "next" action.
     pub(super) fn lead_on(&mut self) -> Vec<Effect> {
         if !self.offers.past || (self.playing && self.leg.is_some()) {
             return self.jump(true);
@@ -137,7 +137,7 @@ impl Model {
         self.keep_ahead()
     }
 
-    /// Pauses if the cursor has reached the end of the current leg.
+    /// Pauses if play-to-next-mark has reached its mark.
     fn end_leg(&mut self) {
         let target = self.leg.and_then(|begun| self.mark_after(begun));
         if let Some(target) = target.filter(|target| self.cursor.position >= *target) {

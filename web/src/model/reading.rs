@@ -22,7 +22,7 @@ impl Model {
         face::board_kind(&self.cursor.view).or_else(|| self.pair.as_ref()?.other.board_kind())
     }
 
-    /// Whether the ring has room for a board or a log below it. A chain of blocks is low enough for a lecture.
+    /// Whether a board or a log fits below the ring. HotStuff's single row of blocks also fits in lecture mode.
     #[must_use]
     pub fn has_both(&self) -> bool {
         self.has_two || self.lecture && self.pair.is_none() && self.cursor.view.runs() == ProtocolName::HotStuff
@@ -58,7 +58,7 @@ impl Model {
         Some(Computing { name: name.clone(), known: self.cursor.known, until: *until })
     }
 
-    /// Whether the cursor has reached the place that it was sent to.
+    /// Whether the cursor has reached its requested destination.
     #[must_use]
     pub fn has_arrived(&self) -> bool {
         self.goal.is_none()

@@ -14,7 +14,7 @@ use crate::shared::Shared;
 /// A search hit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hit {
-    /// Its time.
+    /// The time of the hit.
     pub at: Time,
     /// The cursor's position at the hit.
     pub position: u64,
@@ -36,7 +36,7 @@ pub struct Search {
 /// The search covers at most this many of the newest records. More would make typing slow.
 const SEARCHED: u64 = 60_000;
 
-/// The most hits. No user steps through more.
+/// The maximum number of hits, far more than a user would step through.
 const HITS: usize = 2_000;
 
 impl Search {

@@ -1,4 +1,4 @@
-//! The selection, the tool, the views and the sheets.
+//! UI state types: the selection, the pointer tool, the visible views and the overlay panels.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ pub use quorumscope_figure::shape::Selection;
 /// The effect of a click on the stage.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Tool {
-    /// Selects.
+    /// A click selects the element.
     #[default]
     Select,
     /// Chooses the nodes of one side of a partition.
@@ -34,7 +34,7 @@ pub enum Views {
 }
 
 impl Views {
-    /// The next in the cycle of views. Skips the board if the run has none, and `Both` if the stage has no room.
+    /// Returns the next view in the cycle. Skips the board if the run has none, and `Both` if two views do not fit.
     #[must_use]
     pub fn next(self, has_board: bool, has_two: bool) -> Self {
         match self {
@@ -47,13 +47,13 @@ impl Views {
         }
     }
 
-    /// The lanes that a run opens with. A protocol with a board has phases of votes, which show best by phase.
+    /// Returns the default lanes view. A protocol with a board votes in phases, so its default is `Round`.
     #[must_use]
     pub fn lanes(has_board: bool) -> Self {
         if has_board { Self::Round } else { Self::Lanes }
     }
 
-    /// The lanes on the other axis: by phase, unless they are already.
+    /// Switches the lanes' axis between time and phases.
     #[must_use]
     pub fn other_axis(self) -> Self {
         if self == Self::Round { Self::Lanes } else { Self::Round }
@@ -74,7 +74,7 @@ impl Views {
         }
     }
 
-    /// Whether a picture of the nodes is among them: the ring, or lanes in its place.
+    /// Whether the views include a picture of the nodes: the ring or the lanes.
     #[must_use]
     pub fn has_picture(self) -> bool {
         matches!(self, Self::Both | Self::Ring | Self::Lanes | Self::Round)
@@ -86,7 +86,7 @@ impl Views {
         matches!(self, Self::Both | Self::Lanes)
     }
 
-    /// Its name in a share link.
+    /// Returns the name used in share links.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -99,7 +99,7 @@ impl Views {
         }
     }
 
-    /// The views with this name in a share link.
+    /// Parses a name from a share link. Unknown names give `Both`.
     #[must_use]
     pub fn named(name: &str) -> Self {
         match name {
@@ -113,10 +113,10 @@ impl Views {
     }
 }
 
-/// A panel that opens over the stage if there is no room beside it.
+/// A panel that overlays the stage if it does not fit beside it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sheet {
-    /// The scenario.
+    /// The panel that describes the scenario.
     Lesson,
     /// The inspector.
     Inspector,

@@ -1,4 +1,4 @@
-//! Claims about the reducer, with the real engine behind it and no browser.
+//! Tests of the reducer with the real engine and no browser.
 
 use std::collections::VecDeque;
 
@@ -16,7 +16,7 @@ use super::*;
 use crate::scenarios;
 use crate::source::simulation::Engine;
 
-/// A model with an engine that answers at once.
+/// A model with an engine that responds synchronously.
 pub(crate) struct Page {
     pub(crate) model: Model,
     pub(super) engine: Engine,
@@ -30,7 +30,7 @@ impl Page {
     }
 
     pub(crate) fn run(&mut self, action: Action) {
-        // Answers arrive in the order in which they were given, as from a worker.
+        // Responses arrive in FIFO order, as they do from a worker.
         let mut actions = VecDeque::from([action]);
         while let Some(action) = actions.pop_front() {
             for effect in self.model.update(action) {
@@ -161,7 +161,7 @@ fn every_scenario_of_the_page_opens_under_its_own_name() {
     }
 }
 
-/// Every step of every scenario of the page has run by then.
+/// A time by which all steps of all built-in scenarios have run.
 const AFTER_ALL_STEPS: &str = "4s";
 
 #[test]
@@ -345,7 +345,7 @@ fn a_run_of_pbft_offers_nothing_of_raft_but_votes_and_lists_its_own_checks() {
     assert!(raft.model.offered().reads && raft.model.cursor.view.checked().contains(&"Election safety"));
 }
 
-/// The jump lands after the event, so the node is in the state that the line above the picture describes.
+/// The jump lands after the event, so the node's state matches the event's description.
 #[test]
 fn at_a_mark_of_the_hybrid_the_feed_and_the_picture_tell_the_same() {
     use quorumscope_lab::trace::face::{Board, board};

@@ -25,19 +25,19 @@ pub struct Props {
     pub gone: bool,
     /// The views on the stage.
     pub views: Views,
-    /// Whether the stage has room for two of them.
+    /// Whether two views fit on the stage.
     pub has_two: bool,
     /// The name of the run's board, if it has one.
     pub board: Option<&'static str>,
-    /// The filter text of the scenario list, and its marked entry.
+    /// The scenario list's filter text and highlighted index.
     pub list: Option<(String, usize)>,
-    /// Asks for another seed: this one, or the next.
+    /// Callback that reruns the scenario with the given seed, or with the next seed if `None`.
     pub reseed: Callback<Option<u64>>,
-    /// Receives the actions.
+    /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 
-/// The scenario, its seed and the views.
+/// Renders the scenario picker, the seed field and the view buttons.
 pub fn bar(props: &Props) -> Html {
     let send = |action: Action| emits(&props.on, action);
     let view = |views: Views, text: &'static str| {
@@ -68,7 +68,7 @@ pub fn bar(props: &Props) -> Html {
     }
 }
 
-/// A button of the tool bar. A narrow window shows its icon alone.
+/// Renders a toolbar button. A narrow window shows only its icon.
 pub fn tool(icon: Icon, label: &'static str, test: &'static str, onclick: Callback<MouseEvent>) -> Html {
     html! { <button class="tool" title={label} aria-label={label} data-testid={test} {onclick}>{ glyph(icon) }<span>{ label }</span></button> }
 }
@@ -84,7 +84,8 @@ pub fn panels(on: &Callback<Action>) -> Html {
     }
 }
 
-/// The field to type or redraw the seed. It appears in the bar, or beside the scenario's text if the bar has no room.
+/// Renders the field for entering a seed or advancing to the next one. It appears in the toolbar, or beside the
+/// scenario's description if the toolbar is too narrow.
 pub(super) fn seed_field(
     name: &'static str,
     scenario: &Document,

@@ -17,15 +17,15 @@ use crate::words::regions;
 pub struct Props {
     /// The view at the cursor.
     pub view: Shared<View>,
-    /// Its width in its own pixels.
+    /// The available width in unscaled pixels.
     pub width: f64,
-    /// Whether it has the stage to itself.
+    /// Whether the board is the only view on the stage.
     pub alone: bool,
-    /// Whether there is room for two rows of grids.
+    /// Whether two rows of grids fit.
     pub tall: bool,
-    /// The selection.
+    /// The current selection, if any.
     pub selection: Option<Selection>,
-    /// Receives the actions.
+    /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 

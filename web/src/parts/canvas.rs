@@ -1,7 +1,7 @@
-//! Turns a list of shapes into the page's elements.
+//! Converts a list of shapes to SVG elements.
 //!
-//! Colours become design tokens in presentation attributes, so any rule of the style sheet overrides them. Wrap a list
-//! that rests in a `part`, so that a frame does not build it again.
+//! Colours become design tokens in presentation attributes, so any style sheet rule overrides them. Wrap a static list
+//! in a `part` so that it is not rebuilt on every frame.
 
 use std::rc::Rc;
 
@@ -44,7 +44,7 @@ static COMMON: [&str; 25] = [
     "aria-hidden",
 ];
 
-/// A group of these shapes, for the inside of an `svg`. `on` receives what a click or a key selects.
+/// Renders the shapes as an SVG group. `on` receives the selection made by a click or a key press.
 pub fn canvas(shapes: &[Shape], on: &Callback<Selection>) -> Html {
     group(list(shapes, on))
 }
@@ -53,7 +53,7 @@ fn group(elements: Html) -> Html {
     html! { <g fill="none" stroke-linecap="round" stroke-linejoin="round">{ elements }</g> }
 }
 
-/// The usual receiver: it selects.
+/// Adapts an action callback to dispatch `Action::Select`.
 pub fn selects(on: &Callback<Action>) -> Callback<Selection> {
     on.reform(|selection| Action::Select(Some(selection)))
 }
@@ -96,7 +96,7 @@ fn element(shape: &Shape, on: &Callback<Selection>) -> Html {
     }
     match &shape.form {
         Form::Group { shapes, .. } if shape.motion == Motion::Rest => tag.add_child(list(shapes, on)),
-        // A frame moves the group, and seldom changes its members.
+        // An animated group moves on every frame, but its children rarely change, so memoize them.
         Form::Group { shapes, .. } => {
             tag.add_child(part((shapes.clone(), on.clone()), |(shapes, on)| list(shapes, on)))
         }
@@ -130,23 +130,23 @@ fn pressed(selection: Selection, on: Callback<Selection>) -> Callback<KeyboardEv
     })
 }
 
-/// A small picture of shapes around the origin, for a legend.
+/// Renders shapes centred on the origin as a legend icon.
 pub fn sign(shapes: &[Shape]) -> Html {
     html! { <svg class="legend-glyph" viewBox="-15 -15 30 30" aria-hidden="true">{ canvas(shapes, &Callback::noop()) }</svg> }
 }
 
-/// A coordinate as SVG reads it.
+/// Formats a coordinate for SVG with one decimal place.
 #[must_use]
 pub fn px(value: f64) -> String {
     Fixed(value, 1).to_string()
 }
 
-/// Like [`canvas`], but a shape of the list that has not changed is not built again.
+/// Like [`canvas`], but memoizes each shape so that unchanged ones are not rebuilt.
 pub fn resting(shapes: Vec<Shape>, on: &Callback<Action>) -> Html {
     group(shapes.into_iter().map(|shape| kept(shape, on, false)).collect())
 }
 
-/// The same, while a click on a node chooses it for a side of a partition.
+/// Like `resting`, but a click on a node toggles it in the partition being selected.
 pub fn choosing(shapes: Vec<Shape>, on: &Callback<Action>) -> Html {
     group(shapes.into_iter().map(|shape| kept(shape, on, true)).collect())
 }

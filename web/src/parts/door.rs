@@ -1,4 +1,4 @@
-//! The page that `#live` shows while no cluster has let it in.
+//! The connection page, which `#live` shows until a cluster accepts the connection.
 
 use web_sys::HtmlInputElement;
 use yew::prelude::*;
@@ -14,7 +14,7 @@ pub struct Props {
     pub problem: String,
 }
 
-/// Says what a live cluster is and how to start one, and takes its link.
+/// Explains how to start a live cluster, and prompts for its link.
 #[function_component]
 pub fn Door(props: &Props) -> Html {
     let (field, is_wrong) = (use_node_ref(), use_state(|| false));

@@ -34,7 +34,7 @@ pub struct ClientsProps {
     pub pending: Vec<String>,
     /// The source's capabilities.
     pub offers: Offers,
-    /// Receives the actions.
+    /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 
@@ -85,7 +85,7 @@ fn line(client: ClientId, operation: &OperationView, machine: MachineKind) -> Ht
             Some(word) => words::not_proven(verdict, word.by, word.equal, word.needed),
         },
         |(at, _, result)| {
-            // The fate of a command with an early answer is known only after that answer, so show no duration.
+            // The outcome of a command with an early response is known only after that response, so show no duration.
             let took = if judged(operation) { Span(0) } else { *at - operation.asked };
             words::told(told_of(operation, sign, verdict, machine, result), took) + &words::attempts(operation.attempts)
         },
@@ -97,8 +97,8 @@ fn line(client: ClientId, operation: &OperationView, machine: MachineKind) -> Ht
     }
 }
 
-/// The text for a client's result. A get, a workflow command and a failure show the result itself. Other successes, and
-/// early answers whose fate is known, show the verdict.
+/// Returns the text for a client's result. A get, a workflow command and a failure show the result itself. Other
+/// successes, and early responses with a known outcome, show the verdict.
 fn told_of<'a>(
     operation: &OperationView,
     sign: Option<Sign>,
@@ -110,7 +110,7 @@ fn told_of<'a>(
     if result.is_empty() || judged(operation) || (plain && sign == Some(Sign::Plus)) { verdict } else { result }
 }
 
-/// Whether the operation was answered early and its fate is now known.
+/// Whether the operation got an early response and its final outcome is now known.
 fn judged(operation: &OperationView) -> bool {
     matches!(&operation.told, Some((_, Verdict::Early, _))) && operation.early != Some(Fate::Open)
 }
@@ -271,7 +271,7 @@ pub fn checks(props: &ChecksProps) -> Html {
         return html! { <section class="checks" data-testid="checks"><h2>{ inspect::CHECKS }</h2><p class="quiet">{ words::COMPUTING }</p></section> };
     }
     let broken = |name: &str| props.view.violations.iter().find(|violation| same_property(&violation.property, name));
-    // Without edges, their property cannot fail and is not listed.
+    // Without edge replicas, the edge state property cannot fail, so omit it.
     let edges = !props.view.members().edges.is_empty();
     let checked = |name: &&&str| edges || **name != EDGE_STATE || broken(name).is_some();
     let properties = props.view.checked();

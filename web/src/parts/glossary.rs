@@ -1,18 +1,18 @@
 //! Tooltips for glossary terms.
 //!
-//! [`explained`] underlines the terms that a text marks. One tip for the whole page shows a term's definition on
-//! hover, on focus, or after a tap. The tip is hoverable, stays until the user leaves it, and closes with Escape (WCAG
-//! 2.2, 1.4.13). Assistive technology reads the definitions from a hidden list.
+//! [`explained`] underlines the marked terms in a text. A single tooltip for the whole page shows a term's definition
+//! on hover, focus or tap. It is hoverable, persists until the user leaves it, and closes with Escape (WCAG 2.2,
+//! 1.4.13). Assistive technology reads the definitions from a hidden list.
 
 use quorumscope_figure::glossary::{self, Piece, WORDS};
 use yew::prelude::*;
 
 use crate::js::{self, Touch};
 
-/// How long a pointer must rest before a tip opens or closes, in milliseconds.
+/// The hover delay before a tooltip opens or closes, in milliseconds.
 const REST_MS: i32 = 350;
 
-/// A text whose marked terms have tips, reachable by keyboard too.
+/// Renders a text with keyboard-accessible tooltips on its marked terms.
 pub fn explained(text: &str) -> Html {
     let piece = |piece: Piece| match piece {
         Piece::Plain(text) => html! { { text.to_owned() } },
@@ -34,21 +34,21 @@ pub fn number(era: &str) -> (String, String) {
     (word.to_string(), id(word))
 }
 
-/// The tip.
+/// The glossary tooltip component.
 #[derive(Default)]
 pub struct Glossary {
     open: Option<Touch>,
-    /// The target under the resting pointer.
+    /// The hover target that is waiting for its delay to expire.
     next: Option<Touch>,
-    /// Counts the interactions, so that a later one cancels a pending rest.
+    /// An interaction counter, so that a later interaction cancels a pending hover timer.
     turn: u32,
 }
 
-/// The messages of the tip.
+/// Messages of the tooltip component.
 pub enum Message {
     /// A user interaction.
     Touch(Option<Touch>),
-    /// The pointer may have rested.
+    /// The hover timer for this interaction number has fired.
     Rested(u32),
 }
 
@@ -67,7 +67,7 @@ impl Component for Glossary {
             Message::Rested(_) => None,
             Message::Touch(touch) => {
                 self.turn = self.turn.wrapping_add(1);
-                // A tip opened by focus or tap stays open when the pointer moves elsewhere.
+                // A tooltip opened by focus or tap stays open when the pointer moves elsewhere.
                 let stays =
                     |touch: &Touch, open: Touch| !open.rests && (touch.word.is_none() || touch.word == open.word);
                 let held = |touch: &Touch| touch.rests && self.open.is_some_and(|open| stays(touch, open));

@@ -1,4 +1,4 @@
-//! The laboratory's part of the help sheet: the meaning of the signs. The shell lists the keys above it.
+//! The laboratory's section of the help dialog: the symbol legend. The shell lists the keyboard shortcuts above it.
 
 use quorumscope_figure::draw::message::sample;
 use quorumscope_lab::trace::face::MessageKind;
@@ -8,7 +8,7 @@ use super::canvas::sign;
 use crate::scene::geometry::Point;
 use crate::words::help as words;
 
-/// The signs and the messages.
+/// Renders the legend of symbols and message kinds.
 pub fn signs() -> Html {
     html! {
         <>

@@ -2,7 +2,7 @@
 
 use yew::prelude::*;
 
-/// An icon by its outline.
+/// The available icons.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Icon {
     /// One event forward.
@@ -19,21 +19,21 @@ pub enum Icon {
     Redo,
     /// Close.
     Close,
-    /// Less.
+    /// A minus sign.
     Minus,
-    /// More.
+    /// A plus sign.
     Plus,
     /// The list of scenarios.
     Book,
-    /// The inspector: lines of facts.
+    /// A bulleted list, for the inspector.
     Facts,
     /// Search.
     Lens,
     /// Two pictures side by side.
     Compare,
-    /// Two sides without a link.
+    /// Two disconnected nodes, for a partition.
     Split,
-    /// Two sides with a link.
+    /// Two connected nodes, for healing a partition.
     Heal,
     /// A stopwatch.
     Timer,

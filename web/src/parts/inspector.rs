@@ -37,17 +37,17 @@ pub struct Props {
     pub insight: Shared<Insight>,
     /// The recent events.
     pub lines: Shared<Vec<Line>>,
-    /// The selection.
+    /// The current selection, if any.
     pub selection: Option<Selection>,
     /// The source's capabilities.
     pub offers: Offers,
-    /// The machine that the log drives.
+    /// The kind of replicated state machine.
     pub machine: MachineKind,
     /// The names that edges subscribe to in this run.
     pub subscribed: Shared<Vec<String>>,
-    /// The switches of the rules that the answers name.
+    /// The switches for the rules that the explanations mention.
     pub switches: super::rules::Switches,
-    /// Receives the actions.
+    /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 
@@ -179,7 +179,7 @@ fn of_node(id: NodeId, props: &Props) -> Html {
     }
 }
 
-/// Describes a node's current tricks, and when they began.
+/// Describes a Byzantine node's current attacks and when they began.
 fn lying(lies: &Lies, props: &Props) -> Html {
     let known = face::tricks(&props.view);
     let words = |name: &String| {
@@ -213,7 +213,7 @@ fn left_out(node: &NodeView) -> String {
     words::inspector::left_out(left_out, left_out + of(EntryKind::Command))
 }
 
-/// A leader's view of its followers' progress, and how it feeds each.
+/// Renders the leader's replication progress for each follower: matchIndex, nextIndex, mode and last response.
 fn progress(id: NodeId, node: &NodeView, props: &Props) -> Html {
     let members = props.view.members_at(node);
     let heard = |known: &Progress| {
@@ -257,7 +257,7 @@ fn disk(node: &NodeView, durable: u64) -> String {
     }
 }
 
-/// Messages to and from a node, so that they can be reached without a pointer.
+/// Lists a node's in-flight messages as buttons, so that they are accessible by keyboard.
 fn on_their_way(id: NodeId, props: &Props) -> Html {
     let end = Endpoint::Node(id);
     let messages = props.view.messages.iter().filter(|(_, message)| message.from == end || message.to == end);
@@ -281,7 +281,7 @@ fn on_their_way(id: NodeId, props: &Props) -> Html {
     html! { <details class="chain"><summary>{ words::inspector::on_their_way(buttons.len()) }</summary><ol>{ for buttons }</ol></details> }
 }
 
-/// The links of a node, each direction by itself.
+/// Renders a node's network links, with a toggle for each direction.
 fn links(id: NodeId, props: &Props) -> Html {
     let switch = |from: NodeId, to: NodeId| {
         let cut = is_cut(&props.view, from, to);

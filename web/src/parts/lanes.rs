@@ -1,6 +1,6 @@
-//! Shows the lanes, in real time or by phase. `quorumscope_figure::draw::{lanes, round}` draw them.
+//! The sequence diagram (lanes), by time or by phase. `quorumscope_figure::draw::{lanes, round}` draw it.
 //!
-//! Only the cursor's layer is built in each frame. The arrow keys move between messages.
+//! Only the cursor layer is rebuilt on every frame. The arrow keys move between messages.
 
 use quorumscope_figure::draw::{lanes as in_time, names, round, wording};
 use quorumscope_lab::trace::chart::Chart;
@@ -30,29 +30,29 @@ pub struct Props {
     pub view: Shared<View>,
     /// The events in the time window.
     pub lanes: Shared<Lanes>,
-    /// The round at the cursor. With it, the axis has phases in place of time.
+    /// The round at the cursor. If set, the axis shows phases instead of time.
     pub chart: Option<Shared<Chart>>,
-    /// The window of time.
+    /// The start and end of the visible time window.
     pub window: (Micros, Micros),
-    /// The cursor.
+    /// The cursor's time.
     pub time: Micros,
-    /// How messages move.
+    /// Whether messages move smoothly or in steps.
     pub pace: Pace,
     /// The size of the stage.
     pub size: Size,
-    /// Whether all text must be legible from afar.
+    /// Whether to enlarge the diagram for lecture mode.
     pub large: bool,
-    /// Whether something was lost a moment ago.
+    /// Whether a message was lost recently.
     pub losing: bool,
-    /// The selection.
+    /// The current selection, if any.
     pub selection: Option<Selection>,
-    /// Receives the actions.
+    /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 
-/// How much the picture is enlarged in lecture mode, and a round on a large stage.
+/// The scale factor in lecture mode, and for a round on a large stage.
 const ENLARGED: f64 = 1.2;
-/// A stage of this size is large.
+/// The minimum size of a large stage.
 const LARGE: Size = Size { width: 760.0, height: 420.0 };
 /// The width of the buttons beside a round's title.
 const TOOLS: f64 = 140.0;
@@ -86,7 +86,7 @@ pub fn drawing(stage: Size, by_phase: bool, large: bool) -> (Size, f64) {
     let has_room = by_phase && stage.width >= LARGE.width && stage.height >= LARGE.height;
     let scale = if has_room || large && stage.width >= 560.0 { ENLARGED } else { 1.0 };
     let size = Size { width: stage.width / scale, height: stage.height / scale };
-    // On a phone the buttons stand above the picture.
+    // On a phone the buttons are above the picture.
     (size, if size.width < 420.0 { 0.0 } else { TOOLS / scale })
 }
 

@@ -1,4 +1,4 @@
-//! The words of the lesson stage: one page of a lesson, and the list of lessons.
+//! The text components of the lessons: a lesson page and the lesson list.
 
 use std::sync::Arc;
 
@@ -15,11 +15,11 @@ use crate::words::learn as words;
 /// The props of a page.
 #[derive(PartialEq)]
 pub struct PageProps {
-    /// The learner's place.
+    /// The learner's position in the lesson.
     pub learning: Learning,
     /// Whether the run plays.
     pub playing: bool,
-    /// Receives the actions.
+    /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 
@@ -28,7 +28,7 @@ fn unbroken(text: &str) -> String {
     text.replace(" = ", "\u{a0}=\u{a0}")
 }
 
-/// The open page: its idea, its question, and the run's answer.
+/// Renders the open page: its explanation, its question and the run's answer.
 pub fn page(props: &PageProps) -> Html {
     let PageProps { learning, on, .. } = props;
     let Learning { lesson, page, chosen, phase, .. } = learning;
@@ -80,7 +80,7 @@ pub fn page(props: &PageProps) -> Html {
     }
 }
 
-/// The ways back, forward, and into the laboratory.
+/// Renders the navigation buttons: back, forward and open in the laboratory.
 fn ways(PageProps { learning, playing, on }: &PageProps) -> Html {
     let send = |action: Learn| emits(on, Action::Learn(action));
     let forward = match learning.phase {
@@ -111,11 +111,11 @@ fn ways(PageProps { learning, playing, on }: &PageProps) -> Html {
 pub struct ListProps {
     /// The number of the open lesson.
     pub open: Option<usize>,
-    /// How far the learner is in each lesson.
+    /// The learner's progress in each lesson.
     pub progress: String,
-    /// Receives the files that the user supplies.
+    /// Callback for files that the user opens.
     pub files: Callback<web_sys::File>,
-    /// Receives the actions.
+    /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 

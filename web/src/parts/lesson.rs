@@ -22,15 +22,15 @@ pub struct Props {
     pub live: bool,
     /// The name of the trace file, if the run comes from one.
     pub file: Option<String>,
-    /// Receives the files that the user supplies.
+    /// Callback for files that the user opens.
     pub files: Callback<web_sys::File>,
     /// The run that is being computed.
     pub computing: Option<Computing>,
     /// The scenario as TOML; empty for a live cluster.
     pub scenario: Document,
-    /// Runs the scenario with another seed, or with the next one.
+    /// Callback that reruns the scenario with the given seed, or with the next seed if `None`.
     pub reseed: Callback<Option<u64>>,
-    /// Receives the actions.
+    /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 
@@ -41,7 +41,7 @@ pub fn lesson(props: &Props) -> Html {
             <>
                 <h2>{ words::LIVE }</h2><h3>{ &props.name }</h3>
                 <p>{ explained(words::LIVE_TEXT) }</p><p class="note">{ bar::LIVE_NOTE }</p>
-                // `static/room.js` fills it.
+                // `static/room.js` renders this element.
                 <tab-room />
                 { tries(&words::LIVE_TRIES, &props.on) }
             </>
@@ -56,7 +56,8 @@ pub fn lesson(props: &Props) -> Html {
     html! { <>{ about }<OwnRun on={props.on.clone()} />{ open_file(props) }</> }
 }
 
-/// Opens a trace; it may as well be dropped anywhere. `static/start.js` sends other files to `story.html`.
+/// Renders the file input for traces, which can also be dropped anywhere. `static/start.js` sends other files to
+/// `story.html`.
 fn open_file(props: &Props) -> Html {
     let files = props.files.clone();
     let chosen =

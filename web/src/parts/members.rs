@@ -55,7 +55,8 @@ impl Edit {
         }
     }
 
-    /// Whether it makes sense for a node of this part. Without learners, a spare node gets its vote at once.
+    /// Whether the edit applies to a node with this membership role. Without learners, a spare node becomes a voter
+    /// directly.
     fn fits(self, part: Part, protocol: ProtocolName) -> bool {
         let learners = protocol.supports(Feature::Learners);
         match self {
@@ -95,8 +96,8 @@ fn leaves_no_voter(view: &View, wanted: &LiteMap<NodeId, Edit>) -> bool {
     !wanted.is_empty() && !view.nodes.keys().any(votes)
 }
 
-/// The membership actions for a node, and at the leader the form for several. `subscribing` says whether the state has
-/// parts that the node could subscribe to.
+/// Renders a node's membership actions, and on the leader the form for batch changes. `subscribing` says whether the
+/// node can be added as an edge.
 pub fn actions_of_member(id: NodeId, view: &Shared<View>, subscribing: bool, on: &Callback<Action>) -> Html {
     let changing = view.changing();
     let Some(leader) = asked(view) else {
@@ -156,7 +157,7 @@ fn subscription(id: NodeId, leader: NodeId, on: &Callback<Action>) -> Html {
     }
 }
 
-/// The form for several changes in one step. Adding and removing votes together is a joint change.
+/// Renders the form for several changes in one step. Adding and removing voters together is a joint change.
 fn form(leader: NodeId, view: &Shared<View>, on: &Callback<Action>) -> Html {
     let (members, changing) = (view.members(), view.changing());
     let (title, ask, hint) = match changing {

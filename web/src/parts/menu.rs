@@ -1,6 +1,6 @@
-//! The menu beside the selected node.
+//! The context menu of the selected node.
 //!
-//! It has the actions that are used most; the inspector has all. Where its words have no room, it is a row of icons.
+//! It has the most common actions; the inspector has all of them. If the labels do not fit, it becomes a row of icons.
 
 use quorumscope_core::record::Command;
 use quorumscope_core::types::NodeId;
@@ -21,26 +21,26 @@ use crate::words::{act, stage as words};
 pub struct Props {
     /// The view at the cursor.
     pub view: Shared<View>,
-    /// The picture that it stands in.
+    /// The cluster picture in which the menu is placed.
     pub cluster: Shared<Cluster>,
     /// The selected node.
     pub node: NodeId,
     /// The source's capabilities.
     pub offers: Offers,
-    /// Receives the actions.
+    /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 
-/// A button: its icon, its text, its name for tests, and its command.
+/// A menu item: icon, label, test ID and command.
 type Item = (Icon, &'static str, &'static str, Command);
 
-/// The width and height of a menu of so many buttons, as a list and as a row of icons.
+/// Returns the size of a menu with `count` buttons, as a list and as a row of icons. `letters` is the font size.
 #[must_use]
 pub fn sizes(count: usize, letters: f64) -> [(f64, f64); 2] {
     [(letters * 7.4 + 46.0, 28.0 * count as f64 + 8.0), (32.0 * count as f64 + 6.0, 38.0)]
 }
 
-/// Nothing if the node has no action.
+/// Renders the menu, or nothing if the node has no actions.
 pub fn menu(Props { view, cluster, node, offers, on }: &Props) -> Html {
     let (items, letters) = (items(view, *node, *offers), cluster.layout.space.letters);
     let sizes = sizes(items.len(), letters);

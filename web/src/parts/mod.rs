@@ -1,8 +1,8 @@
 //! The page's components.
 //!
-//! They are pure functions of their props, and every change goes to the reducer as an action. `stage` has the ring,
-//! `table` the logs, `inspector` the facts and explanations, `timeline` the cursor, `bar`, `picker` and `lesson` the
-//! scenario, and `help` the signs.
+//! They are pure functions of their props, and every change goes to the reducer as an action. `stage` renders the ring,
+//! `table` the logs, `inspector` the details and explanations, and `timeline` the cursor. `bar`, `picker` and `lesson`
+//! present the scenario, and `help` renders the symbol legend.
 
 pub mod bar;
 pub mod board;

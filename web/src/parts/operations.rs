@@ -29,7 +29,7 @@ fn button(
     }
 }
 
-/// Crash, restart, pause, resume and time out. A voter can also take over the leadership.
+/// Renders the crash, restart, pause, resume, snapshot and timeout buttons, and leadership transfer for a voter.
 pub fn actions_of_node(id: NodeId, node: &NodeView, votes: bool, offers: Offers, on: &Callback<Action>) -> Html {
     let (crashing, pausing) = (offers.crash, offers.pause);
     let buttons = match node.liveness {
@@ -57,7 +57,7 @@ pub fn actions_of_node(id: NodeId, node: &NodeView, votes: bool, offers: Offers,
     html! { <div class="actions">{ buttons }</div> }
 }
 
-/// Slows a node's disk, lets it hang, or restores its usual speed.
+/// Renders the buttons that slow down, stall or restore a node's disk.
 pub fn actions_of_disk(node: NodeId, on: &Callback<Action>) -> Html {
     let set = |text, test, latency| button("", text, test, None, Command::Disk { node, latency }, on);
     html! {
@@ -72,7 +72,7 @@ pub fn actions_of_disk(node: NodeId, on: &Callback<Action>) -> Html {
     }
 }
 
-/// The tricks that a node can be given. Empty if the protocol is not Byzantine.
+/// Renders the attacks that a node can perform. Empty if the protocol is not Byzantine fault tolerant.
 pub fn actions_of_liar(id: NodeId, lies: Option<&Lies>, view: &View, on: &Callback<Action>) -> Html {
     let tricks = face::tricks(view);
     if tricks.is_empty() {
@@ -99,7 +99,7 @@ pub fn actions_of_liar(id: NodeId, lies: Option<&Lies>, view: &View, on: &Callba
         let told = format!("trick-{name}");
         let victims = face::victims(view, name, &[id]);
         html! {
-            // The key includes the node, so that victims ticked for one liar do not carry over to another.
+            // The key includes the node, so that the targets checked for one node do not carry over to another.
             <li key={format!("{id}-{name}")}><button onclick={lie(vec![id], name)} data-testid={format!("lie-{name}")} aria-pressed={active.to_string()} aria-describedby={told.clone()}>{ name }</button><span><span id={told.clone()}>{ words }</span>
                 if !others.is_empty() { <button class="together" onclick={lie(together, name)} data-testid={format!("together-{name}")} aria-label={act::together_in(name, &others)} aria-describedby={told}>{ act::together(&others) }</button> }
                 if !victims.is_empty() { <span class="victims" role="group" aria-label={act::against(name)} data-victims={name}>{ act::AGAINST }{ for victims.iter().map(victim) }</span> }
@@ -116,13 +116,13 @@ pub fn actions_of_liar(id: NodeId, lies: Option<&Lies>, view: &View, on: &Callba
     }
 }
 
-/// A checkbox for one victim of a trick.
+/// Renders the checkbox for one target of an attack.
 fn victim(victim: &Endpoint) -> Html {
     let name = victim.to_string();
     html! { <label key={name.clone()}><input type="checkbox" data-keys="" value={name.clone()} />{ name }</label> }
 }
 
-/// Cut or mend one direction.
+/// Renders the button that cuts or heals one direction of a link.
 pub fn actions_of_link(from: NodeId, to: NodeId, cut: bool, on: &Callback<Action>) -> Html {
     let (from, to) = (Endpoint::Node(from), Endpoint::Node(to));
     html! {
@@ -133,7 +133,7 @@ pub fn actions_of_link(from: NodeId, to: NodeId, cut: bool, on: &Callback<Action
     }
 }
 
-/// Drop, hold, deliver, duplicate.
+/// Renders the buttons that drop, hold, deliver or duplicate a message.
 pub fn actions_of_message(id: RecordId, held: bool, on: &Callback<Action>) -> Html {
     html! {
         <div class="actions">

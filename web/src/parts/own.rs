@@ -21,14 +21,14 @@ struct Choice {
     spare: u32,
 }
 
-/// The names of the lists.
+/// The test IDs of the `<select>` elements.
 const PROTOCOL: &str = "own-protocol";
 const MACHINE: &str = "own-machine";
 const PROFILE: &str = "own-profile";
 const VOTERS: &str = "own-voters";
 const SPARE: &str = "own-spare";
 
-/// More voters or spare nodes than these are for scenario files.
+/// The maximum numbers of voters and spare nodes. Larger clusters need a scenario file.
 const MOST: (u32, u32) = (9, 4);
 
 /// Whether there are profiles to choose from.
@@ -66,7 +66,7 @@ impl Choice {
 /// The props of the form.
 #[derive(Properties, PartialEq)]
 pub struct Props {
-    /// Receives the actions.
+    /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 

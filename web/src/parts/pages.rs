@@ -5,10 +5,10 @@ use yew::prelude::*;
 use crate::js;
 use crate::words::bar::{OTHER_PAGES, PAGES};
 
-/// A page: its address, its title, and the words that find it.
+/// A page's URL, title and search keywords.
 pub type Page = &'static (&'static str, &'static str, &'static str);
 
-/// The pages that have a word for each typed word. Nothing typed finds none.
+/// Returns the pages in which every typed word is a prefix of a keyword. An empty query matches nothing.
 pub fn fitting(typed: &str) -> Vec<Page> {
     let typed = typed.to_lowercase();
     let fits = |words: &str| typed.split_whitespace().all(|start| words.split(' ').any(|word| word.starts_with(start)));

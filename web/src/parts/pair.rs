@@ -1,5 +1,5 @@
-//! The parts of a pair: the menu that opens it, the title of a side, the first difference, the figures, and the list of
-//! differences between the scenarios.
+//! Components of a side-by-side comparison: the menu that opens it, each side's title, the first divergence, the
+//! metrics, and the list of differences between the scenarios.
 
 use quorumscope_core::few;
 use quorumscope_core::rules::{Rule, RuleKind};
@@ -19,7 +19,7 @@ fn does(on: &Callback<Action>, pairing: Pairing) -> Callback<MouseEvent> {
     emits(on, Action::Pair(pairing))
 }
 
-/// The letter that stands for a side wherever the page speaks of it.
+/// Renders the letter that identifies a side throughout the page.
 pub fn badge(side: Side) -> Html {
     html! { <b class="letter-of" data-side={words::letter(side)}>{ words::letter(side) }</b> }
 }
@@ -29,11 +29,11 @@ pub fn badge(side: Side) -> Html {
 pub struct MenuProps {
     /// The protocol of the open run.
     pub protocol: ProtocolName,
-    /// The rules that are off in it.
+    /// The rules that are disabled in the open run.
     pub off: Vec<Rule>,
-    /// Why the run before the last action is not on offer.
+    /// The reason why comparing with the run before the last action is unavailable, if it is.
     pub no_before: Option<&'static str>,
-    /// Receives the actions.
+    /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 
@@ -75,11 +75,11 @@ pub struct TitleProps {
     pub side: Side,
     /// The titles.
     pub setup: Shared<Setup>,
-    /// Whether the inspector explains this side.
+    /// Whether this side is inspected.
     pub inspected: bool,
-    /// The properties that its run has broken up to the cursor.
+    /// The properties that this run has violated up to the cursor.
     pub broken: Vec<String>,
-    /// Receives the actions.
+    /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 
@@ -99,11 +99,11 @@ pub fn title(TitleProps { side, setup, inspected, broken, on }: &TitleProps) -> 
 /// The props of the first difference.
 #[derive(PartialEq)]
 pub struct PartingProps {
-    /// The difference, or the sentence that says how far there is none.
+    /// The first divergence, or a message that says how far the runs were compared without one.
     pub difference: Result<Shared<Difference>, String>,
     /// Whether the runs are compared by what their clients see.
     pub by_answers: bool,
-    /// Receives the actions.
+    /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 
@@ -128,10 +128,10 @@ pub fn parting(props: &PartingProps) -> Html {
     }
 }
 
-/// A figure: its value, its text, and a note.
+/// A metric's value, formatted text and note.
 type Figure = (u64, String, String);
 
-/// The figures of both runs. The bars of a row share one scale, and grow outward from its name.
+/// Renders the metrics of both runs. The bars of a row share one scale and grow outward from the metric's name.
 pub fn figures(tallies: &[Tally; 2]) -> Html {
     let rows = [
         tallies.map(|tally| (tally.messages, words::count(tally.messages), String::new())),
@@ -143,7 +143,7 @@ pub fn figures(tallies: &[Tally; 2]) -> Html {
     ];
     let row = |(cells, (name, meaning)): (&[Figure; 2], (&'static str, &'static str))| {
         let most = cells[0].0.max(cells[1].0).max(1);
-        // A bar alone would compare with nothing.
+        // Draw bars only if both runs have a value to compare.
         let is_pair = cells.iter().all(|cell| cell.0 > 0);
         let cell = |side: Side| {
             let (value, text, note) = &cells[side.index()];
@@ -157,22 +157,22 @@ pub fn figures(tallies: &[Tally; 2]) -> Html {
     <tbody>{ for rows.iter().zip(words::MEASURES).map(row) }</tbody></table> }
 }
 
-/// The props of the inspector's part about the pair.
+/// The props of the inspector's comparison section.
 #[derive(PartialEq)]
 pub struct AboutProps {
-    /// The side that the inspector explains.
+    /// The inspected side.
     pub inspected: Side,
-    /// What differs between the scenarios.
+    /// The differences between the scenarios.
     pub setup: Shared<Setup>,
     /// The steps that each run has skipped.
     pub skipped: [Vec<(Time, String)>; 2],
-    /// Whether the inspector has nothing else to explain.
+    /// Whether to show the full section, because nothing is selected.
     pub whole: bool,
-    /// Receives the actions.
+    /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 
-/// Says which side the inspector explains, how the scenarios differ, and what the figures count.
+/// Renders the side selector, the differences between the scenarios, and the definitions of the metrics.
 pub fn about(AboutProps { inspected, setup, skipped, whole, on }: &AboutProps) -> Html {
     let change = |Change { text, reason }: &Change| {
         html! { <li>{ text }if let Some(reason) = reason { <small>{ reason }</small> }</li> }

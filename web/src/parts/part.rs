@@ -1,8 +1,8 @@
-//! Redraws a part only when its props change.
+//! Memoized rendering of stateless UI parts.
 //!
-//! One component serves all parts that are functions of their props, and keeps the output while the props are equal. A
-//! separate component for each would duplicate the lifecycle code, several kilobytes each. A part with its own state (a
-//! form, a drag) is still a component.
+//! One component serves all parts that are pure functions of their props, and keeps the output while the props are
+//! equal. A separate component for each would duplicate several kilobytes of lifecycle code. A part with its own state
+//! (a form, a drag) is still a component.
 
 use core::any::Any;
 use std::rc::Rc;
@@ -10,7 +10,7 @@ use std::rc::Rc;
 use yew::prelude::*;
 use yew::virtual_dom::{Key, VChild};
 
-/// Draws `props` with `draw`. Redraws only if they differ from the last props at this place.
+/// Renders `props` with `draw`, and again only if they differ from the previous props at this position in the tree.
 pub fn part<P: PartialEq + 'static>(props: P, draw: fn(&P) -> Html) -> Html {
     keyed_part(None, props, draw)
 }

@@ -1,7 +1,7 @@
 //! The scenario picker.
 //!
-//! It is a combobox with a list box, after the ARIA pattern: the focus stays in the field, arrow keys mark an option,
-//! Enter opens it, and Escape closes the list. The filter also matches a scenario's other common names, and the other pages.
+//! It follows the ARIA combobox pattern: the focus stays in the field, the arrow keys highlight an option, Enter opens
+//! it, and Escape closes the list. The filter also matches scenario aliases and the site's other pages.
 
 use quorumscope_lab::scenario::ProtocolName;
 use yew::prelude::*;
@@ -18,9 +18,9 @@ use crate::words::bar as texts;
 pub struct Props {
     /// The name of the run.
     pub name: String,
-    /// The filter text, and the index of the marked match; `None` while the list is closed.
+    /// The filter text and the highlighted index. `None` while the list is closed.
     pub list: Option<(String, usize)>,
-    /// Receives the actions.
+    /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 
@@ -124,7 +124,7 @@ pub fn picker(props: &Props) -> Html {
                 aria-activedescendant={found.get(marked).map(|built| format!("scenario-{}", built.id)).or(page.map(pages::id))} data-testid="scenario" data-running={running}
                 placeholder={texts::SEARCH} value={if is_open { typed.clone() } else { props.name.clone() }} oninput={input} onclick={click} onfocusout={leave} onkeydown={key} />
             if is_open {
-                // The field keeps the focus: without it the list would be gone before the click.
+                // Keep the focus in the field; otherwise the list would close before the click arrives.
                 <div id="scenarios" role="listbox" aria-label={texts::SCENARIO} onmousedown={Callback::from(|event: MouseEvent| event.prevent_default())}>
                     { for groups.by_ref() }
                     { pages::options(&pages, page) }

@@ -1,6 +1,6 @@
-//! The switches of the rules, their list, and the strip below the stage.
+//! The rule switches, the rule list, and the status bar below the stage.
 //!
-//! The strip names the rules that are off, reports the search for a run that breaks, and pins its violation.
+//! The status bar shows the disabled rules, the progress of the counterexample search, and the pinned violation.
 
 use core::cmp::Ordering;
 
@@ -24,9 +24,9 @@ pub const LIST: &str = "#rules";
 pub struct Switches {
     /// The scenario, which has the protocol and the rules that are off.
     pub scenario: Document,
-    /// Whether they can be moved. Those of a trace file cannot.
+    /// Whether the switches are enabled. They are read-only for a trace file.
     pub movable: bool,
-    /// Receives the actions.
+    /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 
@@ -40,7 +40,7 @@ impl Switches {
         html! { <button {class} data-testid={name} onclick={emits(&self.on, Action::Break(action))}>{ text }</button> }
     }
 
-    /// A rule's switch with its sentence. With `cited`, its source follows.
+    /// Renders a rule's switch and description, followed by its citation if `cited`.
     fn switch(&self, rule: Rule, cited: bool) -> Html {
         let (is_on, (sentence, section)) = (!self.scenario.off().contains(&rule), words::says(rule));
         let onclick = emits(&self.on, Action::Break(Breaking::Switch(rule, !is_on)));
@@ -73,7 +73,7 @@ pub fn list(switches: &Switches) -> Html {
         Action::Break(Breaking::Find)
     });
     let close = Callback::from(|_: MouseEvent| js::dialog::close(LIST));
-    // The content fills the dialog, so only a click beside it gets this far.
+    // The content fills the dialog, so only a click on the backdrop reaches the dialog's close handler.
     let stay = Callback::from(|event: MouseEvent| event.stop_propagation());
     html! {
         <dialog id="rules" aria-labelledby="rules-title" onclick={close.clone()}><div onclick={stay}>
@@ -106,7 +106,7 @@ pub struct StripProps {
     pub cursor: Ordering,
 }
 
-/// The strip below the stage. It is empty while all rules are on and nothing is searched.
+/// Renders the status bar below the stage. It is empty while all rules are enabled and there is no search or pin.
 pub fn strip(props: &StripProps) -> Html {
     let StripProps { switches, search, pin, cursor } = props;
     let reached = cursor.is_ge();
@@ -117,7 +117,7 @@ pub fn strip(props: &StripProps) -> Html {
     let busy = search.as_ref().is_some_and(|search| search.phase.is_busy());
     let pin = pin.as_ref().filter(|_| search.is_none());
     let witness = pin.filter(|pin| matches!(pin.origin, Origin::Search { .. })).and_then(|pin| witnessed(&pin.blamed));
-    // One button changes its part, so the keyboard's focus stays on it from the search to the violation.
+    // One button changes its function, so that it keeps the keyboard focus from the search to the violation.
     let first = match pin {
         _ if busy => switches.button(words::CANCEL, "cancel-search", Breaking::Cancel),
         Some(_) if reached => switches.button(words::REPLAY, "replay", Breaking::Replay),

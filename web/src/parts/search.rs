@@ -17,7 +17,7 @@ pub struct Props {
     pub text: String,
     /// The number of the selected hit, and the number of hits.
     pub found: (Option<usize>, usize),
-    /// Receives the actions.
+    /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 

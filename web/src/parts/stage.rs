@@ -1,8 +1,7 @@
-//! The stage.
+//! The stage, which shows the cluster as a ring of nodes.
 //!
-//! The ground and the nodes are redrawn on each event, and what moves between them on each frame. Above them are the
-//! tools and the legend, which explains only what is visible now.
-//! The hint line is below all pictures (`app::caption`).
+//! The background and the nodes are redrawn on each event, and moving elements on each frame. The tools and the legend
+//! are drawn on top; the legend lists only what is currently visible. The hint line is in `app::caption`.
 
 use std::collections::BTreeSet;
 
@@ -48,21 +47,21 @@ pub struct Props {
     pub recent: Shared<Recent>,
     /// The explanations of the selection. For an entry, they name the nodes that hold it.
     pub insight: Shared<Insight>,
-    /// The room for the cluster.
+    /// The space available for the cluster.
     pub space: Space,
-    /// What the picture shows.
+    /// The optional elements to draw.
     pub details: Details,
     /// Whether the run's quorums are one vote too small.
     pub weakened: bool,
-    /// The chosen names of tabs.
+    /// The display names of the nodes that are browser tabs.
     pub names: Shared<Vec<(NodeId, String)>>,
     /// The cursor's time.
     pub time: Micros,
-    /// How long a mark lingers.
+    /// How long a past event stays visible.
     pub linger: Micros,
     /// Whether animations are smooth or move in steps.
     pub pace: Pace,
-    /// The selection.
+    /// The current selection, if any.
     pub selection: Option<Selection>,
     /// The tool for clicks.
     pub tool: Tool,
@@ -70,7 +69,7 @@ pub struct Props {
     pub offers: Offers,
     /// Whether undo and redo are possible.
     pub history: (bool, bool),
-    /// Receives the actions.
+    /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 
@@ -92,7 +91,7 @@ pub fn Stage(props: &Props) -> Html {
             redraw.force_update();
         });
     }
-    // Equal callbacks let the parts below rest.
+    // Memoize the callbacks so that child parts see equal props and skip rendering.
     let callbacks = use_memo((props.on.clone(), details.controls), |(on, controls)| {
         let on = if *controls { on.clone() } else { Callback::noop() };
         (selects(&on), on)
@@ -213,7 +212,7 @@ fn nodes(RestProps { cluster, view, selection, tool, on, .. }: &RestProps) -> Ht
     }
 }
 
-/// What changes with every frame, below the nodes. Each kind has its own group, so that messages keep their elements.
+/// Renders the per-frame layers below the nodes. Each kind has its own group, so that messages keep their DOM elements.
 fn traffic(props: &Props, cluster: &Cluster, on: &Callback<Selection>) -> Html {
     let Props { view, recent, time, linger, pace, selection, .. } = props;
     let now = Instant { time: *time, pace: *pace, losses: &recent.losses, linger: *linger, selection: *selection };
@@ -341,7 +340,7 @@ pub struct HintProps {
     pub view: Shared<View>,
     /// Whether playback is running.
     pub playing: bool,
-    /// Whether nodes are chosen for one side of a partition.
+    /// Whether the user is selecting the nodes of a partition.
     pub choosing: bool,
     /// The source's capabilities.
     pub offers: Offers,

@@ -26,7 +26,7 @@ pub fn steps(scenario: &Document, on: &Callback<Action>) -> Html {
     }
 }
 
-/// A text with clickable times and tips for glossary terms.
+/// Renders a text with clickable times and glossary tooltips.
 pub fn with_moments(text: &str, on: &Callback<Action>) -> Html {
     html! { <>{ for pieces(text).into_iter().map(|(piece, time)| match time {
         Some(time) => moment(piece, time, on),
@@ -39,7 +39,7 @@ fn moment(text: &str, time: Micros, on: &Callback<Action>) -> Html {
     html! { <button class="moment" data-testid="moment" title={words::GO_THERE} onclick={go}>{ text.to_owned() }</button> }
 }
 
-/// A step that waits for something has no time of its own.
+/// Renders a step's time as a link. A step with a wait condition has no fixed time.
 fn when(step: &Step, on: &Callback<Action>) -> Html {
     match step.wait {
         None => moment(&time_text(step.at), step.at.0 as f64, on),

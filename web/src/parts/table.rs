@@ -18,19 +18,19 @@ use crate::words::regions;
 pub struct Props {
     /// The view at the cursor.
     pub view: Shared<View>,
-    /// The cursor, which moves the chunks of a snapshot.
+    /// The cursor's time, which animates snapshot chunks.
     pub time: Micros,
-    /// How they move.
+    /// Whether animations are smooth or move in steps.
     pub pace: Pace,
-    /// Its width in its own pixels: as many columns as fit.
+    /// The width in unscaled pixels, which determines the number of columns.
     pub width: f64,
-    /// The selection.
+    /// The current selection, if any.
     pub selection: Option<Selection>,
-    /// Receives the actions.
+    /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 
-/// All logs.
+/// Renders the logs of all nodes.
 pub fn log_table(props: &Props) -> Html {
     let Props { view, time, pace, width, selection, on } = props;
     let size = Size { width: *width, height: logs::height(view, *width) };

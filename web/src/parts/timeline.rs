@@ -1,7 +1,7 @@
-//! The timeline.
+//! The timeline at the bottom of the page.
 //!
-//! This is the bottom bar: controls, terms as bands, marks and the cursor. Everything after the cursor is faint. The
-//! strip is a slider for keyboards and screen readers, and a pointer can drag it.
+//! It shows the playback controls, terms as bands, event marks and the cursor. Everything after the cursor is dimmed.
+//! The strip acts as a slider for keyboards and screen readers, and can be dragged.
 
 use quorumscope_lab::scenario::ProtocolName;
 use quorumscope_lab::trace::timeline::{Mark, MarkKind, TermBand};
@@ -35,9 +35,9 @@ pub struct Props {
     pub hits: Option<Shared<Vec<Hit>>>,
     /// The protocol, which names the bands.
     pub protocol: ProtocolName,
-    /// The cursor.
+    /// The cursor's time.
     pub time: Micros,
-    /// How many records lie before it.
+    /// The number of records before the cursor.
     pub position: u64,
     /// The visible time window.
     pub shown: (Micros, Micros),
@@ -49,18 +49,18 @@ pub struct Props {
     pub following: Option<bool>,
     /// The playback speed.
     pub speed: Speed,
-    /// The strip, to measure it.
+    /// A reference to the strip element, used to measure its width.
     pub strip: NodeRef,
-    /// Receives the actions.
+    /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
 
 /// The run that shares the timeline with the inspected one.
 #[derive(PartialEq)]
 pub struct Second {
-    /// Its marks and terms.
+    /// The run's marks and terms.
     pub marks: Shared<Marks>,
-    /// Its protocol.
+    /// The run's protocol.
     pub protocol: ProtocolName,
     /// The side of the inspected run.
     pub inspected: Side,
@@ -74,10 +74,10 @@ const STRIP: &str = ".strip";
 const HEIGHT: f64 = 78.0;
 /// Top and height of the bands.
 const BAND: (f64, f64) = (26.0, 24.0);
-/// With two runs: the height of the strip, the height of the bands, and how far each run's lane is moved down.
+/// The layout for two runs: the strip height, the band height, and each run's vertical offset.
 const PAIRED: (f64, f64, [f64; 2]) = (94.0, 17.0, [-6.0, 30.0]);
 
-/// The whole bar.
+/// The timeline component.
 #[component]
 pub fn TimelineBar(props: &Props) -> Html {
     let ruler = Ruler::new(props.shown.0, props.shown.1, props.width);
@@ -193,7 +193,7 @@ struct StripProps {
     band: f64,
 }
 
-/// The bands and marks of one run: they change when records come, not with the cursor.
+/// Renders one run's bands and marks. They are memoized, so most cursor movements do not rebuild them.
 fn strip(props: &StripProps) -> Html {
     let ruler = Ruler::new(props.from, props.to, props.width);
     html! {
@@ -208,7 +208,7 @@ fn strip(props: &StripProps) -> Html {
     }
 }
 
-/// The labels of the time axis, at the bottom of a strip of this window, width and height.
+/// Renders the time axis labels for the given time window, width and height.
 fn ticks(&((from, to), width, height): &((Micros, Micros), f64, f64)) -> Html {
     let ruler = Ruler::new(from, to, width);
     let ticks = ruler.ticks();
@@ -229,7 +229,7 @@ fn found(hits: &[Hit], ruler: &Ruler) -> Vec<i64> {
     places
 }
 
-/// The room that a letter of a band's text takes, in pixels.
+/// The width of one character of a band's label, in pixels.
 const LETTER: f64 = 7.5;
 
 fn band_of(band: &TermBand, protocol: ProtocolName, begun: bool, height: f64, ruler: &Ruler) -> Option<Html> {
@@ -251,7 +251,7 @@ fn band_of(band: &TermBand, protocol: ProtocolName, begun: bool, height: f64, ru
 /// Of two overlapping marks, keeps the more important. An epoch that begins right after the hybrid switched protocols
 /// appears beside that mark, because neither implies the other.
 fn thinned<'a>(marks: &'a [Mark], ruler: &Ruler) -> Vec<(&'a Mark, f64)> {
-    /// The least distance between two marks, in pixels.
+    /// The minimum distance between two marks, in pixels.
     const ROOM: f64 = 13.0;
     let mut shown: Vec<(&Mark, f64)> = Vec::new();
     for mark in marks.iter().filter(|mark| ruler.shows(mark.at.0 as f64)) {
@@ -333,6 +333,7 @@ mod tests {
         assert!(shown[1].1 - shown[0].1 >= 13, "{shown:?}");
     }
 
+    /// A Paxos band names a proposer instead of a leader, and view 0 is not grey.
     #[test]
     fn a_band_of_paxos_names_no_leader_and_view_zero_is_not_grey() {
         use quorumscope_core::types::{NodeId, Term};

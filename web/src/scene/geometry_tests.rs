@@ -1,7 +1,8 @@
-//! Are the cluster, the round and the lanes legible at every key moment, and the cluster in every partition?
+//! Checks that the cluster, round and lanes pictures are legible at every key moment, and the cluster in every two-way
+//! partition.
 //!
-//! The tests measure the list of shapes that the page draws. A browser test checks that the pictures of the three
-//! windows are at least as large as these.
+//! The tests measure the shapes that the page draws. A browser test checks that the real pictures in the three window
+//! sizes are at least as large as the ones used here.
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{NodeId, Time};
@@ -29,7 +30,7 @@ use crate::sweep;
 /// A width and a height.
 type Pixels = (f64, f64);
 
-/// Each window, whether it is in lecture mode, and the smallest picture that it has with the panels beside and below.
+/// For each tested window: its size, whether lecture mode is on, and the smallest picture size with all panels shown.
 const STAGES: [(Pixels, bool, Pixels); 3] = [
     ((1440.0, 900.0), false, (860.0, 400.0)),
     ((1280.0, 720.0), true, (800.0, 280.0)),
@@ -43,14 +44,14 @@ fn spaces() -> impl Iterator<Item = Space> {
     })
 }
 
-/// The picture of a lesson in the same three windows.
+/// The picture sizes of a lesson in the same three windows.
 const LESSONS: [(f64, f64); 3] = [(795.0, 638.0), (488.0, 368.0), (390.0, 354.0)];
 
 fn figure(source: &str) -> Figure {
     Figure::new(Script::read(source, &Options::default()).expect(source)).expect(source)
 }
 
-/// How many texts have this class.
+/// Counts the text shapes with this class.
 fn count(shapes: &[Shape], class: &str) -> usize {
     let has = |shape: &Shape| {
         matches!(shape.form, Form::Text(..)) && shape.hooks.as_ref().is_some_and(|hooks| hooks.class == class)
@@ -58,7 +59,7 @@ fn count(shapes: &[Shape], class: &str) -> usize {
     shapes.iter().map(|shape| usize::from(has(shape)) + count(shape.children(), class)).sum()
 }
 
-/// All that is wrong with the picture of a view.
+/// Returns all layout defects in the cluster picture of a view.
 fn flaws(view: &View, time: Time, space: Space, details: Details) -> Vec<String> {
     let cluster = Cluster::new(view, Layout::new(space, &details.cast(view)), details, false);
     let (layout, time) = (&cluster.layout, time.0 as f64);
@@ -110,14 +111,14 @@ fn flaws_in_all_windows(case: &str, view: &View, time: Time) -> impl Iterator<It
     })
 }
 
-/// What the page of a lesson with this name shows.
+/// Returns the display settings of the lesson page `name`, given as `ID/PAGE`.
 fn show(name: &str) -> Option<Show> {
     let (id, page) = name.split_once('/')?;
     let page: usize = page.parse().expect(name);
     Some(lessons::by_id(id).expect(name).slides[page - 1].show.clone())
 }
 
-/// What a lesson's picture keeps of its size above the log or the board.
+/// Returns the size left for a lesson's picture above the log or the board.
 fn above(below: Option<Panel>, room: Room, view: &View, (width, height): Pixels) -> Size {
     let wide = room.board_width(width, view.runs());
     let board = board::draw(view, wide, false, None).filter(|_| below == Some(Panel::Board));
@@ -137,7 +138,7 @@ fn key_moments(script: &Script, events: impl Iterator<Item = Time>) -> Vec<Time>
     moments
 }
 
-/// The names, titles and heads of phases that end in an ellipsis.
+/// Returns the names, titles and phase headings that are truncated with an ellipsis.
 fn shortened(shapes: &[Shape], within: bool) -> Vec<String> {
     let of = |shape: &Shape| {
         let is_head = shape.hooks.as_ref().is_some_and(|hooks| {
@@ -153,7 +154,8 @@ fn shortened(shapes: &[Shape], within: bool) -> Vec<String> {
     shapes.iter().flat_map(of).collect()
 }
 
-/// All that is wrong with a round and with the lanes in real time, on the three stages and in a phone's figure.
+/// Returns all layout defects in the round and lanes pictures, on the three stages and in an embedded figure on a
+/// phone.
 fn flaws_of_lanes(view: &View, chart: &Chart, (in_time, span): (&Lanes, (f64, f64)), time: f64) -> Vec<String> {
     let size = |(width, height)| Size { width, height };
     let stages = STAGES.map(|(_, lecture, picture)| (size(picture), lecture));

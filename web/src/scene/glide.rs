@@ -1,7 +1,7 @@
-//! The cluster on the stage from one render to the next.
+//! Animates the cluster layout between renders.
 //!
-//! Where the nodes rest is a function of the view. When the sides of a partition change, the nodes glide there in real
-//! time, so that it looks the same in playback, after a step, after an action by hand and on a live cluster.
+//! The nodes' final positions are a function of the view. When a partition changes, the nodes move there in real time,
+//! so the transition looks the same during playback, after a step, after a user command and on a live cluster.
 
 use quorumscope_core::types::NodeId;
 use quorumscope_figure::draw::cluster::{Cluster, Details};
@@ -11,32 +11,32 @@ use super::layout::{Cast, GLIDE_MS, Layout, Space};
 use super::motion::Pace;
 use crate::shared::Shared;
 
-/// All that decides how the cluster rests.
+/// The inputs that determine the cluster's final layout.
 #[derive(Clone, PartialEq)]
 pub struct Wanted {
     /// The view at the cursor.
     pub view: Shared<View>,
-    /// The room.
+    /// The space available for the cluster.
     pub space: Space,
-    /// What the picture shows.
+    /// The optional elements to draw.
     pub details: Details,
     /// Whether quorums are one vote too small.
     pub weakened: bool,
-    /// The chosen names of tabs.
+    /// The display names of the nodes that are browser tabs.
     pub names: Shared<Vec<(NodeId, String)>>,
 }
 
-/// What the last render has computed.
+/// The cached layout and the animation state from the last render.
 #[derive(Default)]
 pub struct Glide {
     shown: Option<(Wanted, Shared<Cluster>)>,
     goal: Option<(Cast, Layout)>,
-    /// The layout that the nodes have left, and when, in milliseconds.
+    /// The layout that the animation started from, and its start time in milliseconds.
     left: Option<(Layout, f64)>,
 }
 
 impl Glide {
-    /// The cluster at a real time in milliseconds. It stays the same value while nothing changes.
+    /// Returns the cluster at real time `now`, in milliseconds. Returns the cached value if nothing has changed.
     pub fn cluster(&mut self, wanted: Wanted, pace: Pace, now: f64) -> Shared<Cluster> {
         if let Some((_, cluster)) = self.shown.as_ref().filter(|(shown, _)| *shown == wanted && self.left.is_none()) {
             return cluster.clone();
@@ -65,7 +65,7 @@ impl Glide {
         cluster
     }
 
-    /// Whether it needs another frame.
+    /// Whether the animation is in progress and needs another frame.
     #[must_use]
     pub fn is_moving(&self) -> bool {
         self.left.is_some()

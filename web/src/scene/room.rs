@@ -1,7 +1,7 @@
-//! The size classes of the page.
+//! The page's responsive breakpoints.
 //!
-//! A phone, a browser's zoom and lecture mode all leave little room, and are handled alike. The style sheet uses the
-//! class names from here and no widths. Lecture mode lays out a small window and enlarges it to fill the real one.
+//! A phone, browser zoom and lecture mode all give a small viewport and are handled alike. The style sheet uses the
+//! class names from here instead of widths. Lecture mode lays out a small viewport and scales it to fill the window.
 
 use quorumscope_figure::draw::cluster::Details;
 use quorumscope_figure::lessons::Show;
@@ -9,30 +9,30 @@ use quorumscope_lab::protocols::ProtocolName;
 
 use super::layout::{Size, Space};
 
-/// The window size that lecture mode draws for. Projected on a wall, everything in it is readable from afar.
+/// The viewport size that lecture mode lays out for, so that everything is readable when projected.
 const LECTURE: Size = Size { width: 800.0, height: 450.0 };
-/// Up to this width the lesson comes as a sheet, over the stage.
+/// Up to this width, the scenario panel is a sheet that overlays the stage.
 const SNUG: f64 = 1180.0;
 /// Up to this width the inspector is a sheet too.
 const NARROW: f64 = 900.0;
-/// Up to this width the page uses the phone layout: sheets come from below.
+/// Up to this width, the page uses the phone layout, with bottom sheets.
 const PHONE: f64 = 560.0;
-/// Up to this height the bars are lower.
+/// Up to this height, the bars are more compact.
 const LOW: f64 = 760.0;
-/// Up to this height the stage has room for one view alone.
+/// Up to this height, only one view fits on the stage.
 const SHORT: f64 = 600.0;
 
-/// The page's inside, in its own pixels.
+/// The page's viewport, in unscaled pixels.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Room {
     size: Size,
-    /// How much the page is enlarged.
+    /// The page's zoom factor. It is 1 outside lecture mode.
     pub scale: f64,
     lecture: bool,
 }
 
 impl Room {
-    /// The room in a window of this size.
+    /// Creates the viewport for a window of this size.
     #[must_use]
     pub fn new(window: Size, lecture: bool) -> Self {
         let fills = (window.width / LECTURE.width).min(window.height / LECTURE.height).max(1.0);
@@ -40,49 +40,50 @@ impl Room {
         Self { size: Size { width: window.width / scale, height: window.height / scale }, scale, lecture }
     }
 
-    /// Whether the lesson is a sheet that is opened and closed.
+    /// Whether the scenario panel is an overlay sheet.
     #[must_use]
     pub fn is_snug(self) -> bool {
         self.size.width <= SNUG
     }
 
-    /// Whether the inspector is a sheet that is opened and closed.
+    /// Whether the inspector is an overlay sheet.
     #[must_use]
     pub fn is_narrow(self) -> bool {
         self.size.width <= NARROW
     }
 
-    /// Whether sheets come from below.
+    /// Whether the page uses the phone layout.
     #[must_use]
     pub fn is_phone(self) -> bool {
         self.size.width <= PHONE
     }
 
-    /// Whether the log has room below the picture.
+    /// Whether the log fits below the picture.
     #[must_use]
     pub fn has_two(self) -> bool {
         self.size.height > SHORT
     }
 
-    /// The details of a lesson's cluster. Above another panel in a small room, the nodes need all of the picture.
+    /// Returns the optional elements of a lesson's cluster picture. In a small viewport with a panel below, the clients
+    /// and the legend are hidden.
     #[must_use]
     pub fn details(self, show: &Show) -> Details {
         let is_roomy = show.below.is_none() || (self.has_two() && !self.is_phone());
         Details { clients: show.details.clients && is_roomy, legend: show.details.legend && is_roomy, ..show.details }
     }
 
-    /// The width of a lesson's board on a stage of this width, in its own pixels. A lesson cannot scroll to its
-    /// evidence, so a phone shows the board smaller. A chain of blocks is low, so a large room shows it larger.
+    /// Returns the unscaled width of a lesson's board on a stage of this width. Lessons do not scroll, so a phone
+    /// scales the board down. HotStuff's blocks need little height, so a tall viewport scales them up.
     #[must_use]
     pub fn board_width(self, stage: f64, protocol: ProtocolName) -> f64 {
-        /// The grids of four replicas stand in one row at this width.
+        /// The width at which the grids of four replicas fit in one row.
         const FOUR_GRIDS: f64 = 488.0;
         let scale = if protocol == ProtocolName::HotStuff && self.size.height > LOW { 1.6 } else { 1.0 };
         (stage / scale).max(FOUR_GRIDS)
     }
 
-    /// The room for the cluster in a picture of this size. Legend and tools have a row at its top. On a phone that row
-    /// is above the picture, and a lecture has no tools.
+    /// Returns the space for the cluster in a picture of this size, reserving a top row for the legend and the tools.
+    /// On a phone that row is outside the picture, and lecture mode has no tools.
     #[must_use]
     pub fn space(self, size: Size, details: Details) -> Space {
         let head = match (details.controls && !self.lecture, details.legend) {
@@ -96,7 +97,7 @@ impl Room {
             (false, true) => 14.0,
             (false, false) => 13.0,
         };
-        // A picture without controls has the stage to itself, and grows with it.
+        // A picture without controls fills the stage, so its font size scales with it.
         let letters =
             if details.controls { letters } else { (size.width / 46.0).min(size.height / 34.0).clamp(letters, 20.0) };
         Space { size, reserved: (head, 0.0), letters }

@@ -12,10 +12,10 @@ use wasm_bindgen::prelude::*;
 
 use crate::words::notice;
 
-/// The largest file that the page opens: a few minutes of records, which fit into a browser tab.
+/// The maximum file size that the page opens: a few minutes of records, which fit in a browser tab's memory.
 pub const MOST_BYTES: f64 = 64e6;
 
-/// The most records in a saved file. At about 240 bytes each, it stays within that size.
+/// The maximum number of records in a saved file. At about 240 bytes each, the file stays below `MOST_BYTES`.
 pub const MOST_RECORDS: u64 = 200_000;
 
 #[wasm_bindgen(raw_module = "./traces.js")]
@@ -26,12 +26,12 @@ extern "C" {
     async fn write(protocol: &str, name: &str, scenario: &str, records: &[u8]) -> Result<JsValue, JsValue>;
 }
 
-/// A run that was recorded.
+/// A recorded run, loaded from a trace file.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Trace {
     /// The file's name.
     pub file: String,
-    /// The scenario that it came from; empty if the file names none.
+    /// The run's scenario as TOML. Empty if the file has none.
     pub scenario: String,
     /// The records, in order.
     pub records: Vec<Record>,
@@ -52,14 +52,14 @@ impl Trace {
         Ok(Self { file, scenario, records })
     }
 
-    /// When the last record was made.
+    /// Returns the time of the last record.
     #[must_use]
     pub fn end(&self) -> Time {
         self.records.iter().map(|record| record.at).max().unwrap_or_default()
     }
 }
 
-/// The text of a file with these records.
+/// Formats the records as a trace file.
 ///
 /// # Errors
 /// The module cannot be fetched.

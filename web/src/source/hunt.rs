@@ -1,8 +1,8 @@
-//! The search for a run that breaks, in slices.
+//! The counterexample search, split into slices of work.
 //!
-//! It draws, checks and shrinks runs with the functions of `quorumscope explore`. Each [`Ask`] does one slice of work
-//! and gets one [`Reply`]. So the engine serves the open run between two slices, and the page cancels by not asking.
-//! The bounds here count events. The page adds a bound in time (`model::breaking`).
+//! It generates, checks and shrinks runs with the functions of `quorumscope explore`. Each [`Ask`] performs one slice
+//! and gets one [`Reply`], so the engine can serve the open run between slices, and the page cancels by sending no
+//! further request. The limits here count events; the page adds a time limit (`model::breaking`).
 
 use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_core::types::{NodeId, Time};
@@ -14,14 +14,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::words;
 
-/// A slice ends with the run that passes this many events. That takes about a tenth of a second.
+/// A slice ends after the run that brings it to this many events, which takes about 100 ms.
 const SLICE_EVENTS: u64 = 20_000;
 /// The search gives up after this many events.
 const TRYING_EVENTS: u64 = 1_000_000;
 /// Shrinking ends after this many events.
 const SHRINKING_EVENTS: u64 = 1_500_000;
 
-/// The rules that no scenario shows. `docs/rules.md` says why.
+/// The rules that have no witness scenario. `docs/rules.md` explains why.
 const WITHOUT_WITNESS: [Rule; 10] = [
     Rule::HotStuffVotesInTimeouts,
     Rule::PbftNullRequests,
@@ -56,28 +56,28 @@ pub enum Ask {
 /// The state of the search after a request.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Reply {
-    /// How many seeds it has tried.
+    /// The number of seeds tried so far.
     pub runs: usize,
-    /// How many steps the first run that broke had.
+    /// The number of steps in the first failing run, before shrinking.
     pub from: usize,
-    /// How far it has come.
+    /// The search's phase or result.
     pub progress: Progress,
 }
 
-/// How far a search has come.
+/// The phase or result of a search.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Progress {
-    /// No run has broken yet.
+    /// No violation has been found yet.
     Trying,
-    /// The shortest run that breaks has this many steps.
+    /// Shrinking is in progress. The shortest failing run so far has this many steps.
     Shrinking(usize),
-    /// It has ended with this run.
+    /// The search has ended with this counterexample.
     Found(Counterexample),
-    /// It has ended without one.
+    /// The search has ended without a counterexample.
     Nothing,
 }
 
-/// A run that breaks a property, and does not with the rules on.
+/// A run that violates a property, and that passes if the disabled rules are enabled.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counterexample {
     /// The scenario as TOML. It expects the violation.
@@ -86,15 +86,15 @@ pub struct Counterexample {
     pub property: String,
     /// The checker's description.
     pub detail: String,
-    /// The node, if the violation is at one.
+    /// The node at which the violation occurred, if any.
     pub node: Option<NodeId>,
     /// The time of the violation.
     pub at: Time,
-    /// The time of the decisive events: the violation, or for a lack of progress the last fault.
+    /// The time of the decisive events: the violation itself, or the last fault for a liveness violation.
     pub decisive: Time,
 }
 
-/// The address of a rule's witness, relative to the page.
+/// Returns the URL of a rule's witness relative to the page, or `None` if the rule has none.
 #[must_use]
 pub fn witness_address(rule: Rule) -> Option<String> {
     let name = rule.name().trim_start_matches("raft.").trim_start_matches("session.").replace('.', "-");
@@ -156,7 +156,7 @@ impl Hunt {
             }
             return shrinking.events() < SHRINKING_EVENTS;
         }
-        // The hunts are tuned for these sizes.
+        // The targeted searches are tuned for these cluster sizes.
         let nodes = if self.protocol.signs() { 4 } else { 5 };
         let end = self.events + SLICE_EVENTS;
         while self.events < end {
@@ -164,7 +164,8 @@ impl Hunt {
             let Ok(outcome) = explore(&scenario) else { return false };
             self.runs += 1;
             self.events += outcome.events.max(1);
-            // The picture does not show that a commit came too early. It does show what follows from that.
+            // Prefer other violations: the picture shows the consequences of a premature commit, but not the commit
+            // itself.
             let sought = outcome.violations.iter().filter(|found| self.seeks(&found.property));
             if let Some(found) = sought.min_by_key(|found| found.property == property::COMMIT_IS_DECIDED) {
                 self.from = scenario.steps.len();
@@ -175,7 +176,8 @@ impl Hunt {
         self.events < TRYING_EVENTS
     }
 
-    /// Whether a violation counts. The hunt for a safety rule may lose progress for other reasons than that rule.
+    /// Whether a violation counts. With a safety rule disabled, liveness violations are ignored because they may have
+    /// unrelated causes.
     fn seeks(&self, broken: &str) -> bool {
         match broken {
             UNPLAYABLE | property::SOMEBODY_ASKS => false,

@@ -1,11 +1,11 @@
 //! The source for a live cluster.
 //!
-//! It connects to the relay over a WebSocket, with the token from the address that `serve` prints
-//! (`#live=ROOM&token=…`). Once admitted, the tab remembers the token and the address becomes `#live`: a reload joins
-//! again, and a projector does not show the token. Without a token the page does not connect.
+//! It connects to the relay over a WebSocket, with the token from the URL that `serve` prints (`#live=ROOM&token=…`).
+//! Once admitted, the tab stores the token and the fragment becomes `#live`, so a reload reconnects and a projector
+//! does not show the token. Without a token the page does not connect.
 //!
-//! Records arrive in batches; commands are numbered and answered. The page offers only what the
-//! cluster can do. The wire format is core's (`wire`).
+//! Records arrive in batches, and each numbered command gets a response. The page offers only the commands that the
+//! cluster supports. The wire format is defined in core's `wire` module.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -21,13 +21,13 @@ use super::{Answer, Offers, Request, Source};
 use crate::js;
 use crate::words::{live as words, notice};
 
-/// The relay's path for pages.
+/// The relay's WebSocket path for browsers.
 const PATH: &str = "/live";
 
 /// The fragment that joins the remembered cluster.
 const FRAGMENT: &str = "#live";
 
-/// The name under which a tab remembers the fragment that let it in.
+/// The `sessionStorage` key for the fragment with the accepted room and token.
 const REMEMBERED: &str = "quorumscope.live";
 
 /// The address and the credentials of a live cluster.
@@ -35,9 +35,9 @@ const REMEMBERED: &str = "quorumscope.live";
 pub struct Attachment {
     /// The relay, as `ws://host/live`.
     pub url: String,
-    /// The room.
+    /// The name of the relay room.
     pub room: String,
-    /// The secret of a controller.
+    /// The token that authenticates the page as a controller.
     pub token: String,
 }
 
@@ -52,7 +52,7 @@ impl Attachment {
         Some(Self { url: format!("{scheme}://{host}{PATH}"), room, token })
     }
 
-    /// Why there is no connection. Empty if the address names no cluster.
+    /// Returns the error message for a failed connection. Empty if the URL names no cluster.
     fn unconnected(&self) -> &'static str {
         match (self.room.as_str(), self.token.as_str()) {
             ("", "") => "",
@@ -101,7 +101,7 @@ struct State {
 }
 
 impl Live {
-    /// Connects. The outcome arrives as an answer.
+    /// Connects to the relay. The result is reported through `answer`.
     #[must_use]
     pub fn open(attachment: Attachment, answer: Callback<Answer>) -> Self {
         let state = Rc::new(RefCell::new(State::default()));
@@ -157,7 +157,7 @@ impl Live {
     }
 }
 
-/// Turns a frame into an answer.
+/// Translates a relay frame into an `Answer`.
 fn receive(frame: Frame, state: &RefCell<State>, answer: &Callback<Answer>) {
     match frame {
         Frame::Cluster(cluster) => answer.emit(Answer::Attached { offers: offers(&cluster) }),
@@ -228,7 +228,7 @@ impl Source for Live {
                     send(socket, &Frame::Command { number: state.number, command });
                 }
             }
-            // A live cluster has neither a beginning to go back to nor a future to run to.
+            // A live cluster cannot be replayed or run ahead.
             Request::Open { .. } | Request::Until(_) | Request::Hunt(..) | Request::Second { .. } => {}
         }
     }
@@ -244,7 +244,7 @@ impl Drop for Live {
             socket.set_onopen(None);
             socket.set_onmessage(None);
             socket.set_onclose(None);
-            // It may be closed already.
+            // The socket may already be closed.
             let _ = socket.close();
         }
     }

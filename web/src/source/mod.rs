@@ -1,8 +1,8 @@
 //! The sources of records.
 //!
-//! A source takes requests and answers asynchronously, in batches. It is a simulation in a worker (`worker`), the same
-//! simulation in this thread if there are no workers (`simulation`), or a live cluster behind the relay (`live`). The
-//! page tells them apart only by their capabilities.
+//! A source accepts requests and responds asynchronously, in batches. It is a simulation in a worker (`worker`), the
+//! same simulation on the main thread if workers are unavailable (`simulation`), or a live cluster behind the relay
+//! (`live`). The page distinguishes them only by their capabilities.
 
 use quorumscope_core::record::{Command, Record};
 use quorumscope_core::types::Time;
@@ -23,7 +23,7 @@ pub enum Request {
     Open {
         /// The scenario as TOML.
         scenario: String,
-        /// How far to run at first.
+        /// The time up to which to simulate initially.
         until: Time,
         /// Additional expectations as TOML: the choices of a lesson's question. They are left out if the scenario does
         /// not parse with them.
@@ -31,7 +31,7 @@ pub enum Request {
     },
     /// A request to the second run of a pair.
     Second {
-        /// The number of the pair. The answers carry it.
+        /// The pair's sequence number, which the responses echo.
         pair: u32,
         /// The request; `None` closes the run.
         request: Option<Box<Self>>,
@@ -40,7 +40,7 @@ pub enum Request {
     Until(Time),
     /// Execute a command at this time. This replaces everything after it.
     Act {
-        /// The time.
+        /// The time at which to execute the command.
         at: Time,
         /// The command.
         command: Command,
@@ -49,53 +49,53 @@ pub enum Request {
     Hunt(u32, hunt::Ask),
 }
 
-/// An answer from a source.
+/// A response from a source.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Answer {
-    /// A run has started. All earlier records are void.
+    /// A run has started. All earlier records are invalid.
     Opened {
         /// The scenario in its canonical form.
         scenario: String,
     },
-    /// An answer of the second run of a pair.
+    /// A response from the second run of a pair.
     Second {
         /// The number of the pair.
         pair: u32,
-        /// The answer.
+        /// The wrapped response.
         answer: Box<Self>,
     },
     /// More records.
     Records {
-        /// In order.
+        /// The new records, in order.
         records: Vec<Record>,
         /// Every record up to this time is known now.
         known: Time,
     },
-    /// The command was executed. All records after `at` are void.
+    /// The command was executed. All records after `at` are invalid.
     Acted {
         /// The command's time.
         at: Time,
-        /// The scenario with the command as a step of it.
+        /// The updated scenario, with the command as a step.
         scenario: String,
     },
-    /// The command was not carried out; nothing changed.
+    /// The command was rejected, and nothing has changed.
     Refused {
         /// The reason, in one sentence.
         reason: String,
     },
-    /// The source cannot go on.
+    /// The source has failed and cannot continue.
     Failed {
         /// The reason, in one sentence.
         reason: String,
     },
-    /// A step of the scenario that could not be carried out was skipped.
+    /// A scenario step could not be executed and was skipped.
     Skipped {
         /// The step's time.
         at: Time,
         /// The reason.
         reason: String,
     },
-    /// The live cluster is gone.
+    /// The connection to the live cluster has closed or could not be established.
     Detached {
         /// The reason, in one sentence.
         reason: String,
@@ -111,7 +111,7 @@ pub enum Answer {
     },
     /// The page has attached to a live cluster.
     Attached {
-        /// Its capabilities.
+        /// The cluster's capabilities.
         offers: Offers,
     },
     /// The state of the search with this number.
@@ -119,7 +119,7 @@ pub enum Answer {
 }
 
 impl Answer {
-    /// Whether it is about a simulated run, and not about the source itself.
+    /// Whether the response concerns a simulated run rather than the source itself.
     #[must_use]
     pub fn is_of_a_run(&self) -> bool {
         use Answer::{Acted, Choices, Expectations, Failed, Finished, Opened, Records, Refused, Skipped};
@@ -144,7 +144,7 @@ pub struct Expectation {
 /// The capabilities of a source. The page offers only these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offers {
-    /// Its past can be changed: scenarios, undo, links.
+    /// The run can be replayed and edited, which enables scenarios, undo and links.
     pub past: bool,
     /// Clients can send requests.
     pub propose: bool,
@@ -152,17 +152,17 @@ pub struct Offers {
     pub crash: bool,
     /// Nodes can be paused and timed out.
     pub pause: bool,
-    /// Nodes can be told to make a snapshot.
+    /// Nodes can take a snapshot on demand.
     pub snapshot: bool,
     /// Links can be cut, and the cluster partitioned.
     pub network: bool,
-    /// Messages on their way can be lost, held, delivered, doubled.
+    /// In-flight messages can be dropped, held, delivered or duplicated.
     pub messages: bool,
-    /// Leadership can be handed over.
+    /// Leadership transfer is supported.
     pub transfer: bool,
     /// Clients can make reads that bypass the log.
     pub reads: bool,
-    /// Members can be changed.
+    /// Membership changes are supported.
     pub members: bool,
 }
 
@@ -214,9 +214,9 @@ impl Offers {
 
 /// A source that is running; dropping it stops it.
 pub trait Source {
-    /// Asks; the answers come later.
+    /// Sends a request. Responses arrive asynchronously.
     fn ask(&mut self, request: Request);
 
-    /// Its capabilities.
+    /// Returns the source's capabilities.
     fn offers(&self) -> Offers;
 }

@@ -18,10 +18,10 @@ use super::{Answer, Expectation, Offers, Request, Source};
 const KEYFRAME: Span = Span::from_millis(250);
 /// The most copies to keep. The oldest are dropped, and their moments are rerun from the start.
 const KEYFRAMES: usize = 240;
-/// One answer holds the records of at most this much time, so that the page can draw between two.
+/// The maximum virtual time covered by one batch of records, so that the page can render between batches.
 const BATCH: Span = Span::from_millis(250);
 
-/// A simulation behind requests and answers.
+/// A simulation with a request/response interface.
 #[derive(Default)]
 pub struct Engine {
     run: Option<Run>,
@@ -35,7 +35,7 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// Handles a request, and passes each answer to `out`.
+    /// Handles a request and passes each response to `out`.
     pub fn handle(&mut self, request: Request, out: &mut dyn FnMut(Answer)) {
         match request {
             Request::Open { scenario, until, choices } => {
@@ -132,7 +132,7 @@ impl Engine {
         scenario.to_toml()
     }
 
-    /// The run as it was at `at`, with nothing left to record before that.
+    /// Reconstructs the run at time `at`, discarding the records up to then.
     fn run_at(&self, at: Time) -> Option<Run> {
         let newest_first = self.run.iter().chain(self.keyframes.iter().rev()).chain(&self.start);
         let mut run = newest_first.into_iter().find(|run| run.simulation().now() <= at)?.clone();
@@ -153,7 +153,7 @@ fn expectations(run: &Run) -> Vec<Expectation> {
     expected.collect()
 }
 
-/// The engine in the page's own thread; answers come in a later task, as from a worker.
+/// An engine on the main thread. Responses arrive in a later task, as they do from a worker.
 pub struct Local {
     engine: Rc<RefCell<Engine>>,
     answer: Callback<Answer>,

@@ -1,7 +1,7 @@
-//! Runs the simulation in a worker.
+//! Runs the simulation in a web worker.
 //!
-//! The worker loads the same wasm module, whose `start` finds that it has no window and serves an engine. Requests and
-//! answers cross as bytes (postcard). If no worker can be started, the engine runs in the page's thread.
+//! The worker loads the same wasm module, whose `start` detects the worker scope and serves an engine. Requests and
+//! responses are encoded with postcard. If no worker can be started, the engine runs on the main thread.
 
 use wasm_bindgen::JsCast as _;
 use wasm_bindgen::prelude::*;
@@ -15,14 +15,14 @@ use crate::words::notice;
 /// The props of the page.
 #[derive(PartialEq, Properties)]
 pub struct Props {
-    /// The worker, which starts while the module downloads. `None` if the browser refuses one.
+    /// The worker, which starts while the module downloads. `None` if the browser cannot create one.
     pub worker: Option<Worker>,
 }
 
 /// A simulation in a worker.
 pub struct Remote {
     worker: Worker,
-    /// Requests from before the worker was ready.
+    /// Requests queued until the worker is ready. `None` afterwards.
     waiting: std::rc::Rc<std::cell::RefCell<Option<Vec<Request>>>>,
     _on_message: Closure<dyn FnMut(MessageEvent)>,
     _on_error: Closure<dyn FnMut()>,
@@ -112,7 +112,7 @@ pub fn serve() -> bool {
         });
     });
     scope.set_onmessage(Some(on_message.as_ref().unchecked_ref()));
-    // The worker serves for as long as it lives.
+    // Leak the handler so that it lives as long as the worker.
     on_message.forget();
     let _ = scope.post_message(&JsValue::from_str("ready"));
     true

@@ -2,97 +2,97 @@
 
 /// Labels and hints of actions.
 pub mod act {
-    /// Crash.
+    /// Button that crashes a node.
     pub const CRASH: &str = "Crash";
-    /// Restart.
+    /// Button that restarts a node.
     pub const RESTART: &str = "Restart";
-    /// Make a node lie.
+    /// Opens the attack menu for an honest node.
     pub const LIE: &str = "Make Byzantine…";
-    /// Make a liar lie in another way.
+    /// Opens the attack menu for a node that is already Byzantine.
     pub const LIE_OTHERWISE: &str = "Lie in another way…";
-    /// The hint below the menu of tricks.
+    /// Hint in the attack menu.
     pub const LIE_HINT: &str = "It lies from now on. It can sign with its own key and those of other liars. If you tick no target, the seed picks. With more liars than the protocol tolerates, agreement may break.";
-    /// Replaces the menu for a node without a vote.
+    /// Replaces the attack menu for a non-voter.
     pub const LIE_NO_VOTE: &str = "It has no vote, so its lies would mean nothing: give it one first.";
-    /// Precedes the victims of a trick.
+    /// Prefix of an attack's target list.
     pub const AGAINST: &str = "against ";
 
-    /// The accessible name of a trick's victims.
+    /// The accessible name of an attack's target list.
     #[must_use]
     pub fn against(trick: &str) -> String {
         format!("{trick}: {AGAINST}")
     }
 
-    /// Pause a node.
+    /// Button that pauses a node.
     pub const PAUSE: &str = "Pause";
-    /// Resume a node.
+    /// Button that resumes a paused node.
     pub const RESUME: &str = "Resume";
-    /// Fire its timer.
+    /// Button that fires a node's timer immediately.
     pub const TIMEOUT: &str = "Time out now";
-    /// Above the faults of its disk.
+    /// Heading of the disk fault buttons.
     pub const DISK: &str = "Speed of its disk";
-    /// Each write takes long.
+    /// Button that sets the disk latency to 100 ms.
     pub const DISK_SLOW: &str = "Slow: 100 ms";
-    /// No write finishes.
+    /// Button that stalls all disk writes.
     pub const DISK_HANG: &str = "Hang";
-    /// The disk's usual speed.
+    /// Button that restores normal disk latency.
     pub const DISK_NORMAL: &str = "Normal";
-    /// Let it make a snapshot.
+    /// Button that makes a node take a snapshot.
     pub const SNAPSHOT: &str = "Snapshot";
-    /// The leader hands over to it.
+    /// Button that transfers leadership to the selected node.
     pub const TRANSFER: &str = "Transfer leadership";
-    /// Joins as a learner.
+    /// Button that adds a node as a learner.
     pub const ADD: &str = "Add as learner";
-    /// Joins as an observer.
+    /// Button that adds a node as an observer.
     pub const OBSERVE: &str = "Add as observer";
-    /// Joins as an edge.
+    /// Button that adds a node as an edge replica.
     pub const SUBSCRIBE: &str = "Add as edge";
     /// The field for an edge's keys.
     pub const KEYS: &str = "Keys that it holds";
-    /// The field's placeholder.
+    /// Placeholder of the field for an edge's keys.
     pub const KEYS_EXAMPLE: &str = "keys, as: x cart";
     /// Explains that a key includes the keys below it.
     pub const KEYS_HINT: &str =
         "An edge receives the committed changes to these keys. “cart” includes “cart/1”, “cart/2” and so on.";
-    /// Gets a vote.
+    /// Button that promotes a node to voter.
     pub const PROMOTE: &str = "Promote";
-    /// Loses its vote and stays.
+    /// Button that demotes a voter to learner.
     pub const DEMOTE: &str = "Make it a learner";
-    /// Leaves.
+    /// Button that removes a node from the cluster.
     pub const REMOVE: &str = "Remove";
-    /// The title of the form for several changes.
+    /// Title of the form for several membership changes.
     pub const CHANGE_MEMBERS: &str = "Change members in one step";
     /// The option that leaves a node unchanged.
     pub const STAYS: &str = "stays";
-    /// Submits the form.
+    /// Submit button of the membership form.
     pub const PROPOSE_CHANGE: &str = "Ask the leader";
-    /// Gets a vote, in a protocol with epochs.
+    /// Button that adds a voter in an epoch-based protocol.
     pub const GIVE_VOTE: &str = "Give it a vote";
-    /// Loses its vote, in a protocol with epochs.
+    /// Button that removes a voter in an epoch-based protocol.
     pub const TAKE_VOTE: &str = "Take its vote";
-    /// The form's title in a protocol with epochs.
+    /// Title of the membership form in an epoch-based protocol.
     pub const CHANGE_VOTERS: &str = "Change voters in one step";
-    /// Submits the form in a protocol with epochs.
+    /// Submit button of the membership form in an epoch-based protocol.
     pub const ASK_AS_OPERATOR: &str = "Ask as the operator";
     /// Explains how an epoch ends.
     pub const EPOCH_HINT: &str = "The operator's request ends this epoch. A quorum of the old voters signs the final state, and the new voters start the next epoch.";
-    /// A change that takes every vote.
+    /// Error for a membership change that would leave no voters.
     pub const NOBODY_VOTES: &str = "This change would leave no voter: keep or add at least one.";
-    /// A form in which everything stays.
+    /// Error for a membership form without any changes.
     pub const NOTHING_CHOSEN: &str = "Nothing would change: choose a change for at least one node.";
-    /// No honest voter is running.
+    /// Shown if no honest voter is running to receive a membership change.
     pub const NOBODY_TO_ASK: &str = "No honest voter is running to take the request.";
-    /// There is no leader to ask.
+    /// Shown if there is no leader to receive a membership change.
     pub const NO_LEADER: &str = "Members can change once there is a leader.";
     /// The label of reads that bypass the log.
     pub const READS: &str = "Read";
-    /// A read confirmed by a round of heartbeats.
+    /// Button for a ReadIndex read, which a round of heartbeats confirms.
     pub const READ_INDEX: &str = "ask a majority";
-    /// A read under the leader's lease.
+    /// Button for a lease read.
     pub const READ_LEASE: &str = "trust the leader's lease";
-    /// A stale read of the node's local state.
+    /// Button for a stale read of the node's local state.
     pub const READ_STALE: &str = "may be old";
-    /// Split the cluster.
+    /// Button that starts a network partition.
     pub const PARTITION: &str = "Partition";
     /// The hint while the user chooses a side.
     pub const PARTITION_HINT: &str = "Choose the nodes of one side: click them, or draw a loop around them.";
@@ -100,37 +100,37 @@ pub mod act {
     pub const SPLIT: &str = "Partition off";
     /// Cancels the partition.
     pub const CANCEL: &str = "Cancel";
-    /// Mend everything.
+    /// Button that heals all links.
     pub const HEAL: &str = "Heal";
-    /// Cut one direction.
+    /// Button that cuts one direction of a link.
     pub const CUT: &str = "Cut";
-    /// Mend one direction.
+    /// Button that heals one direction of a link.
     pub const MEND: &str = "Mend";
-    /// Lose a message.
+    /// Button that drops a message.
     pub const DROP: &str = "Drop";
-    /// Stop a message.
+    /// Button that holds a message in the network.
     pub const HOLD: &str = "Hold";
-    /// Deliver at once.
+    /// Button that delivers a message immediately.
     pub const DELIVER: &str = "Deliver now";
-    /// A second copy.
+    /// Button that duplicates a message.
     pub const DUPLICATE: &str = "Duplicate";
-    /// Undo.
+    /// Button that undoes the last edit.
     pub const UNDO: &str = "Undo";
-    /// Redo.
+    /// Button that redoes the last undone edit.
     pub const REDO: &str = "Redo";
-    /// Set.
+    /// Button that sets a key.
     pub const SET: &str = "Set";
-    /// Get.
+    /// Button that reads a key through the log.
     pub const GET: &str = "Get";
-    /// Delete.
+    /// Button that deletes a key.
     pub const DELETE: &str = "Delete";
-    /// The key's field.
+    /// Label of the key field.
     pub const KEY: &str = "key";
-    /// The value's field.
+    /// Label of the value field.
     pub const VALUE: &str = "value";
-    /// The field of a command.
+    /// Label of the command field.
     pub const COMMAND: &str = "command";
-    /// Sends it.
+    /// Button that submits the command.
     pub const ORDER: &str = "Send";
 
     /// The initial text of the command field.
@@ -144,7 +144,7 @@ pub mod act {
         }
     }
 
-    /// The field of a name that is read.
+    /// Label of the field for the name to read.
     pub const NAME: &str = "name";
 
     /// The initial text of the name field.
@@ -158,23 +158,23 @@ pub mod act {
         }
     }
 
-    /// A proposal needs a key.
+    /// Shown while the key field is empty.
     pub const NO_KEY: &str = "Write a key first.";
 
-    /// Makes a node lie together with the existing liars.
+    /// Button that makes a node collude with the existing Byzantine nodes.
     #[must_use]
     pub fn together(others: &[quorumscope_core::types::NodeId]) -> String {
         let names = crate::words::joined(others, ", ");
         format!("with {names}")
     }
 
-    /// The accessible name of that button.
+    /// The accessible name of the `together` button.
     #[must_use]
     pub fn together_in(trick: &str, others: &[quorumscope_core::types::NodeId]) -> String {
         format!("{trick} {}", together(others))
     }
 
-    /// A proposal to one node.
+    /// Names the selected node as the target of a proposal.
     #[must_use]
     pub fn to(node: quorumscope_core::types::NodeId) -> String {
         format!("to {node}, which is selected")

@@ -4,18 +4,18 @@
 pub mod bar {
     /// The page's heading, for screen readers.
     pub const TITLE: &str = "Laboratory";
-    /// The same for a live cluster.
+    /// The page's heading for a live cluster, for screen readers.
     pub const LIVE_TITLE: &str = "Live cluster";
-    /// The list of scenarios.
+    /// Label of the scenario picker.
     pub const SCENARIO: &str = "Scenario";
     /// The filter's placeholder.
     pub const SEARCH: &str = "split brain, byzantine …";
     /// No scenario matches the filter.
     pub const NOT_FOUND: &str = "No scenario has such a name.";
 
-    /// The heading of the other pages in that list.
+    /// Heading of the other pages in the scenario picker.
     pub const OTHER_PAGES: &str = "Other pages";
-    /// Each page's address, its title, and the words that find it.
+    /// Each page's URL, title and search keywords.
     pub const PAGES: [(&str, &str, &str); 5] = [
         ("./#learn", "Learn: lessons with questions", "learn lessons tutorial course teach"),
         ("./#live", "Live: watch running nodes", "live running real nodes watch"),
@@ -28,38 +28,38 @@ pub mod bar {
         ("docs/", "Docs: guides and reference", "docs documentation manual help reference glossary api"),
     ];
 
-    /// Beside the seed.
+    /// Label of the seed field.
     pub const SEED: &str = "seed";
     /// The typed seed is invalid.
     pub const NO_SEED: &str = "A seed is a whole number below 2^53; the run has kept its own.";
-    /// Another seed.
+    /// Button that advances to the next seed.
     pub const NEXT_SEED: &str = "Try another seed";
-    /// Ring and log.
+    /// View button for the ring with the log or board.
     pub const BOTH: &str = "Both";
-    /// The ring alone.
+    /// View button for the ring alone.
     pub const RING: &str = "Ring";
-    /// Lanes over time.
+    /// View button for the sequence diagram.
     pub const LANES: &str = "Lanes";
-    /// The log alone.
+    /// View button for the log alone.
     pub const LOG: &str = "Log";
-    /// The name of the group of views.
+    /// Accessible name of the view buttons.
     pub const VIEWS: &str = "Views";
-    /// Beside the name of a live cluster.
+    /// Badge beside the name of a connected live cluster.
     pub const LIVE: &str = "live";
-    /// The live cluster has disconnected.
+    /// Badge for a disconnected live cluster.
     pub const OFFLINE: &str = "offline";
-    /// The live cluster's own caveat.
+    /// Note on the durability of a live cluster's data.
     pub const LIVE_NOTE: &str =
         "What a node has stored survives its crash. It survives the end of serve only with --data or --watch.";
-    /// The panel of the scenario, on a phone.
+    /// Button that opens the scenario panel in a narrow window.
     pub const OPEN_LESSON: &str = "Scenario";
-    /// The inspector, on a phone.
+    /// Button that opens the inspector in a narrow window.
     pub const OPEN_INSPECTOR: &str = "Inspector";
 }
 
 /// Shared links.
 pub mod share {
-    /// Over a note that came with a link.
+    /// Accessible name of a share link's note.
     pub const FROM_LINK: &str = "Note";
 }
 
@@ -72,19 +72,19 @@ pub mod notice {
     pub const COPIED: &str = "Link copied. It opens this run at this moment.";
     /// The link could not be copied.
     pub const NOT_COPIED: &str = "The browser did not let the page copy. The link is in the address bar.";
-    /// Something was done in the past.
+    /// An edit in the past has replaced the rest of the run.
     pub const FUTURE_REPLACED: &str = "The run goes on differently from here. Undo brings the old future back.";
-    /// Opened from a link that another version made.
+    /// The link was created by a different version.
     pub const OTHER_ENGINE: &str =
         "Another version of Quorumscope made this link; the run may differ from the one that was shared.";
     /// The simulation's worker did not start, or has stopped.
     pub const NO_WORKER: &str = "The simulation has stopped: its program did not load, or ran out of memory. Load the page again; it comes back to this run.";
-    /// A file beside a live cluster.
+    /// The user tried to open a file while connected to a live cluster.
     pub const FILE_BESIDE_LIVE: &str = "Go to the laboratory first: a file cannot be opened beside a live cluster.";
     /// The module that reads and writes traces cannot be fetched.
     pub const NO_TRACES: &str =
         "The part of the page that reads and writes traces could not be loaded: check the connection, and try again.";
-    /// `./run` has not built that module yet.
+    /// `./run` has not built the trace module yet.
     pub const TRACES_NOT_BUILT: &str =
         "The part of the page that reads and writes traces is not built yet. Try again in a few minutes.";
     /// The browser refused to save a file.
@@ -108,17 +108,17 @@ pub mod notice {
         format!("{name} cannot be opened: {reason}.")
     }
 
-    /// A key that needs a node.
+    /// The shortcut requires a selected node.
     pub const SELECT_FIRST: &str = "Select a node first: click it, or press its number.";
-    /// A key that would change a run from a file.
+    /// The shortcut would modify a read-only trace.
     pub const ONLY_RECORDED: &str = "This run is recorded in a file, so nothing in it can be changed.";
-    /// A key for a command that a live cluster does not offer.
+    /// The live cluster does not support the shortcut's command.
     pub const NOT_OFFERED: &str = "This cluster does not take that command from the page.";
-    /// The address names nothing that the page knows.
+    /// The URL fragment is not recognized.
     pub const UNKNOWN_ADDRESS: &str = "the address names no run that this page knows";
-    /// Follows the error about an invalid link at the start of a visit.
+    /// Appended to an invalid-link error on page load.
     pub const FIRST_INSTEAD: &str = "Another run is open instead.";
-    /// Follows that error later in a visit.
+    /// Appended to an invalid-link error while a run is open.
     pub const GOES_ON: &str = "The run that you see goes on.";
 
     /// Joins the reason why a run cannot be opened with the sentence about its replacement.
@@ -136,7 +136,7 @@ pub mod notice {
         format!("Skipped the scenario's step at {}: {reason}.", crate::words::marks::clock(at.0 as f64))
     }
 
-    /// Something was done to a live cluster while the reader looks at its past.
+    /// A command was applied to a live cluster while the cursor is in the past.
     #[must_use]
     pub fn done_now(command: &Command, looked_at: f64) -> String {
         let (who, what) = match command {
@@ -157,9 +157,9 @@ pub mod notice {
 
 /// The help sheet.
 pub mod help {
-    /// Over the signs.
+    /// Heading of the symbol legend.
     pub const SIGNS_TITLE: &str = "Signs";
-    /// Sign and what it means.
+    /// Each symbol and its meaning.
     pub const SIGNS: [(&str, &str); 27] = [
         ("△ on the timeline", "a node asks for votes; red with a mark in it: a check failed"),
         ("♛", "a node leads"),
@@ -189,7 +189,7 @@ pub mod help {
         ("underlined entry", "the leader knows that the follower holds it"),
         ("bar between entries", "what the leader sends that follower next"),
     ];
-    /// Over the messages.
+    /// Heading of the message legend.
     pub const MESSAGES_TITLE: &str = "Messages";
 
     #[cfg(test)]

@@ -2,120 +2,120 @@
 
 /// The inspector.
 pub mod inspect {
-    /// Row: vote.
+    /// Row label for `votedFor`.
     pub const VOTED_FOR: &str = "voted for";
-    /// Nothing is selected.
+    /// Shown while nothing is selected.
     pub const NOTHING: &str = "Click a node, a link, a message or a log entry to see what it knows and why.";
-    /// Row: role.
+    /// Row label for the node's role.
     pub const ROLE: &str = "role";
-    /// Row: its threat level.
+    /// Row label for the node's threat level.
     pub const THREAT: &str = "[[threat]]";
-    /// Row: its conviction.
+    /// Row label for a conviction of Byzantine behaviour.
     pub const CONVICTED: &str = "[[convicted|evidence]]";
-    /// Row: how it lies.
+    /// Row label for a Byzantine node's attacks.
     pub const LIES: &str = "[[lies|Byzantine]]";
-    /// Row: the conflict with other nodes' entries.
+    /// Row label for a conflict with other nodes' entries.
     pub const DIFFERS: &str = "differs";
-    /// Row: which epoch it is in.
+    /// Row label for the node's epoch.
     pub const EPOCH: &str = "[[epoch]]";
-    /// Row: leader.
+    /// Row label for the leader that the node knows of.
     pub const LEADER: &str = "[[leader]]";
-    /// Row: its part in the cluster.
+    /// Row label for the node's membership role, such as voter or learner.
     pub const PART: &str = "part";
-    /// Row: the configuration in effect at the node.
+    /// Row label for the configuration in effect at the node.
     pub const MEMBERS: &str = "members";
-    /// Row: a leader's rounds.
+    /// Row label for a leader's last confirmed heartbeat.
     pub const ROUND: &str = "[[heartbeat]]";
-    /// Row: log.
+    /// Row label for the log summary.
     pub const LOG: &str = "[[log]]";
-    /// Row: what an edge subscribes to.
+    /// Row label for an edge's subscriptions.
     pub const HOLDS: &str = "subscribes to";
-    /// Row: what an edge got without its body.
+    /// Row label for the entries that an edge received without their payload.
     pub const LEFT_OUT: &str = "left out";
-    /// Row: snapshot.
+    /// Row label for the node's latest snapshot.
     pub const SNAPSHOT: &str = "[[snapshot]]";
-    /// Row: disk.
+    /// Row label for the disk state.
     pub const DISK: &str = "[[disk|durable]]";
-    /// Row: starts.
+    /// Row label for the node's incarnation number.
     pub const STARTS: &str = "starts";
-    /// No node.
+    /// Value shown for an absent vote or an empty list of nodes.
     pub const NOBODY: &str = "nobody";
-    /// Unknown.
+    /// Value shown if the node knows no leader.
     pub const UNKNOWN: &str = "unknown";
-    /// Links of a node.
+    /// Heading of a node's network links.
     pub const LINKS: &str = "Links";
     /// The heading of a node's state machine.
     pub const STATE: &str = "State machine";
-    /// It has no contents.
+    /// Shown for an empty state machine.
     pub const EMPTY: &str = "empty";
     /// The heading of a leader's table of followers.
     pub const PROGRESS: &str = "Follower progress";
     /// The heading of the causal chain.
     pub const CHAIN: &str = "What led to it";
-    /// Client operations.
+    /// Heading of the client operations.
     pub const CLIENTS: &str = "Client operations";
-    /// Ask something of the cluster.
+    /// Accessible name of the proposal form.
     pub const PROPOSE: &str = "Ask as a client";
-    /// Checks.
+    /// Heading of the property checks.
     pub const CHECKS: &str = "Checks, after every event";
-    /// No operations yet.
+    /// Shown before the first client operation.
     pub const NO_OPERATIONS: &str = "None yet. Send a request below.";
-    /// The scenario's own expectations.
+    /// Heading of the scenario's expectations.
     pub const EXPECTED: &str = "This scenario expects";
-    /// Message: from.
+    /// Row label for a message's sender.
     pub const FROM: &str = "from";
-    /// Message: to.
+    /// Row label for a message's receiver.
     pub const TO: &str = "to";
-    /// Message: left.
+    /// Row label for a message's departure time.
     pub const LEFT: &str = "left";
-    /// Message: arrives.
+    /// Row label for a message's arrival time.
     pub const ARRIVES: &str = "arrives";
-    /// Message: held.
+    /// Replaces the arrival time of a held message.
     pub const HELD: &str = "held by hand";
-    /// The message is no longer on its way.
+    /// Shown for a message that is no longer in flight.
     pub const ARRIVED: &str = "No longer on its way.";
-    /// The message waits for a disk.
+    /// Shown for a message that waits for a disk write on its sender.
     pub const WAITS: &str = "Not sent yet: it waits until what it promises is on its sender's disk.";
 
-    /// The message leaves after the cursor's time.
+    /// Shown for a message that is sent after the cursor's time.
     #[must_use]
     pub fn unsent(at: quorumscope_core::types::Time) -> String {
         format!("Not sent yet at this moment: it leaves at {}.", super::inspector::at(at))
     }
-    /// Entry: where it is.
+    /// Row label for the nodes that have an entry.
     pub const ON: &str = "on";
-    /// Entry: durable on.
+    /// Row label for the nodes that have persisted an entry.
     pub const DURABLE_ON: &str = "[[durable]] on";
-    /// Entry: known committed on.
+    /// Row label for the nodes that know an entry to be committed.
     pub const COMMITTED_ON: &str = "known [[committed]] on";
     /// Closes the selection, a sheet or a notice.
     pub const CLOSE: &str = "Close";
 }
 
-/// The inspector's lines.
+/// Titles and formatted values of the inspector.
 pub mod inspector {
     use quorumscope_core::record::{Endpoint, Progress, Timer};
     use quorumscope_core::types::{ClientId, LogIndex, NodeId, Span, Time};
     use quorumscope_lab::trace::why::Rounds;
 
-    /// A message.
+    /// Title for a selected message.
     pub const MESSAGE: &str = "Message";
-    /// A record.
+    /// Title for a selected event.
     pub const EVENT: &str = "Event";
-    /// A column.
+    /// Column heading for matchIndex.
     pub const MATCH: &str = "match";
-    /// A column.
+    /// Column heading for nextIndex.
     pub const NEXT: &str = "next";
-    /// A column: when a follower answered last.
+    /// Column heading for the time since a follower's last response.
     pub const HEARD: &str = "heard";
-    /// A link.
+    /// Description of a working link.
     pub const LINK_OPEN: &str = "Messages pass in this direction.";
-    /// A cut link.
+    /// Description of a cut link.
     pub const LINK_CUT: &str = "Cut: nothing passes in this direction.";
-    /// Nothing there.
+    /// Shown if the selected log entry does not exist at the cursor.
     pub const NO_ENTRY: &str = "There is no entry here at this moment.";
 
-    /// The row of a term, view or ballot. The protocol's name for it is a term of the glossary.
+    /// Row label for the term, view or ballot, marked as a glossary term.
     #[must_use]
     pub fn era(name: &str) -> String {
         format!("[[{name}]]")
@@ -127,7 +127,7 @@ pub mod inspector {
         format!("Node {node}")
     }
 
-    /// Since when a node lies, and since when it uses its current tricks.
+    /// Says when a node became Byzantine and when its current attacks began.
     #[must_use]
     pub fn since(since: Time, at: Time) -> String {
         match since == at {
@@ -136,7 +136,7 @@ pub mod inspector {
         }
     }
 
-    /// A liar's victims.
+    /// Lists the targets of a Byzantine node's attacks.
     #[must_use]
     pub fn against(against: &[Endpoint]) -> String {
         let names = crate::words::joined(against, ", ");
@@ -171,7 +171,7 @@ pub mod inspector {
         format!("Link {from} → {to}")
     }
 
-    /// The label of the button that cuts or mends a link.
+    /// The label of the button that cuts or heals a link.
     #[must_use]
     pub fn link(from: NodeId, to: NodeId, cut: bool) -> String {
         if cut { format!("mend {from} → {to}") } else { format!("cut {from} → {to}") }
@@ -213,7 +213,7 @@ pub mod inspector {
         format!("through entry {}", index.0)
     }
 
-    /// How a leader feeds a follower.
+    /// Describes a follower's replication mode: snapshot, probing, window full or replicating.
     #[must_use]
     pub fn feeds(known: &Progress, held_back: u64) -> String {
         match known.snapshot {
@@ -224,7 +224,7 @@ pub mod inspector {
         }
     }
 
-    /// How long ago.
+    /// Formats an elapsed time in milliseconds.
     #[must_use]
     pub fn ago(ago: Span) -> String {
         format!("{:.0} ms ago", ago.0 as f64 / 1_000.0)
@@ -245,19 +245,19 @@ pub mod inspector {
         format!("{} through entry {}", super::inspect::STATE, through.0)
     }
 
-    /// A timer's whole length.
+    /// Formats a timer's total duration.
     #[must_use]
     pub fn timer(timer: &Timer) -> String {
         format!("{:.0} ms, on its own clock", (timer.deadline.0 - timer.armed.0.min(timer.deadline.0)) as f64 / 1_000.0)
     }
 
-    /// A disk at rest.
+    /// Describes a disk with no pending writes.
     #[must_use]
     pub fn synced(durable: u64) -> String {
         if durable == 0 { "synced".into() } else { format!("synced through {durable}") }
     }
 
-    /// A busy disk.
+    /// Describes a disk with pending writes.
     #[must_use]
     pub fn writing(writes: usize, durable: u64, waiting: usize) -> String {
         let held = if waiting == 0 { String::new() } else { format!(", {waiting} held back for it") };
@@ -270,13 +270,13 @@ pub mod inspector {
         format!("{} ({length})", super::inspect::CHAIN)
     }
 
-    /// Messages of a node.
+    /// Heading of a node's in-flight messages.
     #[must_use]
     pub fn on_their_way(count: usize) -> String {
         format!("Messages on their way ({count})")
     }
 
-    /// The time of the event that an answer tells.
+    /// Formats the time of the event that an explanation describes.
     #[must_use]
     pub fn then(time: Time) -> String {
         format!("at {}", at(time))
@@ -289,13 +289,13 @@ pub mod inspector {
             .map_or_else(|| text.into(), |(count, first)| format!("{text} ({} times since {})", count + 1, at(first)))
     }
 
-    /// A live node that has sent no record for long.
+    /// Warns that a live node has not reported for a while.
     #[must_use]
     pub fn silent(node: NodeId, since: Time) -> String {
         format!("{node} last reported at {}. The values below are from then.", at(since))
     }
 
-    /// A time in milliseconds.
+    /// Formats a time in milliseconds, or in seconds from 10 s on.
     #[must_use]
     pub fn at(time: Time) -> String {
         crate::words::marks::clock(time.0 as f64)
@@ -310,13 +310,13 @@ pub mod insight {
     use quorumscope_lab::trace::members::Part;
     use quorumscope_lab::view::View;
 
-    /// A record.
+    /// The question about a selected event.
     pub const HAPPENED: &str = "What happened?";
-    /// The last lines.
+    /// Heading of the recent events.
     pub const LINES: &str = "What just happened";
     /// The question about a change of leader.
     pub const LEADER_CHANGED: &str = "Why did the leader change?";
-    /// Nothing is worth a line.
+    /// Shown if there are no notable recent events.
     pub const QUIET: &str = "Only heartbeats.";
 
     /// The question about a node's role.
@@ -335,7 +335,7 @@ pub mod insight {
         let article = match (look.ring, shown.status.role) {
             (Ring::Paused, _) => "",
             (Ring::Small, _) if part == Part::Spare => "",
-            // A leader without a crown is "an old leader".
+            // A leader with a plain ring is described as "an old leader".
             (Ring::Small, Role::Observer | Role::Edge) | (Ring::Plain, Role::Leader) => "an ",
             _ => "a ",
         };
@@ -355,7 +355,7 @@ pub mod insight {
         format!("How did {node} vote last?")
     }
 
-    /// Why an entry is committed, or why not.
+    /// The question of why an entry is or is not committed.
     #[must_use]
     pub fn committed(index: LogIndex, is: bool) -> String {
         format!("Why is entry {}{} committed?", index.0, if is { "" } else { " not" })
@@ -368,20 +368,20 @@ pub mod insight {
     }
 }
 
-/// Checks and clients.
+/// Text for the checks and the client operations.
 pub mod checks {
     use quorumscope_core::types::{NodeId, Span};
 
-    /// An expectation that is not settled at the cursor.
+    /// Shown for an expectation that is undecided at the cursor.
     pub const OPEN: &str = "not settled at this moment";
-    /// A run that is not there yet has no verdicts.
+    /// Shown instead of the checks while the run is being computed.
     pub const COMPUTING: &str = "No verdict yet: the run is being computed.";
     /// A live cluster is not checked.
     pub const LIVE: &str = "A live cluster is watched, not checked: only a simulation sees every disk.";
-    /// An operation waits.
+    /// Status of a pending operation.
     pub const WAITS: &str = "waits";
 
-    /// Replies of single replicas to an operation, too few to prove its result.
+    /// Status of an operation that has too few matching replies to confirm its result.
     #[must_use]
     pub fn not_proven(verdict: &str, by: NodeId, equal: u32, needed: u32) -> String {
         format!("{verdict} · {by}: {equal} of {needed} equal replies")
@@ -391,7 +391,7 @@ pub mod checks {
     #[must_use]
     pub fn told(what: &str, took: Span) -> String {
         let ms = took.0 as f64 / 1_000.0;
-        // A live cluster may report request and answer together, and then no duration was measured.
+        // A live cluster may report the request and the response together, so no duration was measured.
         if ms < 0.5 {
             return what.into();
         }
@@ -404,7 +404,7 @@ pub mod checks {
         }
     }
 
-    /// Tries.
+    /// Formats the number of attempts. Empty for a single attempt.
     #[must_use]
     pub fn attempts(count: u32) -> String {
         if count > 1 { format!(", {count} tries") } else { String::new() }

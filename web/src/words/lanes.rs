@@ -1,15 +1,15 @@
 //! Text for the space-time diagram.
 
-/// A wider window of time.
+/// Button that zooms out.
 pub const WIDER: &str = "More time in the diagram ([)";
-/// A narrower one.
+/// Button that zooms in.
 pub const NARROWER: &str = "Less time in the diagram (])";
 
-/// The button that leads from a round to real time.
+/// Button that switches the axis from phases to time.
 pub const REAL_TIME: &str = "Real time";
-/// Its tooltip.
+/// Tooltip of the `REAL_TIME` button.
 pub const REAL_TIME_MEANS: &str = "Real time: all messages, each as long as it took (R)";
-/// The button that leads back.
+/// Button that switches the axis from time to phases.
 pub const BY_PHASE: &str = "By phase";
-/// Its tooltip.
+/// Tooltip of the `BY_PHASE` button.
 pub const BY_PHASE_MEANS: &str = "By phase: one round, with a column for each phase (R)";

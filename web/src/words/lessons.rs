@@ -4,17 +4,17 @@
 pub mod lesson {
     use quorumscope_lab::scenario::ProtocolName;
 
-    /// Over the title.
+    /// Heading above the scenario's title.
     pub const SCENARIO: &str = "Scenario";
-    /// Over the title, with the protocol that runs.
+    /// Heading above the scenario's title, with the protocol's name.
     #[must_use]
     pub fn scenario(protocol: ProtocolName) -> String {
         format!("{SCENARIO} · {}", protocol.presentation().title)
     }
 
-    /// Over the title of a live cluster.
+    /// Heading above the name of a live cluster.
     pub const LIVE: &str = "Live cluster";
-    /// Over the list.
+    /// Heading of the suggestions.
     pub const TRY: &str = "Try this";
     /// Replaces the time of a step that waits for a condition.
     pub const THEN: &str = "then";
@@ -26,20 +26,20 @@ pub mod lesson {
 
     /// Opens a file.
     pub const OPEN_FILE: &str = "Open or drop a trace, a lesson, or your cluster's logs";
-    /// Runs the scenario of a file.
+    /// Button that reruns a trace file's scenario.
     pub const RUN_AGAIN: &str = "Run its scenario again";
 
-    /// A run from a file.
+    /// Note that a run from a trace file is read-only.
     #[must_use]
     pub fn recorded(file: &str) -> String {
         format!("Recorded in {file}: look at any moment of it. Nothing in it can be changed.")
     }
 
-    /// A time in a text.
+    /// Tooltip of a clickable time.
     pub const GO_THERE: &str = "Go to this moment";
     /// The heading while a run is being computed.
     pub const COMPUTING: &str = "Not there yet";
-    /// A live cluster.
+    /// Description of a live cluster.
     pub const LIVE_TEXT: &str = "These nodes are real, and run in real time. The page draws what they report.";
     /// Suggestions for a live cluster.
     pub const LIVE_TRIES: [&str; 3] = [
@@ -47,9 +47,9 @@ pub mod lesson {
         "Press Space to pause, choose 1/40 and play it again slowly.",
         "Set a key, then read it back through another node.",
     ];
-    /// A scenario from a link or a file.
+    /// Default description of a scenario from a link or a file.
     pub const OWN: &str = "This run came with a link or a file. Step through it, or change it from any moment on.";
-    /// Suggestions for such a scenario.
+    /// Suggestions for a scenario from a link or a file.
     pub const OWN_TRIES: [&str; 2] =
         ["Jump from mark to mark with Shift → and Shift ←.", "Select a node or a message to see its explanation."];
 }
@@ -60,12 +60,12 @@ pub mod own {
     pub const TITLE: &str = "Start a run of your own";
     /// The run's name.
     pub const NAME: &str = "A run of your own";
-    /// The protocol.
+    /// Label of the protocol list.
     pub const PROTOCOL: &str = "protocol";
 
-    /// The state machine.
+    /// Label of the state machine list.
     pub const MACHINE: &str = "state machine";
-    /// Timings.
+    /// Label of the timing profile list.
     pub const PROFILE: &str = "profile";
     /// The number of voters.
     pub const VOTERS: &str = "voters";

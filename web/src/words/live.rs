@@ -1,30 +1,30 @@
-//! Text for the way into a live cluster, and for the limits of what it has sent.
+//! Text for connecting to a live cluster, and for warnings about stale or missing records.
 
 use quorumscope_core::types::Time;
 
 use super::inspector::at;
 
-/// The heading of the page without a cluster.
+/// Heading of the connection page.
 pub const TITLE: &str = "Watch a real cluster";
-/// What the live view is.
+/// Introduction to the live view.
 pub const WHAT: &str = "The laboratory simulates its nodes. Here real nodes run on your machine, and the page draws what they report. Crash one or cut a link, and read why the leader changed.";
-/// The first step.
+/// The first setup step.
 pub const START: &str = "Start three nodes";
-/// Its command.
+/// The command that starts the nodes.
 pub const COMMAND: &str = "quorumscope serve";
-/// The other way to start them.
+/// An alternative way to start the nodes.
 pub const OR_RUN: &str = "In the repository, ./run does the same. If either serves this page, its nodes run already.";
-/// The second step, and the name of its field.
+/// The second setup step, which also labels the link field.
 pub const PASTE: &str = "Paste the link that it prints after “live cluster”";
 /// The field's placeholder.
 pub const EXAMPLE: &str = "http://127.0.0.1:8080/#live=…&token=…";
 /// Opens the link.
 pub const JOIN: &str = "Join";
-/// Why a link is needed.
+/// Explains why the link is required.
 pub const TOKEN: &str = "The link holds a token that lets you crash nodes, so the server gives it to no page. This tab remembers it until you close the tab.";
-/// The text in the field is no such link.
+/// Error for pasted text that is not a live cluster link.
 pub const NO_LINK: &str = "This is not the link of a live cluster. Copy all of it, from http to the end of the token.";
-/// The address names a cluster, and no token.
+/// Error for a link without a token.
 pub const NO_TOKEN: &str = "The link lacks its token. Copy all of it, from http to the end of the token.";
 /// The link to the manual.
 pub const OWN_NODES: &str = "Watch nodes that you run yourself";
@@ -33,7 +33,7 @@ pub const SIMULATE: &str = "Simulate a cluster instead";
 /// The relay did not accept a connection.
 pub const NO_ANSWER: &str = "No cluster answers at this address. Start one, and open the link that it prints.";
 
-/// A reason that the relay gave, as a sentence.
+/// Formats the relay's reason for rejecting the connection.
 #[must_use]
 pub fn refused(reason: &str) -> String {
     format!("The cluster refused this page: {reason}.")
@@ -45,7 +45,7 @@ pub fn gone(last: Time) -> String {
     format!("The connection ended at {}. Nothing here is newer, and you can still go back in time.", at(last))
 }
 
-/// The cursor stands where records are missing.
+/// Warning shown while the cursor is in a gap in the records.
 #[must_use]
 pub fn gap((from, to): (Time, Time)) -> String {
     format!("Records from {} to {} are missing, so numbers here may be as old as {0}.", at(from), at(to))

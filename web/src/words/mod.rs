@@ -1,8 +1,8 @@
-//! The page's texts.
+//! The page's user-facing text.
 //!
-//! This folder has all user-facing text that is not specific to a protocol, so that it can be translated in one place.
-//! Each area of the page has a file. The names of messages, roles and events come from the lab (`trace::face`,
-//! `trace::why`). A lesson's text is in its file (`lessons`).
+//! This directory holds all text that is not specific to a protocol, so that it can be translated in one place. Each
+//! area of the page has a file. The names of messages, roles and events come from the lab crate (`trace::face`,
+//! `trace::why`). A lesson's text is in its own file (`lessons`).
 
 mod acts;
 mod bar_and_help;

@@ -1,4 +1,4 @@
-//! Text for two runs under one cursor.
+//! Text for the side-by-side comparison of two runs.
 
 use quorumscope_core::record::Verdict;
 use quorumscope_core::rules::{Rule, RuleKind};
@@ -9,46 +9,46 @@ use super::joined;
 use super::marks::clock;
 use crate::model::pair::Side;
 
-/// The button that offers a second run.
+/// Button that opens the comparison menu.
 pub const COMPARE: &str = "Compare";
-/// The heading of its menu.
+/// Heading of the comparison menu.
 pub const MENU: &str = "Put a second run beside this one";
-/// The first offer.
+/// Menu item that compares the run before and after the last action.
 pub const BEFORE: &str = "Before and after the last action";
-/// That offer beside Undo.
+/// Shortcut to the `BEFORE` comparison, shown beside Undo in a notice.
 pub const BOTH_FUTURES: &str = "Compare both";
-/// Why that offer is not available.
+/// Explains that `BEFORE` requires an earlier action.
 pub const NO_ACTION: &str = "Change the run first: crash a node, cut a link or send a request.";
-/// Why it is not available in a pair.
+/// Explains that `BEFORE` is unavailable during a comparison.
 pub const LEAVE_FIRST: &str = "Keep one of the two runs first.";
-/// The second offer.
+/// Menu heading for comparing with another protocol.
 pub const PROTOCOL: &str = "The same scenario under";
-/// The third offer.
+/// Menu heading for comparing a rule enabled and disabled.
 pub const RULE: &str = "A rule on and off";
-/// A run without a scenario has no second run.
+/// Error for comparing a run that has no scenario.
 pub const NO_SCENARIO: &str = "This run has no scenario, so it cannot run a second time. Open a scenario to compare.";
-/// Leaves the pair.
+/// Button that closes the comparison and keeps one run.
 pub const KEEP: &str = "Keep";
 /// The label of the switch between the sides.
 pub const INSPECTED: &str = "The inspector explains";
-/// What actions do.
+/// Note that commands apply to both runs.
 pub const ACTIONS: &str = "An action goes to both runs.";
 /// The heading of the differences between the scenarios.
 pub const SETUP: &str = "How the scenarios differ";
 /// The scenarios do not differ.
 pub const SAME_SETUP: &str = "The two scenarios are the same.";
-/// What a change of protocol keeps.
+/// Lists the settings that a protocol comparison keeps equal.
 pub const TRANSLATED: &str =
     "All else is the same: seed, network, disks, clients and steps. Each protocol has its own timeouts.";
 /// Why a step on a single message has no counterpart.
 pub const OWN_MESSAGE: &str = "it names a message that only this run has";
 /// The heading of the definitions.
 pub const COUNTED: &str = "What is counted";
-/// The name of the table of figures.
+/// Accessible name of the metrics table.
 pub const FIGURES: &str = "Both runs up to the cursor";
-/// The heading between the sides of that table.
+/// Heading of the middle column of the metrics table.
 pub const UP_TO_CURSOR: &str = "up to the cursor";
-/// The figures, each with its definition.
+/// The name and definition of each metric.
 pub const MEASURES: [(&str, &str); 3] = [
     (
         "Messages",
@@ -60,13 +60,13 @@ pub const MEASURES: [(&str, &str); 3] = [
         "The median time from a client's first try until it accepts the result. It counts the requests that went through the log and are answered, but not the opening of a session.",
     ),
 ];
-/// A run has broken no property.
+/// Status of a run without property violations.
 pub const SAFE: &str = "No property broken";
 /// The runs have more records than the page holds.
 pub const TOO_LONG: &str = "These runs are too long to find their first difference. Compare them at an earlier time.";
-/// A side of the first difference at which no event happens.
+/// Describes the run that has no event at the first divergence.
 pub const NOTHING: &str = "Nothing happens at this moment.";
-/// A side of the first difference at which an event has just ended.
+/// Describes the run whose event has just ended at the first divergence.
 pub const NOTHING_MORE: &str = "Nothing more happens at this moment.";
 
 /// The link names a second run that cannot be read.
@@ -87,7 +87,7 @@ pub fn side(side: Side, title: &str) -> String {
     format!("Run {}: {title}", letter(side))
 }
 
-/// The tip of the button that leaves the pair.
+/// Tooltip of the `KEEP` button.
 #[must_use]
 pub fn keep(side: Side) -> String {
     format!("Keep run {} and close the other", letter(side))
@@ -117,13 +117,13 @@ pub fn no_difference(by_answers: bool, answered: bool, known: f64) -> String {
     }
 }
 
-/// Adds the time of arrival to the sentence about a message on its way.
+/// Appends the arrival time to the description of an in-flight message.
 #[must_use]
 pub fn arriving(sentence: &str, arrives: Time) -> String {
     format!("{}, due at {:.3} ms.", sentence.trim_end_matches('.'), arrives.0 as f64 / 1_000.0)
 }
 
-/// An operation in quotes. No line ends at its equals sign.
+/// Quotes an operation, with non-breaking spaces around its equals sign.
 fn quoted(operation: &str) -> String {
     format!("“{}”", operation.replace(" = ", "\u{a0}=\u{a0}"))
 }
@@ -140,25 +140,25 @@ pub fn told(client: ClientId, operation: &str, verdict: Verdict, after: Span) ->
     format!("{client} {what} {} after {}.", quoted(operation), clock(after.0 as f64))
 }
 
-/// A client has no answer yet.
+/// Describes a client that is still waiting for a response.
 #[must_use]
 pub fn waits(client: ClientId, operation: &str) -> String {
     format!("{client} still waits for the result of {}.", quoted(operation))
 }
 
-/// A client does not wait for that answer.
+/// Describes a client that has no such request outstanding.
 #[must_use]
 pub fn not_sent(client: ClientId, operation: &str) -> String {
     format!("{client} has no request {} under way.", quoted(operation))
 }
 
-/// A count, in groups of three digits.
+/// Formats a count with thousands separators.
 #[must_use]
 pub fn count(count: u64) -> String {
     if count < 1_000 { count.to_string() } else { format!("{},{:03}", self::count(count / 1_000), count % 1_000) }
 }
 
-/// A median latency, and the number of requests behind it.
+/// Formats a median latency and its sample size.
 #[must_use]
 pub fn latency(median: Option<Span>, requests: u64) -> (String, String) {
     let behind = match requests {
@@ -177,7 +177,7 @@ fn counted(count: u64, what: &str) -> String {
     }
 }
 
-/// The properties that a run has broken.
+/// Lists the properties that a run has violated.
 #[must_use]
 pub fn broken(properties: &[&str]) -> String {
     format!("Broken: {}", properties.join(", "))
@@ -195,7 +195,7 @@ pub fn changes(count: usize, by_protocol: bool, skipped: usize) -> String {
     if skipped > 0 { format!("{differences}; {} skipped", counted(skipped as u64, "step")) } else { differences }
 }
 
-/// The heading of what one scenario has alone.
+/// Heading of the items that only one scenario has.
 #[must_use]
 pub fn only_in(side: Side) -> String {
     format!("Only in {}", letter(side))
@@ -205,13 +205,13 @@ fn title(protocol: ProtocolName) -> &'static str {
     protocol.presentation().title
 }
 
-/// The title of a run in a pair of protocols.
+/// The title of a run in a protocol comparison.
 #[must_use]
 pub fn protocol_title(protocol: ProtocolName, nodes: usize) -> String {
     format!("{}, {}", title(protocol), counted(nodes as u64, "node"))
 }
 
-/// The title of a run whose rules are on or off, unlike those of the other.
+/// The title of a run in a rule comparison.
 #[must_use]
 pub fn rules_title(rules: &[&Rule], on: bool) -> String {
     format!("Rule {}: {}", if on { "on" } else { "off" }, joined(rules.iter().map(|rule| rule.name()), ", "))
@@ -269,19 +269,19 @@ pub fn name_under(name: &str, from: ProtocolName, to: ProtocolName) -> String {
     format!("{} under {}", name.strip_suffix(&format!(" under {}", title(from))).unwrap_or(name), title(to))
 }
 
-/// A scenario with given logs has no translation.
+/// Error for translating a scenario that presets logs or terms.
 #[must_use]
 pub fn no_given_state(protocol: ProtocolName) -> String {
     format!("This scenario starts from given logs or terms, and {} cannot: compare another scenario.", title(protocol))
 }
 
-/// A scenario has no translation.
+/// Error for a scenario that cannot be translated to `protocol`.
 #[must_use]
 pub fn cannot_run(protocol: ProtocolName, reason: &str) -> String {
     format!("This scenario cannot run under {}, so choose another protocol ({reason}).", title(protocol))
 }
 
-/// The other protocol is the same.
+/// Error for comparing a protocol with itself.
 #[must_use]
 pub fn same_protocol(protocol: ProtocolName) -> String {
     format!("This scenario runs {} already: choose another protocol.", title(protocol))
@@ -293,7 +293,7 @@ pub fn no_such_rule(protocol: ProtocolName, rule: Rule) -> String {
     format!("{} has no rule {}: choose one of its own.", title(protocol), rule.name())
 }
 
-/// Says which runs an action has gone to: this one alone, or both.
+/// Says whether a command applied to both runs or only to the side `alone`.
 #[must_use]
 pub fn acted(alone: Option<Side>) -> String {
     match alone {
@@ -302,20 +302,20 @@ pub fn acted(alone: Option<Side>) -> String {
     }
 }
 
-/// This run, or both, refused an action.
+/// Says that one run rejected a command, or both if `side` is `None`.
 #[must_use]
 pub fn refused(side: Option<Side>, reason: &str) -> String {
     let who = side.map_or_else(|| "Both runs".into(), |side| format!("Run {}", letter(side)));
     format!("{who} refused the action: {}.", reason.trim_end_matches('.'))
 }
 
-/// A problem of one run.
+/// Prefixes an error with the run that it occurred in.
 #[must_use]
 pub fn in_run(side: Side, problem: &str) -> String {
     format!("Run {}: {problem}", letter(side))
 }
 
-/// The tip of a side's title.
+/// Tooltip of a side's title.
 #[must_use]
 pub fn inspect(of: Side, title: &str) -> String {
     format!("{}. Click to inspect it.", side(of, title))
@@ -330,7 +330,7 @@ pub fn rules_of(kind: RuleKind) -> &'static str {
     }
 }
 
-/// What a rule demands while it is on.
+/// Describes what a rule requires while it is enabled.
 #[must_use]
 pub fn rule_says(rule: Rule) -> String {
     format!("The rule says: {}", super::rules::says(rule).0)

@@ -1,4 +1,4 @@
-//! The texts of the rules' switches, and of the search for a run that breaks.
+//! Text for the rule switches and the counterexample search.
 
 use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_core::types::{NodeId, Time};
@@ -15,14 +15,14 @@ pub use catalogue::TOPICS;
 
 /// The button that opens the list.
 pub const RULES: &str = "Rules";
-/// The region below the stage.
+/// Accessible name of the status bar below the stage.
 pub const REGION: &str = "Rules that are off";
 /// The introduction of the list.
 pub const INTRODUCTION: &str =
     "Switch a rule off to see what it is for. The page then shows the same moment without it.";
 /// The button that starts the search.
 pub const FIND: &str = "Find a run that breaks";
-/// The button that ends it.
+/// The button that cancels the search.
 pub const CANCEL: &str = "Cancel";
 /// The button that goes to the violation.
 pub const JUMP: &str = "Go to that moment";
@@ -32,11 +32,11 @@ pub const REPLAY: &str = "Play it again";
 pub const COMPARE: &str = "Compare on and off";
 /// The button that plays the witness in place of the run that the search found.
 pub const WITNESS: &str = "Play the witness";
-/// What a witness is.
+/// Tooltip that explains what a witness is.
 pub const WITNESS_TITLE: &str = "The scenario that the tests use to show that this rule is needed";
-/// The state of a switch.
+/// Prefix of a disabled rule.
 pub const OFF: &str = "Off:";
-/// The tag of a rule whose absence costs only progress.
+/// The tag of a rule that is needed only for liveness.
 pub const LIVENESS: &str = "guards progress only";
 
 /// The simulator's name for a check that a node makes of itself. The violation's detail is the fact that should hold.
@@ -44,7 +44,7 @@ const INVARIANT: &str = "broken invariant";
 /// The simulator's name for its check of messages that promise something durable.
 const PROMISE: &str = "a promise waits for its write";
 
-/// What a rule says, and the section that states it.
+/// Returns a rule's description and its citation.
 #[must_use]
 pub fn says(rule: Rule) -> (&'static str, &'static str) {
     let said = TOPICS.iter().flat_map(|(_, rules)| *rules).find(|said| said.0 == rule);
@@ -63,7 +63,7 @@ pub fn title(protocol: ProtocolName) -> String {
     format!("{}: rules", protocol.presentation().title)
 }
 
-/// A link that names no rule.
+/// Error for a link with an unknown rule name.
 #[must_use]
 pub fn unknown(name: &str) -> String {
     let name: String = name.chars().take(60).collect();
@@ -100,14 +100,14 @@ pub fn search(search: &Search) -> String {
 
 const UNFETCHED: &str = "The rule's witness could not be loaded. Check the connection, and try again.";
 
-/// The broken property and its moment.
+/// Names the violated property and the time of the violation.
 #[must_use]
 pub fn headline(found: &Counterexample) -> String {
     let name = if found.property == INVARIANT { "a node's own invariant" } else { &found.property };
     format!("Broken at {}: {name}.", clock(found.at))
 }
 
-/// What happens, in one sentence.
+/// Describes the violation in one sentence.
 #[must_use]
 pub fn happens(found: &Counterexample) -> String {
     let node = found.node.as_ref().map_or_else(|| "A node".into(), NodeId::to_string);
@@ -135,7 +135,7 @@ pub fn happens(found: &Counterexample) -> String {
     template.replace('#', &node)
 }
 
-/// The checker's own words, which name the nodes and entries, with "t2" written out. Empty if [`happens`] has them.
+/// Returns the checker's message, with abbreviations such as "t2" expanded. Empty if [`happens`] already includes it.
 #[must_use]
 pub fn detail(found: &Counterexample, protocol: ProtocolName) -> String {
     let written_out = |word: &str| match word.split_once('t') {
@@ -147,13 +147,13 @@ pub fn detail(found: &Counterexample, protocol: ProtocolName) -> String {
     match found.property.as_str() {
         INVARIANT => String::new(),
         _ if found.detail.is_empty() => String::new(),
-        // This one quotes the clients' keys and values.
+        // This message quotes client keys and values, which must not be expanded.
         property::LINEARIZABILITY => format!("{}.", found.detail),
         _ => joined(found.detail.split(' ').map(written_out), " ") + ".",
     }
 }
 
-/// Where the pinned run comes from.
+/// Describes the source of the pinned counterexample.
 #[must_use]
 pub fn origin(pin: &Pin) -> String {
     let mut text = match pin.origin {

@@ -8,15 +8,15 @@ pub mod stage {
     use quorumscope_lab::trace::face;
     use quorumscope_lab::view::View;
 
-    /// The legend.
+    /// Accessible name of the legend.
     pub const LEGEND: &str = "What the shapes mean";
-    /// A timer.
+    /// Legend label for the timer arc.
     pub const TIMER: &str = "timer";
-    /// A meter.
+    /// Legend label for the threat meter.
     pub const THREAT: &str = "threat level";
-    /// A seal.
+    /// Legend label for the seal on a convicted node.
     pub const CONVICTED: &str = "convicted";
-    /// A cross.
+    /// Legend label for the cross on a lost message.
     pub const LOST: &str = "lost";
 
     /// A term's or view's name.
@@ -25,7 +25,7 @@ pub mod stage {
         face::term(view.runs(), view.epoch_of(term), term)
     }
 
-    /// The menu at a node.
+    /// Accessible name of a node's context menu.
     #[must_use]
     pub fn actions(node: NodeId) -> String {
         format!("Actions of {node}")
@@ -49,12 +49,12 @@ pub mod hints {
     use quorumscope_figure::glossary::literal;
     use quorumscope_lab::trace::face::{Conflict, Side};
 
-    /// Whether hints name keyboard shortcuts.
+    /// The input device, which determines whether hints mention keyboard shortcuts.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub enum Device {
-        /// They do.
+        /// A device with a keyboard. Hints mention shortcuts.
         Keyboard,
-        /// They do not.
+        /// A touch screen. Hints omit shortcuts.
         Touch,
     }
 
@@ -69,7 +69,7 @@ pub mod hints {
     pub struct Stopped {
         /// The node.
         pub node: NodeId,
-        /// Whether it is paused; else it is down.
+        /// True if the node is paused, false if it is down.
         pub paused: bool,
     }
 
@@ -86,7 +86,7 @@ pub mod hints {
         }
     }
 
-    /// While members change.
+    /// Hint during joint consensus.
     #[must_use]
     pub fn joint(members: &Membership) -> String {
         let names = |nodes: &[NodeId]| crate::words::joined(nodes, " ");
@@ -96,58 +96,58 @@ pub mod hints {
         )
     }
 
-    /// Nothing is there yet.
+    /// Hint before the first records arrive.
     pub const WAITING: &str = "Waiting for the first records.";
-    /// An election, while playback is paused.
+    /// Hint for an election while playback is paused.
     #[must_use]
     pub fn election_paused(device: Device) -> String {
         let step = device.keys(", or step with →");
         format!("An [[election]] is on. Press play{step} and watch the dots fill: each is a vote.")
     }
-    /// An election, during playback.
+    /// Hint for an election during playback.
     pub const ELECTION: &str = "An [[election]] is on. The dots are votes: full is granted, dashed is on its way.";
     /// No node leads, and an election is about to start.
     pub const ELECTION_SOON: &str = "Nobody leads. The first [[timer|election timeout]] to run out asks for votes.";
-    /// After a crash, with no leader.
+    /// Hint if there is no leader and a node is down or paused.
     pub const NO_LEADER: &str =
         "Nobody leads now. The next [[timer|election timeout]] to run out starts an [[election]].";
-    /// Why nothing can be decided, and what brings a stopped node back.
+    /// Hint that explains why the cluster cannot make progress, and how to bring a stopped node back.
     #[must_use]
     pub fn lacks(lacks: String, stopped: Option<Stopped>, device: Device) -> String {
         stopped.map_or_else(|| lacks.clone(), |stopped| format!("{lacks} {}.", stopped.remedy(device)))
     }
 
-    /// The leader is paused, and the others do not know.
+    /// Hint for a paused leader.
     #[must_use]
     pub fn leader_paused(leader: NodeId) -> String {
         format!(
             "{leader} is paused. To the others it looks crashed: the next [[timer|election timeout]] to run out starts an [[election]]."
         )
     }
-    /// Partitioned.
+    /// Hint during a network partition.
     pub const PARTITIONED: &str = "The network is [[partitioned|partition]]. Send a request to each side and see which can [[commit|committed]]; then heal the links.";
 
-    /// HotStuff, between two leaders.
+    /// Hint while HotStuff rotates to the next leader.
     pub const IN_TURN: &str =
         "Leaders take turns: the next one begins once it holds the votes of a [[quorum]], or the timeouts of a quorum.";
 
-    /// Some are in the new epoch, others on their way.
+    /// Hint while some voters have not yet entered the new epoch.
     #[must_use]
     pub fn epoch_begins(epoch: u64) -> String {
         format!("[[Epoch]] {epoch} begins: each replica enters it once it holds the epoch's [[certificate]].")
     }
 
-    /// A view change.
+    /// Hint during a view change.
     pub const VIEW_CHANGE: &str = "Nobody leads now. A replica that waits too long for a request gives the [[view]] up; once a [[quorum]] does, the next leader begins.";
 
-    /// A leader and client operations, in a Byzantine protocol.
+    /// Hint for an honest leader of a BFT protocol, after the first client request.
     #[must_use]
     pub fn leader_and_liars(node: NodeId, device: Device) -> String {
         let k = device.keys(" (K)");
         format!("{node} leads. Select it and make it [[Byzantine]], or crash it{k}: which of the two costs more?")
     }
 
-    /// A leader that lies already.
+    /// Hint for a Byzantine leader.
     #[must_use]
     pub fn leader_lies(node: NodeId) -> String {
         format!("{node} leads, and lies. Select it and read how; then compare the votes that the others received.")
@@ -162,17 +162,17 @@ pub mod hints {
         )
     }
 
-    /// Time passes quickly.
+    /// Hint while playback fast-forwards through an idle period.
     pub const SILENCE: &str = "» Nothing new for a while: time passes faster.";
 
-    /// Before the first election.
+    /// Hint before the first election.
     #[must_use]
     pub fn first(node: NodeId, device: Device) -> String {
         let space = device.keys(" or Space");
         format!("{node}'s [[timer|election timeout]] is about to run out. Press ▶{space} and watch it ask for votes.")
     }
 
-    /// A leader, and no client request yet.
+    /// Hint for a leader before the first client request.
     #[must_use]
     pub fn leader(node: NodeId, device: Device) -> String {
         let p = device.keys(" (P)");
@@ -182,7 +182,7 @@ pub mod hints {
         )
     }
 
-    /// A leader, and operations.
+    /// Hint for a leader after the first client request.
     #[must_use]
     pub fn leader_and_clients(node: NodeId, device: Device) -> String {
         let k = device.keys(" (K)");
@@ -190,7 +190,7 @@ pub mod hints {
         format!("{node} leads. Crash it{k}, or draw a [[partition]]{x} that leaves it with a minority.")
     }
 
-    /// A cluster of one voter.
+    /// Hint for a cluster with a single voter.
     #[must_use]
     pub fn only_voter(node: NodeId, device: Device) -> String {
         let p = device.keys(" (P)");
@@ -198,27 +198,27 @@ pub mod hints {
         format!("{node} is the only voter, a [[majority]] by itself. Send a request{p}, or select it and crash it{k}.")
     }
 
-    /// A proposer that has won its ballot in a Paxos without a leader.
+    /// Hint for a proposer that has won its ballot in leaderless Paxos.
     #[must_use]
     pub fn proposer(node: NodeId, device: Device) -> String {
         let t = device.keys(" (T)");
         format!("A majority has promised the [[ballot]] of {node}. Time out another node{t} to start a higher one.")
     }
 
-    /// A leader of a live cluster.
+    /// Hint for the leader of a live cluster.
     #[must_use]
     pub fn leader_live(node: NodeId, device: Device) -> String {
         let k = device.keys(" (K)");
         format!("{node} leads. Crash it{k} and watch the others elect the next; pause to go back over it slowly.")
     }
 
-    /// A leader in a run that takes no commands.
+    /// Hint for the leader of a read-only run.
     #[must_use]
     pub fn leader_watched(node: NodeId) -> String {
         format!("{node} is the [[leader]]. Select a node to see what it knows, and why.")
     }
 
-    /// A leader, and a node that is down.
+    /// Hint if there is a leader and another node is down or paused.
     #[must_use]
     pub fn leader_and_stopped(leader: NodeId, stopped: Stopped, device: Device) -> String {
         let Stopped { node, .. } = stopped;
@@ -229,7 +229,7 @@ pub mod hints {
         )
     }
 
-    /// `n3, n4 and n5`.
+    /// Formats a list of nodes as `n3, n4 and n5`.
     fn and(nodes: &[NodeId]) -> String {
         let names: Vec<String> = nodes.iter().map(ToString::to_string).collect();
         match names.split_last() {
@@ -238,7 +238,7 @@ pub mod hints {
         }
     }
 
-    /// A property is violated.
+    /// Hint after a property violation.
     #[must_use]
     pub fn violated(property: &str, conflict: Option<&Conflict>, now: bool, device: Device) -> String {
         let back = device.keys(" (Shift ←)");

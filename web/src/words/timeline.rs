@@ -2,15 +2,15 @@
 
 /// The timeline.
 pub mod time {
-    /// The fastest speed.
+    /// Label of the fastest playback speed.
     pub const FASTEST: &str = "max";
-    /// The cursor.
+    /// Accessible name of the timeline slider.
     pub const CURSOR: &str = "Time";
-    /// A wider window.
+    /// Button that zooms out.
     pub const WIDER: &str = "Show more time";
-    /// A narrower window.
+    /// Button that zooms in.
     pub const NARROWER: &str = "Show less time";
-    /// Follow the live cluster again.
+    /// Button that resumes following the live cluster.
     pub const FOLLOW: &str = "Follow live";
 }
 
@@ -21,7 +21,7 @@ pub mod marks {
     use quorumscope_lab::trace::face;
     use quorumscope_lab::trace::timeline::TermBand;
 
-    /// The cursor's time.
+    /// Formats a time in milliseconds, or in seconds from 10 s on.
     #[must_use]
     pub fn clock(micros: f64) -> String {
         if micros < 10_000_000.0 {
@@ -37,20 +37,20 @@ pub mod marks {
         format!("record {position} of {records}")
     }
 
-    /// A band. Paxos may run without a leader, but the owner of a ballot always proposes.
+    /// The label of a term's band. Paxos may have no leader, so its label says that the ballot's owner proposes.
     #[must_use]
     pub fn band(protocol: ProtocolName, band: &TermBand) -> String {
         let does = if protocol == ProtocolName::Paxos { "proposes" } else { "leads" };
         format!("{} · {} {does}", face::term(protocol, band.epoch, band.term), band.leader)
     }
 
-    /// A narrow band.
+    /// The label of a narrow band: only the term number.
     #[must_use]
     pub fn short_band(term: Term) -> String {
         term.within_instance().0.to_string()
     }
 
-    /// A speed.
+    /// The label of a playback speed.
     #[must_use]
     pub fn speed(name: &str, fastest: bool) -> String {
         if fastest { super::time::FASTEST.into() } else { format!("{name} ×") }
@@ -59,15 +59,15 @@ pub mod marks {
 
 /// The search.
 pub mod search {
-    /// Opens it.
+    /// Button that opens the search.
     pub const OPEN: &str = "Search messages and events (/)";
-    /// The field.
+    /// Accessible name of the search field.
     pub const LABEL: &str = "Search messages and events";
     /// The field's placeholder.
     pub const EXAMPLE: &str = "n3, heartbeat, crashed …";
-    /// To the next hit.
+    /// Button that goes to the next hit.
     pub const NEXT: &str = "Next (Enter, or N on the page)";
-    /// To the previous hit.
+    /// Button that goes to the previous hit.
     pub const BEFORE: &str = "Previous (Shift Enter)";
 
     /// The number of hits, and which one is selected.

@@ -1,7 +1,7 @@
-//! The first difference between two runs.
+//! Finds the first divergence between two runs.
 //!
-//! Runs of one protocol are compared record by record. Two protocols share no messages, so their runs are compared by
-//! what their clients are told, and when.
+//! Runs of the same protocol are compared record by record. Different protocols share no messages, so their runs are
+//! compared by the content and timing of client responses.
 
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{RecordId, Time};
@@ -16,11 +16,11 @@ use crate::words::pair as words;
 /// The first moment at which two runs differ.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
-    /// Its time.
+    /// The time of the divergence.
     pub at: Time,
-    /// What happens then in each run.
+    /// A description of that moment in each run.
     pub sentences: [String; 2],
-    /// The position in each run right after it.
+    /// The position in each run immediately after the divergence.
     pub(super) positions: [u64; 2],
 }
 
@@ -29,8 +29,8 @@ pub(super) fn known(cursors: [&Cursor; 2]) -> Time {
     instant(cursors[0].known.min(cursors[1].known))
 }
 
-/// The first event that happens in one run only, or otherwise, or at another time. `same` counts the records that are
-/// known to agree, so that a later search continues there.
+/// Finds the first event that occurs in only one run, or that differs in content or time. `same` counts the records
+/// known to match, so that a later call resumes there.
 pub(super) fn of_events(cursors: [&Cursor; 2], same: &mut u64) -> Option<Difference> {
     // The first record only names the run.
     *same = (*same).max(1);
@@ -63,8 +63,8 @@ pub(super) fn of_events(cursors: [&Cursor; 2], same: &mut u64) -> Option<Differe
     }
 }
 
-/// Tells the rest of an event, which begins at `from`. A node's own note says more than the message or the write that
-/// it leads to, so a note that the other run lacks comes first.
+/// Describes the rest of an event, starting at position `from`. A node's note is more informative than the message or
+/// write that it causes, so prefer a note that the other run lacks.
 fn tell(timeline: &Timeline, from: u64, at: Time, own: &[&Record], other: &[&Record]) -> String {
     let is_new = |record: &&&Record| {
         matches!(record.body, Body::Noted(_)) && !other.iter().any(|other| other.body == record.body)
@@ -86,7 +86,7 @@ fn sentence(timeline: &Timeline, record: &Record) -> String {
     }
 }
 
-/// The first answer that a client accepts in one run, and not at the same time or not alike in the other.
+/// Finds the first client response that differs between the runs in content or time.
 pub(super) fn of_answers(cursors: [&Cursor; 2], ledgers: &[Ledger; 2]) -> Option<Difference> {
     fn gist<'a>(ledger: &'a Ledger, reply: &'a Reply) -> impl PartialEq + 'a {
         let request = ledger.request_of(reply);

@@ -1,6 +1,6 @@
-//! What a run has cost up to a position: messages, bytes and commit latency.
+//! Cumulative metrics of a run: messages, bytes and commit latency.
 //!
-//! The ledger reads each record once. It keeps running totals, so a seek counts nothing again.
+//! The ledger reads each record once and keeps running totals, so a seek does not recount.
 
 use std::collections::VecDeque;
 
@@ -9,22 +9,22 @@ use quorumscope_core::types::{ClientId, RequestNumber, Span, Time};
 use quorumscope_core::wire::encode_message;
 use quorumscope_lab::trace::timeline::Timeline;
 
-/// The operation with which a client begins. It waits for the first election, so it says nothing about a commit.
+/// A client's first operation. It waits for the first election, so it is excluded from commit latency.
 const OPENS_SESSION: &str = "open a session";
 
-/// How a read that bypasses the log ends its text.
+/// The suffixes that identify reads without a log entry.
 const BESIDE_LOG: [&str; 3] = [" (read index)", " (lease)", " (stale)"];
 
 /// The totals of a run at one position.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// The messages that nodes have sent to nodes, lost ones included.
+    /// The number of node-to-node messages sent, including lost ones.
     pub messages: u64,
-    /// Their length in the wire format, without framing.
+    /// The total encoded size of those messages, without framing.
     pub bytes: u64,
-    /// The requests that went through the log and whose client has accepted the result.
+    /// The number of requests that went through the log and whose client has accepted the result.
     pub committed: u64,
-    /// Their median time from the first try to the accepted result. Of an even number, the lower middle one.
+    /// The median time from first attempt to accepted result of those requests (the lower median for an even count).
     pub latency: Option<Span>,
 }
 
@@ -41,7 +41,7 @@ pub(super) struct Request {
 /// An outcome that a client has accepted.
 #[derive(Clone, Debug)]
 pub(super) struct Reply {
-    /// The index of its request.
+    /// The index of the matching request in `Ledger::requests`.
     request: usize,
     pub(super) at: Time,
     pub(super) position: u64,
@@ -54,21 +54,21 @@ pub(super) struct Reply {
 pub(super) struct Ledger {
     /// The number of records read.
     read: u64,
-    /// For each message that the timeline holds: its position, and the messages and bytes up to it.
+    /// For each sent message in the timeline: its position, and the cumulative message and byte counts.
     sent: VecDeque<(u64, u64, u64)>,
     pub(super) requests: Vec<Request>,
     pub(super) replies: Vec<Reply>,
 }
 
 impl Request {
-    /// The operation without the way in which it reads, which another protocol may lack.
+    /// Returns the operation without its read consistency suffix, because the other protocol may not support that mode.
     pub(super) fn plain(&self) -> &str {
         BESIDE_LOG.iter().find_map(|how| self.operation.strip_suffix(how)).unwrap_or(&self.operation)
     }
 }
 
 impl Ledger {
-    /// Reads the timeline's new records, and forgets those that it has lost at its end.
+    /// Reads the timeline's new records, and discards data from records that were truncated.
     pub(super) fn follow(&mut self, timeline: &Timeline) {
         let (dropped, end) = (timeline.dropped(), timeline.dropped() + timeline.len());
         if end < self.read {
@@ -83,7 +83,7 @@ impl Ledger {
                     let (_, messages, bytes) = self.sent.back().copied().unwrap_or_default();
                     self.sent.push_back((position, messages + 1, bytes + encode_message(message).len() as u64));
                 }
-                // A client may send one try to several nodes.
+                // A client may send the same attempt to several nodes.
                 Body::Asked { client, number, operation, attempt: 1, .. }
                     if operation != OPENS_SESSION && self.find(*client, *number).is_none() =>
                 {
@@ -115,7 +115,7 @@ impl Ledger {
         &self.requests[reply.request]
     }
 
-    /// The requests that are sent and have no reply at a time.
+    /// Returns the requests that are outstanding at `time`.
     pub(super) fn open_at(&self, time: Time) -> impl Iterator<Item = &Request> {
         let answered = move |index: usize| self.replies.iter().any(|reply| reply.request == index && reply.at <= time);
         let sent = self.requests.iter().enumerate().take_while(move |(_, request)| request.asked <= time);

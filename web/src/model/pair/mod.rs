@@ -1,11 +1,12 @@
-//! Two runs under one cursor.
+//! Side-by-side comparison of two runs that share one cursor.
 //!
-//! The model's own run is the one that the inspector explains. The other run is a second model that follows its cursor.
-//! To inspect the other side, the two trade their runs, so the rest of the page needs to know nothing about pairs. Run A
-//! has the source's first engine, and run B the second.
+//! The model's own run is the one that the inspector shows. The other run is a second model that follows its cursor.
+//! Inspecting the other side swaps the two runs, so the rest of the page is unaware of pairs. Run A uses the source's
+//! first engine, and run B the second.
 //!
-//! An action goes to both runs, so that they keep differing in one thing only. `moving` has the cursor, `difference`
-//! the first difference, `ledger` the figures, `setup` the titles, and `translate` the change of protocol.
+//! Commands apply to both runs, so that they keep differing in one respect only. `moving` handles the cursor,
+//! `difference` finds the first divergence, `ledger` computes the metrics, `setup` builds the titles, and `translate`
+//! converts a scenario to another protocol.
 
 use core::mem::swap;
 
@@ -38,7 +39,7 @@ use ledger::Ledger;
 pub use ledger::Tally;
 pub use setup::{Change, Setup};
 
-/// Without a difference, both runs are computed this far beyond their last step, and no further than `SEARCHED.1`.
+/// Limits for the divergence search: how far to simulate beyond the last step, and the latest time to simulate to.
 const SEARCHED: (Micros, Micros) = (5_000_000.0, 60_000_000.0);
 
 /// One run of a pair.
@@ -50,12 +51,12 @@ pub enum Side {
     B,
 }
 
-/// What to compare the open run with.
+/// The run to compare the open run with.
 #[derive(Clone, Debug, PartialEq)]
 pub enum With {
     /// The run before the last action.
     Before,
-    /// Itself, with this rule on in run A and off in run B.
+    /// The same scenario with this rule enabled in run A and disabled in run B.
     Rule(Rule),
     /// The same scenario under this protocol.
     Protocol(ProtocolName),
@@ -68,33 +69,33 @@ pub enum Pairing {
     Open(With),
     /// Put this scenario beside the open run, which becomes this side.
     Beside(Document, Side),
-    /// Let the inspector explain this side.
+    /// Show this side in the inspector.
     Inspect(Side),
     /// Go to the first difference.
     ToDifference,
-    /// Leave the pair, and keep this side.
+    /// Close the comparison and keep this side's run.
     Keep(Side),
 }
 
 /// The scenarios of both runs and the cursor's time, enough to restore them.
 type Pasts = ([Document; 2], Micros);
 
-/// What outlasts a pair.
+/// State that outlives a single comparison.
 #[derive(Default)]
 pub(super) struct Pairs {
-    /// The number of pairs so far. It tells late answers of an earlier second run from those of this one.
+    /// The number of comparisons opened so far, used to discard late responses from an earlier second run.
     count: u32,
-    /// A request for a pair that waits for its first run to open.
+    /// A comparison request that is deferred until the first run has opened.
     wish: Option<Pairing>,
 }
 
-/// The second run, and all that concerns both.
+/// The second run of a comparison, and the state shared by both runs.
 pub struct Pair {
-    /// The run that the inspector does not explain.
+    /// The run that is not inspected.
     pub other: Model,
-    /// The side that the inspector explains.
+    /// The side that the inspector shows.
     pub inspected: Side,
-    /// The titles, and what differs between the scenarios.
+    /// The titles and the differences between the scenarios.
     pub setup: Shared<Setup>,
     /// The first difference, if the known records have one.
     pub difference: Option<Shared<Difference>>,
@@ -107,29 +108,29 @@ pub struct Pair {
     ledgers: [Ledger; 2],
     /// The number of records that are known to agree.
     same: u64,
-    /// The time and the view of the inspected run that the other one has followed.
+    /// The inspected cursor's `time` and `shown` values when the other run was last synchronized.
     followed: Option<(Micros, u64)>,
-    /// The views that `tallies` count.
+    /// The `shown` counters of both cursors when `tallies` was last computed.
     counted: (u64, u64),
-    /// Where a presenter's leg ends.
+    /// The moment at which play-to-next-mark stops.
     leg: Option<moving::Moment>,
     /// The run from which the pair was opened.
     origin: Past,
-    /// The scenarios before an action that no run has taken yet.
+    /// The scenarios before a command that neither run has acknowledged yet.
     acting: Option<Pasts>,
-    /// Whether a run has refused the last action.
+    /// Whether either run has rejected the last command.
     refused: bool,
     /// The scenarios before each action.
     pub(super) undo: Vec<Pasts>,
-    /// The scenarios that undo has left.
+    /// The scenarios that redo restores.
     pub(super) redo: Vec<Pasts>,
 }
 
 impl Side {
-    /// Both, in the order of the page.
+    /// Both sides, in display order.
     pub const BOTH: [Self; 2] = [Self::A, Self::B];
 
-    /// Its place in a list of both.
+    /// Returns the side's index in `BOTH`.
     #[must_use]
     pub fn index(self) -> usize {
         self as usize
@@ -141,7 +142,7 @@ impl Side {
         Self::BOTH[1 - self.index()]
     }
 
-    /// Puts a value of this side and one of the other into the order of the page.
+    /// Arranges this side's value and the other side's value in display order.
     #[must_use]
     pub fn order<T>(self, own: T, other: T) -> [T; 2] {
         if self == Self::A { [own, other] } else { [other, own] }
@@ -155,7 +156,7 @@ impl Pair {
         !self.scenarios[0].is_empty()
     }
 
-    /// Whether a client of either run has an answer in the known records.
+    /// Whether a client of either run has received a response in the known records.
     #[must_use]
     pub fn has_answers(&self) -> bool {
         self.ledgers.iter().any(|ledger| !ledger.replies.is_empty())
@@ -233,7 +234,7 @@ impl Model {
         self.pair.as_ref().map_or(Side::A, |pair| pair.inspected)
     }
 
-    /// Addresses a run's requests to its engine.
+    /// Routes a run's requests to its engine.
     fn sent(&self, side: Side, effects: Vec<Effect>) -> Vec<Effect> {
         let address = |effect| match effect {
             Effect::Ask(request @ (Request::Open { .. } | Request::Until(_) | Request::Act { .. }))
@@ -246,7 +247,7 @@ impl Model {
         effects.into_iter().map(address).collect()
     }
 
-    /// Changes one run of the pair.
+    /// Applies `change` to one run of the pair.
     fn in_run(&mut self, side: Side, change: &mut dyn FnMut(&mut Self) -> Vec<Effect>) -> Vec<Effect> {
         let effects = match &mut self.pair {
             Some(pair) if pair.inspected != side => change(&mut pair.other),
@@ -256,7 +257,7 @@ impl Model {
         self.sent(side, effects)
     }
 
-    /// Carries out an action on a pair.
+    /// Applies a `Pairing` action.
     pub(super) fn pairing(&mut self, pairing: Pairing) -> Vec<Effect> {
         match pairing {
             Pairing::Open(_) | Pairing::Beside(..) if self.pair.is_none() && self.computing().is_some() => {
@@ -279,7 +280,7 @@ impl Model {
         Vec::new()
     }
 
-    /// Trades runs with the other model, if it has this side.
+    /// Makes `side` the inspected side, swapping runs with the other model if necessary.
     fn inspect(&mut self, side: Side) {
         let Some(mut pair) = self.pair.take_if(|pair| pair.inspected != side) else { return };
         macro_rules! trade {
@@ -295,12 +296,12 @@ impl Model {
         self.pair = Some(pair);
     }
 
-    /// Repeats in the other run a command that the inspected run is about to get, unless it names one message.
+    /// Mirrors the inspected run's command to the other run, unless it targets a specific message.
     fn act_in_other(&mut self, effects: &[Effect]) -> Vec<Effect> {
         let (Some(pair), [Effect::Ask(Request::Act { command, .. })]) = (&mut self.pair, effects) else {
             return Vec::new();
         };
-        // The pair has a history of its own.
+        // The pair has its own undo history.
         (self.acting, pair.acting, pair.refused) = (None, Some((pair.scenarios.clone(), self.cursor.time)), false);
         let alone =
             matches!(command, Command::Hold(_) | Command::Drop(_) | Command::Deliver(_) | Command::Duplicate(_));
@@ -358,7 +359,7 @@ impl Model {
         effects
     }
 
-    /// Reads new records and new scenarios, and looks for the first difference in them.
+    /// Processes new records and scenarios, and searches them for the first divergence.
     fn count_records(&mut self) {
         let Some(pair) = &mut self.pair else { return };
         pair.counted = (0, 0);
@@ -384,7 +385,7 @@ impl Model {
         }
     }
 
-    /// Moves the other run to the cursor, counts up to there, and requests the records that either run lacks.
+    /// Moves the other run to the cursor, updates the metrics, and requests the records that either run lacks.
     fn keep_together(&mut self) -> Vec<Effect> {
         let reached = |leg: &moving::Moment| self.cursor.time >= leg.0 as f64 && self.playing;
         if let Some(leg) = self.pair.as_ref().and_then(|pair| pair.leg).filter(reached) {
@@ -423,7 +424,7 @@ impl Model {
         Side::BOTH.into_iter().flat_map(|side| self.in_run(side, &mut ask)).collect()
     }
 
-    /// Gives the other run the settings of the page that decide how a run is drawn.
+    /// Copies the display settings to the other run.
     fn show_alike(&self, other: &mut Self) {
         (other.views, other.has_two, other.span) = (self.views, self.has_two, self.span);
         (other.speed, other.pace, other.lecture) = (self.speed, self.pace, self.lecture);

@@ -1,7 +1,7 @@
-//! One cursor on two runs.
+//! Moves one cursor across two runs.
 //!
-//! The runs share the time, and each has a position of its own. Several events may share a microsecond. The runs then
-//! pass them in step, first with first and second with second, so equal runs always show equal pictures.
+//! The runs share the time, but each has its own position. If several events fall in the same microsecond, the runs
+//! pass them in lockstep, so identical runs always show identical pictures.
 
 use super::{Pair, Side};
 use crate::model::cursor::{Cursor, Place, instant};
@@ -9,11 +9,11 @@ use crate::model::playing::LEAD_MS;
 use crate::model::{Action, Effect, Model};
 use crate::scene::motion::Micros;
 
-/// A moment that both runs have: a time in microseconds, and how many events of that time have passed.
+/// A moment in both runs: a time in microseconds, and the number of events at that time that have passed.
 pub(super) type Moment = (u64, usize);
 
-/// Whether an event begins with this record. A loss at a later time is an event of its own here, because the other run
-/// may have events before it.
+/// Whether the record at `position` starts an event. A later message loss counts as a separate event here, because the
+/// other run may have events before it.
 fn begins(cursor: &Cursor, position: u64) -> bool {
     let before = position.checked_sub(1).and_then(|before| cursor.timeline.record(before));
     let record = cursor.timeline.record(position);
@@ -45,7 +45,8 @@ fn position(cursor: &Cursor, (at, events): Moment) -> u64 {
     position.min(end)
 }
 
-/// The moment of a cursor. After the last event of its time, it is after all such events of the other run too.
+/// Returns a cursor's moment. A cursor past the last event at its time is also past all of the other run's events at
+/// that time.
 fn now(cursor: &Cursor) -> Moment {
     let at = instant(cursor.time).0;
     match moment(cursor, cursor.position) {
@@ -56,7 +57,7 @@ fn now(cursor: &Cursor) -> Moment {
 }
 
 impl Pair {
-    /// Moves the other run to the cursor. `anew` draws it again, because its records have changed.
+    /// Moves the other run to the cursor. `anew` forces a rebuild of its view after its records have changed.
     pub(super) fn follow(&mut self, cursor: &Cursor, anew: bool) {
         let (linger, other) = (self.other.linger(), &mut self.other.cursor);
         let position = position(other, now(cursor));
@@ -130,13 +131,14 @@ impl Model {
         (pair.leg, pair.followed) = (None, Some((self.cursor.time, self.cursor.shown)));
     }
 
-    /// The latest time that playback may reach: a pair waits for its slower run, and stops at the end of a leg.
+    /// Limits playback to the slower run's known records and to the end of a play-to-next-mark segment.
     pub(in crate::model) fn within_pair(&self, time: Micros) -> Micros {
         let Some(pair) = &self.pair else { return time };
         time.min(pair.other.cursor.known).min(pair.leg.map_or(time, |leg| leg.0 as f64))
     }
 
-    /// Narrows a silence of the inspected run, from its last line to its next, to one that both runs keep.
+    /// Intersects an idle period of the inspected run (from its last listed event to its next) with that of the other
+    /// run.
     pub(in crate::model) fn silent_in_both(&mut self, (told, next): (Micros, Micros)) -> (Micros, Micros) {
         let Some(other) = self.pair.as_mut().map(|pair| &mut pair.other.cursor) else { return (told, next) };
         (other.lines.first().map_or(told, |line| told.max(line.at.0 as f64)), next.min(other.next_line()))

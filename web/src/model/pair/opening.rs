@@ -1,4 +1,4 @@
-//! Opens and leaves a pair.
+//! Opens and closes a side-by-side comparison.
 
 use core::mem::swap;
 
@@ -70,7 +70,7 @@ impl Model {
         self.load_both(scenarios, self.cursor.place())
     }
 
-    /// Runs two scenarios from their start, up to a place.
+    /// Reruns both scenarios from the start, up to `place`.
     pub(super) fn load_both(&mut self, scenarios: [Document; 2], place: Place) -> Vec<Effect> {
         let until = place.time + AHEAD;
         self.playing = false;
@@ -80,7 +80,8 @@ impl Model {
         Side::BOTH.into_iter().zip(scenarios).flat_map(load).collect()
     }
 
-    /// Drops the run that is not inspected. The caller opens a run, because the first engine may hold the dropped one.
+    /// Drops the run that is not inspected. The caller must then open a run, because the first engine may hold the
+    /// dropped one.
     pub(in crate::model) fn end_pair(&mut self) {
         self.pairs.wish = None;
         if let Some(pair) = self.pair.take().filter(|pair| pair.inspected == Side::B) {

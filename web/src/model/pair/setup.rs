@@ -1,6 +1,6 @@
-//! How two scenarios differ: a title for each, and the list of all differences.
+//! Compares two scenarios, giving a title for each and a list of all differences.
 //!
-//! Both come from the scenarios alone. They stay true after an action, and a link need not carry them.
+//! Both derive from the scenarios alone, so they stay correct after an edit and need not be stored in links.
 
 use quorumscope_core::quorum;
 use quorumscope_lab::scenario::{Expect, Scenario, Step};
@@ -8,7 +8,7 @@ use quorumscope_lab::scenario::{Expect, Scenario, Step};
 use super::translate::{lacks, names_a_message};
 use crate::words::pair as words;
 
-/// What the two scenarios of a pair do not share.
+/// The differences between the two scenarios of a pair.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Setup {
     /// The title of each run.
@@ -22,9 +22,9 @@ pub struct Setup {
 /// A part of one scenario that the other one lacks.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Change {
-    /// The part, as in a scenario file.
+    /// The setting, step or expectation, in scenario file syntax.
     pub text: String,
-    /// What it means, or why the other protocol cannot have it.
+    /// An explanation of the item, or the reason why the other protocol does not support it.
     pub reason: Option<String>,
 }
 
@@ -45,7 +45,7 @@ impl Setup {
     }
 }
 
-/// The items of `own` that are left once each item of `other` has cancelled one.
+/// Returns the multiset difference of `own` and `other`.
 fn only<'a, T>(own: &'a [T], other: &[T], is_same: fn(&T, &T) -> bool) -> Vec<&'a T> {
     let mut left: Vec<&T> = own.iter().collect();
     for item in other {
@@ -56,13 +56,13 @@ fn only<'a, T>(own: &'a [T], other: &[T], is_same: fn(&T, &T) -> bool) -> Vec<&'
     left
 }
 
-/// The count of events that orders a step within its microsecond belongs to one run.
+/// Compares steps, ignoring `after`: that event count orders a step within its microsecond and is specific to one run.
 fn is_same_step(one: &Step, other: &Step) -> bool {
     (one.at, &one.wait, &one.bind, &one.command, &one.expect)
         == (other.at, &other.wait, &other.bind, &other.command, &other.expect)
 }
 
-/// Names a run by the weightiest thing that sets it apart.
+/// Builds a run's title from its most significant difference.
 fn title((own, other): (&Scenario, &Scenario), steps: &[&Step], other_steps: &[&Step]) -> String {
     let off = only(&own.rules_off, &other.rules_off, PartialEq::eq);
     let on = only(&other.rules_off, &own.rules_off, PartialEq::eq);

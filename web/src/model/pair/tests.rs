@@ -1,4 +1,4 @@
-//! Claims about two runs under one cursor, with the real engines behind them.
+//! Tests of side-by-side comparison with the real engines.
 
 use quorumscope_core::record::{Body, Record, Verdict};
 use quorumscope_core::types::{NodeId, Span};
@@ -68,7 +68,7 @@ fn is_down(run: &Model, node: u32) -> bool {
     run.cursor.view.nodes[&NodeId(node)].liveness == Liveness::Crashed
 }
 
-/// The records of a scenario, from a run of its own.
+/// Runs a scenario on its own and returns its records.
 fn records(scenario: &Document) -> Vec<Record> {
     let mut run = Run::new(scenario.parsed().expect("a scenario")).expect("it runs");
     run.set_forgiving(true);
@@ -205,7 +205,7 @@ fn the_figures_equal_a_count_of_each_run_alone() {
                     _ => None,
                 })
                 .collect();
-            // The view has its own account of the clients. Only PBFT reads through the log.
+            // The view tracks clients independently of the ledger. Only PBFT reads through the log.
             let operations = run.cursor.view.clients.values().flat_map(|client| &client.operations);
             let logged = operations.filter(|it| it.operation.starts_with("set") || it.operation == "get x");
             let mut times: Vec<Span> = logged
@@ -232,7 +232,7 @@ fn with_fixed_delays_the_figures_are_those_of_the_papers() {
     let mut page = at(scenario, 0.0);
     does(&mut page, Pairing::Open(With::Protocol(ProtocolName::Pbft)));
     page.run(Action::ToEnd);
-    // Request, append, reply, answer; and request, pre-prepare, prepare, commit, reply.
+    // Raft: request, AppendEntries, reply, response. PBFT: request, pre-prepare, prepare, commit, reply.
     assert_eq!(pair(&page).tallies.map(|tally| tally.latency), [Some(Span(40_000)), Some(Span(50_000))]);
     let difference = pair(&page).difference.clone().expect("Raft answers first");
     assert_eq!(difference.at, Time(640_000));

@@ -1,7 +1,7 @@
-//! The same scenario under another protocol.
+//! Translates a scenario to another protocol.
 //!
-//! The network, the disks, the clients and the steps stay as far as the other protocol has them. The scenario reader
-//! decides what it has. `setup` lists what had to change.
+//! The network, disks, clients and steps are kept if the target protocol supports them, as determined by the scenario
+//! parser. `setup` lists what had to change.
 
 use quorumscope_core::entry::Class;
 use quorumscope_core::types::NodeId;
@@ -32,7 +32,7 @@ pub(super) fn translate(from: &Scenario, protocol: ProtocolName) -> Result<Scena
             }
             step.command = None;
         }
-        // Later steps rely on its names and its wait.
+        // Keep a step without a command if later steps may rely on its bindings or its wait condition.
         let waits = step.wait.as_ref().is_some_and(|wait| wait.trigger.is_some());
         if step.command.is_some() || !step.bind.is_empty() || waits {
             to.steps.push(step);
@@ -76,8 +76,8 @@ fn setup(from: &Scenario, protocol: ProtocolName) -> Scenario {
     to
 }
 
-/// The command as the protocol can run it: a read that it does not serve goes through the log, and a write that it
-/// cannot answer early waits for its commit. A message of the old run has no counterpart.
+/// Adapts a command to `protocol`: an unsupported read goes through the log, and an unsupported early response becomes
+/// a normal write. Returns `None` for a command that targets a message of the original run.
 fn adapted(command: StepCommand, protocol: ProtocolName) -> Option<StepCommand> {
     let early = protocol.supports(Feature::EarlyAnswers);
     Some(match command {
@@ -92,16 +92,16 @@ fn adapted(command: StepCommand, protocol: ProtocolName) -> Option<StepCommand> 
     })
 }
 
-/// Whether a command names one message by its number in its own run.
+/// Whether a command targets a message by its run-specific ID.
 pub(super) fn names_a_message(command: &StepCommand) -> bool {
     use quorumscope_core::record::CommandOf::{Deliver, Drop, Duplicate, Hold};
     matches!(command, Hold(which) | Drop(which) | Deliver(which) | Duplicate(which) if matches!(which, MessageTarget::Id(_)))
 }
 
-/// Why a step cannot be part of a scenario, if it cannot.
+/// Returns the reason why `step` is invalid in `scenario`, if it is.
 pub(super) fn lacks(scenario: &Scenario, step: &Step) -> Option<String> {
     step.command.as_ref()?;
-    // The step needs the names that others bind, and a liar needs the vote that another step gives it.
+    // The step may need names that other steps bind, and a Byzantine node may become a voter only in another step.
     let needed = |other: &&Step| {
         !other.bind.is_empty() && other.at <= step.at || matches!(other.command, Some(StepCommand::Reconfigure { .. }))
     };

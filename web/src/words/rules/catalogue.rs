@@ -2,7 +2,7 @@
 
 use quorumscope_core::rules::Rule;
 
-/// A rule, what it says, and the section that states it. The section is empty if no paper does.
+/// A rule, its description and its citation. The citation is empty if no paper states the rule.
 pub type Said = (Rule, &'static str, &'static str);
 
 /// The rules by topic. Within a protocol, the best known come first.
@@ -259,7 +259,7 @@ mod tests {
             let [(_, sentence, _)] = listed[..] else { panic!("{} is listed {} times", rule.name(), listed.len()) };
             let end = format!("| `{}` |", rule.name());
             let row = documentation.lines().find(|line| line.ends_with(&end)).expect("its row");
-            // The row has the source in its midst.
+            // The row has a citation in the middle, so match the sentence as a subsequence.
             let mut letters = row.chars();
             assert!(sentence.chars().all(|letter| letters.any(|next| next == letter)), "{sentence}\n{row}");
         }
