@@ -1,30 +1,30 @@
 //! The layout of a block tree.
 //!
 //! Each view has a column, in order. The chain to the newest certified block takes the first lane, and forks take the
-//! lanes below. This module also computes how many grids fit.
+//! lanes below. This module also computes how many vote grids fit side by side.
 
 use quorumscope_lab::trace::face::{Block, Tree};
 
-/// The width of a cell of a grid.
+/// The width of a vote grid cell, in pixels.
 pub const CELL: f64 = 21.0;
-/// The width of the voters' names in a grid.
+/// The width of a vote grid's column of voter names, in pixels.
 pub const ROW_NAMES: f64 = 26.0;
-/// The gap between two groups of a grid.
+/// The gap between two column groups of a vote grid, in pixels.
 pub const GROUP_GAP: f64 = 10.0;
 
-/// A tree with its boxes in their places.
+/// The positions of the blocks of a tree.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Placed {
-    /// Column and lane of each box.
+    /// The column and lane of each block.
     pub at: Vec<(usize, usize)>,
-    /// How many lanes are taken.
+    /// The number of lanes in use.
     pub lanes: usize,
 }
 
-/// Pixels beside the cells of a grid: names and margins.
+/// The width that a grid needs for names and margins, in pixels.
 const BESIDE: f64 = ROW_NAMES + 14.0;
 
-/// The width of a board whose grids stand in one row, with its margins.
+/// The width needed to show `grids` vote grids in one row, including margins.
 #[must_use]
 pub fn width_of_row(grids: usize) -> f64 {
     grids as f64 * (BESIDE + 3.0 * CELL + GROUP_GAP) + 25.0
@@ -41,7 +41,7 @@ pub fn grids_that_fit(width: f64, grids: usize) -> (usize, usize) {
     (across, groups.min(8))
 }
 
-/// Places all boxes.
+/// Assigns a column and a lane to each block.
 #[must_use]
 pub fn place(tree: &Tree) -> Placed {
     let main = main_chain(&tree.blocks);
@@ -57,7 +57,7 @@ pub fn place(tree: &Tree) -> Placed {
         } else {
             let above = block.parent.and_then(|parent| at.get(parent)).map_or(0, |(_, lane)| *lane);
             let free = |lane: &usize| ends.get(*lane).is_none_or(|end| *end <= column);
-            // A box off the main chain continues in its parent's lane, or takes the next free one.
+            // A block on a fork continues in its parent's lane, or takes the next free one.
             if above > 0 && free(&above) { above } else { (1..).find(free).unwrap_or(1) }
         };
         if ends.len() <= lane {
@@ -69,7 +69,7 @@ pub fn place(tree: &Tree) -> Placed {
     Placed { lanes: ends.len(), at }
 }
 
-/// The main chain: the newest certified box, its ancestors, and one line of its descendants.
+/// The main chain: the newest certified block, its ancestors, and one branch of its descendants.
 fn main_chain(blocks: &[Block]) -> Vec<usize> {
     let mut chain = Vec::new();
     let mut tip = blocks.iter().rposition(|block| block.certified).or(blocks.len().checked_sub(1));
@@ -105,6 +105,7 @@ mod tests {
         }
     }
 
+    /// Abandoned forks go in the lanes below.
     #[test]
     fn the_chain_that_goes_on_keeps_the_first_lane_and_what_was_left_stands_below() {
         let tree = Tree {

@@ -1,4 +1,4 @@
-//! Where is there still room? Words and menus take the first place that covers nothing.
+//! Collision-free placement of labels and menus: each takes the first candidate position that overlaps nothing.
 
 use core::f64::consts::FRAC_1_SQRT_2;
 
@@ -7,36 +7,36 @@ use quorumscope_core::few;
 use super::geometry::Point;
 use crate::shape::Bounds;
 
-/// The eight directions. On a tie the earlier wins.
+/// The eight candidate directions, in tie-breaking order.
 const DIRECTIONS: [(f64, f64); 8] =
     [(0.0, 1.0), (1.0, 0.0), (-1.0, 0.0), (0.0, -1.0), (1.0, -1.0), (-1.0, -1.0), (1.0, 1.0), (-1.0, 1.0)];
 
-/// What is taken.
+/// The occupied regions of a picture.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Floor {
-    /// Centres and radii.
+    /// The occupied circles, as centre and radius.
     pub discs: Vec<(Point, f64)>,
-    /// Boxes.
+    /// The occupied rectangles.
     pub boxes: Vec<Bounds>,
 }
 
-/// A search for room beside a round shape.
+/// A request to place a box next to a round shape.
 #[derive(Clone, Copy, Debug)]
 pub struct Wish {
     /// The centre of the shape.
     pub at: Point,
-    /// The distance to keep from it.
+    /// The distance to keep from `at`, in pixels.
     pub reach: f64,
-    /// The point to keep away from.
+    /// The centre of the ring. Positions that face away from it are preferred.
     pub middle: Point,
-    /// The box to stay in.
+    /// The region that the box must stay in.
     pub within: Bounds,
-    /// Whether a place towards `middle` will do.
+    /// Whether positions that face `middle` are allowed.
     pub inward: bool,
 }
 
 impl Floor {
-    /// Whether a box lies within another and touches nothing.
+    /// Whether `bounds` lies inside `within` and overlaps no occupied region.
     #[must_use]
     pub fn is_free(&self, bounds: Bounds, within: Bounds) -> bool {
         within.grown(0.01).with(bounds) == within.grown(0.01)
@@ -44,13 +44,13 @@ impl Floor {
             && self.boxes.iter().all(|other| !other.overlaps(bounds.grown(2.0)))
     }
 
-    /// A free box of this width and height, as far outwards as possible.
+    /// Finds a free position for a box of the given size, preferring the direction away from `wish.middle`.
     #[must_use]
     pub fn beside(&self, wish: Wish, (width, height): (f64, f64)) -> Option<Bounds> {
         let Wish { at, reach, middle, within, inward } = wish;
         let length = at.distance(middle).max(1.0);
         let slant = |(x, y): (f64, f64)| if x != 0.0 && y != 0.0 { FRAC_1_SQRT_2 } else { 1.0 };
-        // Straight beside, above or below reads better than at a slant.
+        // Prefer horizontal and vertical directions, which are easier to read than diagonal ones.
         let merit = |(x, y): (f64, f64)| {
             (x * (at.x - middle.x) + y * (at.y - middle.y)) / length * slant((x, y)) + 1.5 * (slant((x, y)) - 1.0)
         };
@@ -60,7 +60,7 @@ impl Floor {
             let (x, y) = DIRECTIONS[index];
             let near = at.moved(x * reach * slant((x, y)), y * reach * slant((x, y)));
             let corner = near.moved((x - 1.0) * width / 2.0, (y - 1.0) * height / 2.0);
-            // It may slide along an edge of its room.
+            // Clamp the box to the allowed region.
             let left = corner.x.min(within.to.x - width).max(within.from.x);
             let top = corner.y.min(within.to.y - height).max(within.from.y);
             Bounds::new(Point::new(left, top), width, height)
@@ -69,7 +69,7 @@ impl Floor {
         places.find(|bounds| self.is_free(*bounds, within))
     }
 
-    /// A free box of this width and height, at a point or near it.
+    /// Finds a free position for a box of the given size, searching outwards from `at`.
     #[must_use]
     pub fn near(&self, at: Point, (width, height): (f64, f64), within: Bounds) -> Option<Bounds> {
         let around =

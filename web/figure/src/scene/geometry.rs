@@ -1,26 +1,26 @@
-//! Points, curves and outlines for the stage.
+//! Points, curves and polygons in screen pixels.
 //!
-//! Plain arithmetic on screen pixels. Floats are fine here, because nothing that is drawn decides anything. Read
-//! `layout` next.
+//! Floating point is safe here, because rendering never affects the simulation. Read `layout` next.
 
 use core::fmt;
 
-// The browser has these functions, so the page does not download them.
+// Use the browser's implementations to keep the wasm binary small.
 #[cfg(target_family = "wasm")]
 pub use js_sys::Math::{atan2, cos, sin};
 #[cfg(not(target_family = "wasm"))]
 pub use libm::{atan2, cos, sin};
 
-/// A point on the stage, in pixels from its upper left corner.
+/// A point in pixels, relative to the upper left corner of the picture.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Point {
-    /// To the right.
+    /// The horizontal coordinate, increasing to the right.
     pub x: f64,
-    /// Downwards.
+    /// The vertical coordinate, increasing downwards.
     pub y: f64,
 }
 
-/// A number printed with this many decimals. It keeps the standard library's float formatting out of the download.
+/// Formats a number with a fixed count of decimals. Keeps the standard library's float formatting out of the wasm
+/// binary.
 #[derive(Clone, Copy, Debug)]
 pub struct Fixed(pub f64, pub u32);
 
@@ -37,7 +37,7 @@ impl fmt::Display for Fixed {
     }
 }
 
-/// Both coordinates, as in an SVG path.
+/// Formats the point as `x y`, as in an SVG path.
 impl fmt::Display for Point {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", Fixed(self.x, 1), Fixed(self.y, 1))
@@ -45,19 +45,19 @@ impl fmt::Display for Point {
 }
 
 impl Point {
-    /// A point at these coordinates.
+    /// Creates a point.
     #[must_use]
     pub const fn new(x: f64, y: f64) -> Self {
         Self { x, y }
     }
 
-    /// This point, moved right and down.
+    /// Returns this point translated by the given offsets.
     #[must_use]
     pub fn moved(self, right: f64, down: f64) -> Self {
         Self::new(self.x + right, self.y + down)
     }
 
-    /// The point `distance` pixels from this one at `angle` (0 to the right, growing clockwise).
+    /// The point `distance` pixels from this one at `angle` (in radians, clockwise from the positive x axis).
     #[must_use]
     pub fn polar(self, angle: f64, distance: f64) -> Self {
         Self::new(self.x + distance * cos(angle), self.y + distance * sin(angle))
@@ -69,30 +69,30 @@ impl Point {
         (self.x - other.x).hypot(self.y - other.y)
     }
 
-    /// The point a share `t` of the way to `other`.
+    /// Interpolates linearly between this point (`t` = 0) and `other` (`t` = 1).
     #[must_use]
     pub fn towards(self, other: Self, t: f64) -> Self {
         Self::new(self.x + (other.x - self.x) * t, self.y + (other.y - self.y) * t)
     }
 }
 
-/// One direction of a link: a quadratic curve that bends to its own right, so
-/// that the two directions of a link never cover each other.
+/// One direction of a link: a quadratic Bézier curve that bends to the right of its direction of travel, so that the
+/// two directions never overlap.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Lane {
-    /// Its start, on the rim of the sender.
+    /// The start point, on the sender's outline.
     pub from: Point,
-    /// The point that bends it.
+    /// The control point.
     pub bend: Point,
-    /// Its end, on the rim of the receiver.
+    /// The end point, on the receiver's outline.
     pub to: Point,
 }
 
-/// How far a lane bends, as a share of its length.
+/// How far a lane bends, as a fraction of its length.
 const BEND: f64 = 0.085;
 
 impl Lane {
-    /// The lane between two round shapes, from rim to rim.
+    /// Creates the lane between the outlines of two circles.
     #[must_use]
     pub fn between(from: Point, from_radius: f64, to: Point, to_radius: f64) -> Self {
         let middle = from.towards(to, 0.5);
@@ -102,14 +102,14 @@ impl Lane {
         Self { from: start, bend, to: end }
     }
 
-    /// The point a share `t` of the way; `t` outside 0..=1 stays at the ends.
+    /// The point at curve parameter `t`, which is clamped to 0..=1.
     #[must_use]
     pub fn at(&self, t: f64) -> Point {
         let t = t.clamp(0.0, 1.0);
         self.from.towards(self.bend, t).towards(self.bend.towards(self.to, t), t)
     }
 
-    /// The direction of travel at a share `t` of the way, as an angle in degrees.
+    /// The direction of travel at curve parameter `t`, in degrees.
     #[must_use]
     pub fn heading(&self, t: f64) -> f64 {
         let (a, b) = (self.from.towards(self.bend, t), self.bend.towards(self.to, t));
@@ -122,7 +122,7 @@ impl Lane {
         format!("M{}Q{} {}", self.from, self.bend, self.to)
     }
 
-    /// The curve up to `t`, as an SVG path: the stub of a cut lane.
+    /// The curve up to `t` as an SVG path. Used for the stub of a cut link.
     #[must_use]
     pub fn path_until(&self, t: f64) -> String {
         let bend = self.from.towards(self.bend, t);

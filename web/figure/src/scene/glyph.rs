@@ -1,32 +1,32 @@
-//! The outlines that the page and figures share. Each is an SVG path; constants are centred on the origin.
+//! Icons shared by the web app and figures. Each is an SVG path; the constants are centred on the origin.
 
 use super::geometry::Point;
 
-/// A leader.
+/// A crown, which marks a leader.
 pub const CROWN: &str = "M-9.5 5.5-11-4.5-5-.5 0-7.5 5-.5 11-4.5 9.5 5.5Z";
-/// An observer.
+/// An eye, which marks an observer.
 pub const EYE: &str = "M-8.5 0Q0-8 8.5 0Q0 8-8.5 0ZM0-2A2 2 0 1 1 0 2A2 2 0 1 1 0-2Z";
-/// A Byzantine node.
+/// A mask, which marks a Byzantine node.
 pub const MASK: &str = "M-8-9.5Q-7-5.5-4.5-5Q0-6.5 4.5-5Q7-5.5 8-9.5Q9.5-3 7 .5Q6.5 7 0 9.5Q-6.5 7-7 .5Q-9.5-3-8-9.5Z";
 /// The eyes and mouth of [`MASK`].
 pub const MASK_EYES: &str = "M-4.8-.8-1.3 1.2M4.8-.8 1.3 1.2M-2.5 5Q0 3.5 2.5 5";
-/// A link that is cut in one direction.
+/// The marker for a link that is cut in one direction.
 pub const BLADE: &str = "M0-8v16M-7-4.5-1.5 0-7 4.5";
-/// A message shaped as a diamond.
+/// A diamond-shaped message symbol.
 pub const DIAMOND: &str = "M0 -13.5 13.5 0 0 13.5 -13.5 0Z";
-/// A message shaped as a triangle.
+/// A triangular message symbol.
 pub const TRIANGLE: &str = "M0 -13 13.5 10.5 -13.5 10.5Z";
-/// A message shaped as a block.
+/// A cube-shaped message symbol.
 pub const BLOCK: &str = "M-9 -13H13V9L9 13H-13V-9ZM-13 -9H9V13M9 -9 13 -13";
 
-/// A cross of this half width.
+/// A diagonal cross centred on `at` that extends `half` pixels to each side.
 #[must_use]
 pub fn cross(at: Point, half: f64) -> String {
     let stroke = |rise: f64| format!("M{}L{}", at.moved(-half, -rise), at.moved(half, rise));
     stroke(half) + &stroke(-half)
 }
 
-/// The head of an arrow.
+/// The arrowhead for a line from `from` to `to`.
 #[must_use]
 pub fn tip(from: Point, to: Point) -> String {
     let length = from.distance(to).max(1.0);

@@ -13,9 +13,9 @@ use super::layout::Size;
 use super::motion::Micros;
 use super::ruler::Ruler;
 
-/// Pixels of a row of steps above the lanes.
+/// The height of a row of phase labels above the lanes, in pixels.
 pub const ROW: f64 = 19.0;
-/// The number of rows of steps.
+/// The number of rows of phase labels.
 pub const ROWS: usize = 2;
 /// The height of the legend and the buttons above the lanes. On a phone they have separate rows.
 const LEGEND: f64 = 46.0;
@@ -24,7 +24,7 @@ const FOOT: f64 = 34.0;
 /// Below this width the diagram uses the phone layout.
 const NARROW: f64 = 560.0;
 
-/// The window of time that is drawn with the cursor at `time`.
+/// Returns the visible time window for a cursor at `time`. The window is `span` long and never starts before `began`.
 #[must_use]
 pub fn window(time: Micros, span: Micros, began: Micros) -> (Micros, Micros) {
     let half = span / 2.0;
@@ -35,33 +35,33 @@ pub fn window(time: Micros, span: Micros, began: Micros) -> (Micros, Micros) {
 /// The geometry of the diagram.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Frame {
-    /// The whole drawing.
+    /// The size of the whole diagram.
     pub size: Size,
-    /// Pixels at the left, for names.
+    /// The width of the left margin that holds the lane names, in pixels.
     pub gutter: f64,
-    /// First and last lane's height.
+    /// The y coordinates of the top and bottom of the lane area.
     pub ends: (f64, f64),
-    /// The top of the rows of steps.
+    /// The y coordinate of the top of the phase labels.
     pub head: f64,
     ruler: Ruler,
     lanes: Vec<Endpoint>,
 }
 
-/// A message as a line.
+/// The line that represents a message.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Line {
     /// The point of departure.
     pub from: Point,
     /// The point of arrival or loss, or its known position at the end of the window.
     pub to: Point,
-    /// Whether it was lost.
+    /// Whether the message was dropped.
     pub lost: bool,
-    /// Whether it has not arrived.
+    /// Whether the message is still in flight.
     pub open: bool,
 }
 
 impl Frame {
-    /// Lays out the lanes of this view in a window of time.
+    /// Lays out the lanes of `view` for the given time window.
     #[must_use]
     pub fn new(size: Size, view: &View, (from, to): (Micros, Micros)) -> Self {
         let clients = view.clients.keys().map(|client| Endpoint::Client(*client));
@@ -74,7 +74,7 @@ impl Frame {
         Self { size, gutter, ends: (top, bottom), head, ruler: Ruler::new(from, to, size.width - gutter), lanes }
     }
 
-    /// Like `new`, for a figure: one row of steps, and names without roles.
+    /// Like `new`, but for a figure: one row of phase labels, and node names without roles.
     #[must_use]
     pub fn compact(size: Size, view: &View, (from, to): (Micros, Micros)) -> Self {
         let (gutter, head) = (34.0, 6.0);
@@ -107,31 +107,31 @@ impl Frame {
         Some(self.ends.0 + self.pitch() * place)
     }
 
-    /// The distance between two lanes.
+    /// The vertical distance between adjacent lanes, in pixels.
     #[must_use]
     pub fn pitch(&self) -> f64 {
         ((self.ends.1 - self.ends.0 - 14.0) / self.lanes.len().saturating_sub(1).max(1) as f64).max(1.0)
     }
 
-    /// The pixel of a time, which may lie outside.
+    /// The x coordinate of `time`, which may lie outside the diagram.
     #[must_use]
     pub fn x(&self, time: Micros) -> f64 {
         self.gutter + self.ruler.x(time)
     }
 
-    /// Times to label.
+    /// The times of the axis ticks.
     #[must_use]
     pub fn ticks(&self) -> Vec<Micros> {
         self.ruler.ticks()
     }
 
-    /// The window.
+    /// The start and end of the visible time window.
     #[must_use]
     pub fn window(&self) -> (Micros, Micros) {
         (self.ruler.from, self.ruler.to)
     }
 
-    /// A message as a line; `None` if an end has no lane.
+    /// Returns the line for a message, or `None` if its sender or receiver has no lane.
     #[must_use]
     pub fn line(&self, flight: &Flight) -> Option<Line> {
         let (above, below) = (self.y(flight.from)?, self.y(flight.to)?);
@@ -148,7 +148,7 @@ impl Frame {
         Some(Line { from, to, lost, open })
     }
 
-    /// The part of a message's line that lies in the window.
+    /// Returns the line for a message, clipped to the time window.
     #[must_use]
     pub fn visible(&self, flight: &Flight) -> Option<Line> {
         let line = self.line(flight)?;
@@ -158,12 +158,12 @@ impl Frame {
         Some(Line { from, to: if line.to.x > right { at(right) } else { line.to }, ..line })
     }
 
-    /// The duration of this many pixels.
+    /// Converts a width in pixels to a duration.
     fn width_of(&self, pixels: f64) -> Micros {
         (self.ruler.to - self.ruler.from) * pixels / self.ruler.width
     }
 
-    /// Assigns rounds to the rows above the lanes, without overlaps. A round that fits no row is left out.
+    /// Assigns rounds to the rows above the lanes, without overlaps. A round that fits in no row is omitted.
     #[must_use]
     pub fn rows<'a>(&self, rounds: &'a [Round]) -> Vec<(usize, &'a Round)> {
         let mut ends = [f64::NEG_INFINITY; ROWS];
@@ -180,7 +180,8 @@ impl Frame {
     }
 }
 
-/// The message before or after the chosen one, in the order given; without one, the first at the cursor.
+/// Returns the message after `chosen` in `flights`, or the one before it if `forward` is false. If no message is
+/// chosen, returns the one nearest to `time` in that direction.
 #[must_use]
 pub fn beside(
     flights: &[&Flight],
@@ -265,6 +266,7 @@ mod tests {
         }
     }
 
+    /// A round is omitted if all rows are occupied.
     #[test]
     fn rounds_that_overlap_stand_in_rows_and_one_too_many_is_left_out() {
         let round = |from: u64, to: Option<u64>| Round {

@@ -1,7 +1,8 @@
 //! The positions of nodes and clients.
 //!
-//! A whole cluster is one ring that fills the stage. In a partition, each side is a ring in a box of its own, with a
-//! gap between the boxes. Clients stand at the edges. `seating` has the arithmetic, and `floor` finds room for words.
+//! A connected cluster is one ring that fills the picture. During a partition, each side is a ring in its own box, with
+//! a gap between the boxes. Clients are placed at the edges. `seating` computes the node positions, and `floor` places
+//! the labels.
 
 use litemap::LiteMap;
 use quorumscope_core::few;
@@ -13,7 +14,7 @@ use super::geometry::{Lane, Point};
 use super::seating::{self, Need};
 use crate::shape::Bounds;
 
-/// The stage's size in pixels.
+/// A size in pixels.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Size {
     /// Width.
@@ -23,20 +24,20 @@ pub struct Size {
 }
 
 impl Default for Size {
-    /// The stage's size until the browser reports the real one.
+    /// The size to assume until the browser reports the actual one.
     fn default() -> Self {
         Self { width: 860.0, height: 500.0 }
     }
 }
 
-/// The anchor of the text beside a node.
+/// The horizontal alignment of text relative to its position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Anchor {
-    /// Ends at the point.
+    /// Right-aligned.
     End,
-    /// Is centred on the point.
+    /// Centred.
     Middle,
-    /// Starts at the point.
+    /// Left-aligned.
     Start,
 }
 
@@ -52,14 +53,14 @@ impl Anchor {
     }
 }
 
-/// The room for a picture of the cluster.
+/// The space available for drawing the cluster.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Space {
-    /// The whole picture.
+    /// The size of the whole picture.
     pub size: Size,
-    /// Pixels at the top and at the bottom that belong to a legend or to tools.
+    /// The heights reserved at the top and bottom for a legend or toolbar, in pixels.
     pub reserved: (f64, f64),
-    /// The size of the words beside a node, in pixels.
+    /// The font size of node labels, in pixels.
     pub letters: f64,
 }
 
@@ -69,23 +70,23 @@ impl From<Size> for Space {
     }
 }
 
-/// Who is on the stage.
+/// The nodes and clients to lay out.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cast {
     /// The sides of a partition, or all nodes as one group.
     pub groups: Vec<Vec<NodeId>>,
     /// The clients.
     pub clients: Vec<ClientId>,
-    /// How many lines of words stand beside a node.
+    /// The number of lines in a node's label.
     pub lines: usize,
 }
 
 /// One side of a partition.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Side {
-    /// Its nodes.
+    /// The nodes on this side.
     pub nodes: Vec<NodeId>,
-    /// Its box.
+    /// The box around this side.
     pub bounds: Bounds,
     /// The part of the box below its caption.
     pub inside: Bounds,
@@ -94,40 +95,40 @@ pub struct Side {
 /// The positions of all static elements.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Layout {
-    /// The stage.
+    /// The available space.
     pub space: Space,
-    /// The part of it for the nodes and their words.
+    /// The region for nodes and their labels.
     pub area: Bounds,
     /// A node's radius.
     pub radius: f64,
-    /// Half the side of a client's box.
+    /// Half the side length of a client's square.
     pub client: f64,
-    /// The sides of a partition; empty without one.
+    /// The sides of the partition, or empty if there is no partition.
     pub sides: Vec<Side>,
-    /// How far the nodes have glided to their places, from 0 to 1.
+    /// The progress of the transition to this layout, from 0 to 1.
     pub settled: f64,
-    /// Where each node is, and where it will rest.
+    /// The current and final position of each node.
     nodes: LiteMap<NodeId, (Point, Point)>,
     clients: LiteMap<ClientId, Point>,
 }
 
-/// More nodes than this do not read as a ring.
+/// The maximum number of nodes in a ring. Larger groups are arranged in a grid.
 pub const RING_LIMIT: usize = 9;
 
-/// How long the nodes glide when the sides of a partition change, in milliseconds of real time.
+/// The duration of the transition when a partition changes, in milliseconds of real time.
 pub const GLIDE_MS: f64 = 600.0;
 
-/// How far a node's timer and halo reach beyond its circle.
+/// How far a node's timer and selection halo extend beyond its circle, in pixels.
 pub const RIM: f64 = 11.0;
 
-/// Below this width the clients stand below the nodes, not beside them.
+/// Below this width, clients are placed below the nodes instead of beside them.
 const NARROW: f64 = 560.0;
 
-/// Free pixels along the edges of the stage.
+/// The margin around the picture, in pixels.
 const MARGIN: f64 = 5.0;
 
 impl Layout {
-    /// Places a cast on a stage.
+    /// Lays out the nodes and clients of `cast` in `space`.
     #[must_use]
     pub fn new(space: Space, cast: &Cast) -> Self {
         let Space { size, reserved: (head, foot), letters } = space;
@@ -149,7 +150,7 @@ impl Layout {
                 sides.push(Side { nodes: group.clone(), bounds: seats.bounds, inside: seats.inside });
             }
         }
-        // Each client goes above its side, if all sides have room.
+        // Place each client above a side if there is enough space for all of them.
         let top = sides.iter().map(|side| side.bounds.from.y).fold(size.height, f64::min);
         let is_one_row = sides.windows(2).all(|pair| pair[0].bounds.to.x < pair[1].bounds.from.x);
         let is_above = cast.clients.len() <= sides.len() && is_one_row && top - area.from.y > 2.0 * half + 16.0;
@@ -161,7 +162,7 @@ impl Layout {
         Self { space, area, radius, client: half, sides, settled: 1.0, nodes: few::map(nodes), clients }
     }
 
-    /// This layout, a share of the way from an earlier one. The nodes start and stop gently.
+    /// Interpolates from `earlier` (`share` = 0) to this layout (`share` = 1) with smoothstep easing.
     #[must_use]
     pub fn coming_from(&self, earlier: &Self, share: f64) -> Self {
         let share = share.clamp(0.0, 1.0);
@@ -183,29 +184,29 @@ impl Layout {
         self.nodes.get(&node).map(|(place, _)| *place)
     }
 
-    /// Where a node will rest.
+    /// A node's position at the end of the transition.
     #[must_use]
     pub fn goal(&self, node: NodeId) -> Option<Point> {
         self.nodes.get(&node).map(|(_, goal)| *goal)
     }
 
-    /// All nodes, with their places.
+    /// Iterates over all nodes and their positions.
     pub fn nodes(&self) -> impl Iterator<Item = (NodeId, Point)> {
         self.nodes.iter().map(|(node, (place, _))| (*node, *place))
     }
 
-    /// All clients, with their places.
+    /// Iterates over all clients and their positions.
     pub fn clients(&self) -> impl Iterator<Item = (ClientId, Point)> {
         self.clients.iter().map(|(client, place)| (*client, *place))
     }
 
-    /// The side that holds a node.
+    /// The side of the partition that contains `node`, if there is a partition.
     #[must_use]
     pub fn side(&self, node: NodeId) -> Option<&Side> {
         self.sides.iter().find(|side| side.nodes.contains(&node))
     }
 
-    /// The room of a node and its neighbours, and the middle of their ring.
+    /// Returns the region and the centroid of the group that contains `node`.
     #[must_use]
     pub fn home(&self, node: NodeId) -> (Bounds, Point) {
         let side = self.side(node);
@@ -215,7 +216,7 @@ impl Layout {
         (side.map_or(self.area, |side| side.inside), Point::new(sum.x / count, sum.y / count))
     }
 
-    /// One direction of a link; `None` if an end is not on the stage.
+    /// Returns the curve for one direction of a link, or `None` if an endpoint is not in the layout.
     #[must_use]
     pub fn lane(&self, from: Endpoint, to: Endpoint) -> Option<Lane> {
         let end = |endpoint| match endpoint {
@@ -241,7 +242,7 @@ fn client_place(index: usize, count: usize, size: Size, (floor, half): (f64, f64
 pub(super) mod tests {
     use super::*;
 
-    /// So many nodes without a partition, and two clients.
+    /// A layout with `count` nodes, two clients and no partition.
     pub fn layout(size: Size, count: u32) -> Layout {
         let groups = vec![(1..=count).map(NodeId).collect()];
         Layout::new(size.into(), &Cast { groups, clients: vec![ClientId(1), ClientId(2)], lines: 1 })

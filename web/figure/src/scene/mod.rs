@@ -1,9 +1,10 @@
 //! The layout of one instant of a run.
 //!
-//! Pure functions of a view, a time and a size, shared by the page and by figures. `geometry` has the curves, `glyph`
-//! the outlines, and `layout` places nodes and clients. `sides` judges a partition, and `floor` finds room for words.
-//! `ring` says what rests, and `motion` what moves.
-//! `table` lays out the logs, `board` the votes, `lanes` the space-time diagram and `steps` one round of it. `ruler`
+//! These are pure functions of a view, a time and a size, shared by the web app and figures. `geometry` defines curves,
+//! `glyph` defines icons, and `layout` places nodes and clients. `sides` checks each side of a partition for a quorum,
+//! and `floor` places labels. `ring` computes the static shapes and `motion` the moving ones.
+//!
+//! `table` lays out the logs, `board` the votes, `lanes` the space-time diagram and `steps` a single round. `ruler`
 //! maps time to pixels.
 
 pub mod board;

@@ -12,52 +12,52 @@ use super::geometry::{Lane, Point};
 use super::layout::Layout;
 use super::seating::GAP;
 
-/// A time on the cursor in microseconds; fractions of one matter at low speed.
+/// A cursor time in microseconds. Fractions matter at low playback speeds.
 pub type Micros = f64;
 
 /// The assumed flight time of a message whose arrival time is unknown. The message moves towards the receiver at this
 /// pace and stops short of it.
 const USUAL_FLIGHT: Micros = 10_000.0;
 
-/// The part of the way that a message of unknown arrival covers at most.
+/// The maximum progress of a message whose arrival time is unknown.
 const STOPS_SHORT: f64 = 0.9;
 
-/// How far from its nodes a message starts and ends at least: in pixels, and as a share of its lane.
-/// Those of one broadcast then stand apart from the start.
+/// The minimum distance of a message from its sender and from its receiver, each in pixels and as a fraction of the
+/// lane. This keeps the messages of a broadcast from overlapping at the start.
 const CLEAR: [(f64, f64); 2] = [(34.0, 0.22), (16.0, 0.0)];
 
 /// How a message moves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pace {
-    /// It travels.
+    /// The message moves continuously.
     Smooth,
-    /// It jumps between a few fixed positions (`prefers-reduced-motion`).
+    /// The message jumps between a few fixed positions (`prefers-reduced-motion`).
     Steps,
 }
 
-/// A message on its way.
+/// A message in flight and its position.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Travelling<'a> {
-    /// Its key: the record that sent it, and the copy.
+    /// The record that sent the message, and the number of the copy.
     pub key: (RecordId, u32),
     /// The message.
     pub message: &'a MessageView,
-    /// Its position.
+    /// The current position.
     pub at: Point,
-    /// The share of its way that it has covered.
+    /// The fraction of the flight completed, from 0 to 1.
     pub progress: f64,
-    /// The lane that it travels on.
+    /// The lane that the message travels on.
     pub lane: Lane,
 }
 
-/// The messages on their way at `time`, in a stable order.
+/// Returns the messages in flight at `time`, in a stable order.
 #[must_use]
 pub fn messages<'a>(view: &'a View, layout: &Layout, time: Micros, pace: Pace) -> Vec<Travelling<'a>> {
     let mut travelling = Vec::with_capacity(view.messages.len());
     for (key, message) in &view.messages {
         let Some(lane) = layout.lane(message.from, message.to) else { continue };
         let progress = progress(message, time, pace);
-        // The lanes from a corner part more slowly than those from a node.
+        // Lanes from a client in a corner diverge more slowly than lanes from a node, so they need more clearance.
         let share = |end, (pixels, least): (f64, f64)| {
             let least = if matches!(end, Endpoint::Client(_)) { 0.26 } else { least };
             (pixels / lane.from.distance(lane.to).max(1.0)).clamp(least, 0.36)
@@ -74,7 +74,7 @@ pub fn messages<'a>(view: &'a View, layout: &Layout, time: Micros, pace: Pace) -
     travelling
 }
 
-/// The share of its way that a message has covered.
+/// The fraction of its flight that `message` has completed at `time`, from 0 to 1.
 #[must_use]
 pub fn progress(message: &MessageView, time: Micros, pace: Pace) -> f64 {
     let departed = message.departed.0 as f64;
@@ -100,7 +100,7 @@ pub fn clock_at(clock: &ClockView, time: Micros) -> Micros {
     clock.mono.0 as f64 + (time - clock.at.0 as f64) * f64::from(clock.rate_ppm) / 1_000_000.0
 }
 
-/// Microseconds of a node's own clock until its timer ends, and the whole length of the timer.
+/// Returns the remaining and total duration of a node's timer, in microseconds on the node's local clock.
 #[must_use]
 pub fn timer_left(node: &quorumscope_lab::view::NodeView, time: Micros) -> Option<(Micros, Micros)> {
     let timer = node.status.timer?;
@@ -109,7 +109,7 @@ pub fn timer_left(node: &quorumscope_lab::view::NodeView, time: Micros) -> Optio
     Some((left.clamp(0.0, whole.max(0.0)), whole))
 }
 
-/// The timers of all nodes that run: the share of each that is left, from 1 down to 0.
+/// Returns the remaining fraction of each running node's timer, from 1 down to 0.
 pub fn timers(view: &View, time: Micros) -> impl Iterator<Item = (NodeId, f64)> {
     let running = view.nodes.iter().filter(|(_, node)| matches!(node.liveness, Liveness::Up | Liveness::Paused));
     running.filter_map(move |(id, node)| {
@@ -118,21 +118,21 @@ pub fn timers(view: &View, time: Micros) -> impl Iterator<Item = (NodeId, f64)> 
     })
 }
 
-/// A message that was lost a moment ago.
+/// A recently dropped message.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Loss {
     /// The sender.
     pub from: Endpoint,
     /// The receiver.
     pub to: Endpoint,
-    /// When it was lost.
+    /// The time at which the message was dropped.
     pub at: Micros,
-    /// The reason.
+    /// Why the message was dropped.
     pub reason: DropReason,
 }
 
 impl Loss {
-    /// The loss that a record of this timeline reports, if any.
+    /// Returns the dropped message that `record` reports, if any.
     #[must_use]
     pub fn of(record: &Record, timeline: &Timeline) -> Option<Self> {
         let Body::Dropped { message, reason } = record.body else { return None };
@@ -147,18 +147,18 @@ impl Loss {
     }
 }
 
-/// The ✕ that a lost message leaves for a moment.
+/// The ✕ that briefly marks where a message was dropped.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LossMark {
-    /// Its position.
+    /// The position of the marker.
     pub at: Point,
-    /// From 1 down to 0.
+    /// The intensity, which fades from 1 to 0.
     pub strength: f64,
-    /// Why it was lost.
+    /// Why the message was dropped.
     pub reason: DropReason,
 }
 
-/// The marks of messages lost less than `linger` ago.
+/// Returns markers for the messages dropped less than `linger` before `time`.
 #[must_use]
 pub fn losses(recent: &[Loss], layout: &Layout, time: Micros, linger: Micros) -> Vec<LossMark> {
     let mut marks = Vec::new();
@@ -177,14 +177,14 @@ pub fn losses(recent: &[Loss], layout: &Layout, time: Micros, linger: Micros) ->
     marks
 }
 
-/// The share of a lane at which it has left its sender's side, and is in the gap.
+/// Returns the curve parameter at which `lane` reaches the gap outside its sender's side of the partition.
 fn crossing(lane: &Lane, from: Endpoint, layout: &Layout) -> Option<f64> {
     let Endpoint::Node(from) = from else { return None };
     let side = layout.side(from)?.bounds;
     (1..200).map(|step| f64::from(step) / 200.0).find(|share| side.distance(lane.at(*share)) > GAP * 0.42)
 }
 
-/// The strength at `time` of a mark that appeared at `since` and fades over `linger`, from 1 down to 0.
+/// The intensity at `time` of a marker that appeared at `since` and fades from 1 to 0 over `linger`.
 #[must_use]
 pub fn fade(since: Micros, time: Micros, linger: Micros) -> f64 {
     if time < since || linger <= 0.0 { 0.0 } else { (1.0 - (time - since) / linger).max(0.0) }
@@ -258,7 +258,7 @@ mod tests {
         let clock = ClockView { at: Time(1_000), mono: Mono(50_000), rate_ppm: 2_000_000 };
         let mut node = NodeView { clock, ..NodeView::default() };
         node.status.timer = Some(Timer { kind: TimerKind::Election, armed: Mono(50_000), deadline: Mono(60_000) });
-        // The clock runs twice as fast: after 2.5 ms of global time half of the 10 ms are gone.
+        // The clock runs at double speed, so half of the 10 ms have elapsed after 2.5 ms of global time.
         assert_eq!(timer_left(&node, 3_500.0), Some((5_000.0, 10_000.0)));
         assert_eq!(timer_left(&node, 99_000.0), Some((0.0, 10_000.0)));
     }

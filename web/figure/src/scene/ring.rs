@@ -1,7 +1,7 @@
 //! The shapes that stay fixed between two events.
 //!
-//! These are the nodes with their votes and disks, and the lanes, whole or cut.
-//! They change with each event, not with each frame; `motion` has the moving shapes.
+//! These are the nodes, with their votes and disks, and the links between them. They change per event, not per frame;
+//! `motion` has the moving shapes.
 
 use quorumscope_core::few;
 use std::collections::BTreeSet;
@@ -29,13 +29,13 @@ pub fn hue(term: Term) -> u64 {
     if turn == 0 { 0 } else { (turn - 1) % HUES + 1 }
 }
 
-/// The hue of a term in the cluster. A Byzantine protocol does its work in view 0, so that view is not grey.
+/// The hue of a term in the cluster panel. Byzantine protocols do real work in view 0, so that view is not grey.
 #[must_use]
 pub fn hue_in(view: &View, term: Term) -> u64 {
     if view.may_lie() { working_hue(term) } else { hue(term) }
 }
 
-/// The hue of a term in which something happens: a node leads, sends or appends. It is never grey.
+/// The hue of a term in which a node leads, sends or appends. Never grey.
 #[must_use]
 pub fn working_hue(term: Term) -> u64 {
     match hue(term) {
@@ -49,40 +49,40 @@ pub fn working_hue(term: Term) -> u64 {
 pub struct NodeShape {
     /// The node's id.
     pub id: NodeId,
-    /// Its position.
+    /// The position of the node's centre.
     pub place: Point,
-    /// Whether it is up, paused or down.
+    /// Whether the node is up, paused or down.
     pub liveness: Liveness,
-    /// Its role.
+    /// The node's protocol role.
     pub role: Role,
-    /// The look and the name of that role.
+    /// The display style and name of the role.
     pub look: RoleFace,
-    /// Its part in the cluster.
+    /// The node's membership status, such as voter or learner.
     pub part: Part,
-    /// Whether it lies.
+    /// Whether the node is Byzantine.
     pub lies: bool,
-    /// The text of its conviction, if any.
+    /// A description of the node's proven misbehaviour, if any.
     pub verdict: Option<String>,
-    /// Its entry at the index at which honest nodes have committed different entries, if there is one.
+    /// If honest nodes have committed conflicting entries, a label for this node's entry at that index.
     pub differs: Option<String>,
-    /// Its threat level, if the protocol has one.
+    /// The node's threat level, if the protocol has one.
     pub threat: Option<ThreatFace>,
-    /// Its term; the durable one while it is down.
+    /// The current term, or the persisted term while the node is down.
     pub term: Term,
-    /// The hue of that term.
+    /// The hue of `term`.
     pub hue: u64,
     /// The term as text: `term 3`, `epoch 1, view 0`.
     pub when: String,
-    /// What its protocol shows of its state: an acceptor's promise and vote.
+    /// Protocol-specific state to display, such as a Paxos acceptor's promise and accepted value.
     pub notes: Vec<String>,
-    /// One dot per voter while it asks for votes; empty otherwise.
+    /// One dot per voter while the node is a candidate or pre-candidate; otherwise empty.
     pub votes: Vec<VoteDot>,
-    /// Its disk.
+    /// The state of the node's disk.
     pub disk: Disk,
 }
 
 impl NodeShape {
-    /// Its role and what else marks it: `follower, lies`.
+    /// Describes the node's role and any additional status: `follower, lies`.
     #[must_use]
     pub fn standing(&self) -> String {
         let standing = face::marked(&face::standing(self.look, self.part), self.lies, self.verdict.is_some());
@@ -92,7 +92,7 @@ impl NodeShape {
         }
     }
 
-    /// Its name for screen readers: `n1, leader, term 2`.
+    /// The accessible name for screen readers: `n1, leader, term 2`.
     #[must_use]
     pub fn label(&self) -> String {
         let when = (self.look.ring != Ring::Crossed).then_some(&self.when);
@@ -104,13 +104,13 @@ impl NodeShape {
 /// The state of one vote for a candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VoteDot {
-    /// It has said yes.
+    /// The candidate has received the vote.
     Have,
-    /// Its yes is on its way, or waits for its disk.
+    /// The vote was granted, but the response is in flight or waiting for a disk write.
     Coming,
-    /// It has said no.
+    /// The voter rejected the request.
     Refused,
-    /// Nothing is known.
+    /// There is no response yet.
     Open,
 }
 
@@ -119,13 +119,13 @@ pub enum VoteDot {
 pub enum Disk {
     /// Everything is synced.
     Synced,
-    /// A write is on its way to the disk.
+    /// A write is in progress.
     Writing,
-    /// The node is down; what was not synced is gone.
+    /// The node is down, and unsynced writes are lost.
     Down,
 }
 
-/// The nodes of a view, in order.
+/// Returns the shapes of all nodes in `view`, ordered by id.
 #[must_use]
 pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
     let (members, conflict) = (view.members(), broken(view));
@@ -158,7 +158,8 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
     shapes.collect()
 }
 
-/// The conflict between honest nodes' committed entries. Searches only after a violation, because it reads all logs.
+/// Finds a conflict between the committed entries of honest nodes. This scans all logs, so it only runs after a
+/// violation.
 #[must_use]
 pub fn broken(view: &View) -> Option<Conflict> {
     if view.violations.is_empty() { None } else { face::conflict(view) }
@@ -213,28 +214,28 @@ pub struct LaneShape {
     pub from: NodeId,
     /// The receiver.
     pub to: NodeId,
-    /// Its curve.
+    /// The curve to draw.
     pub lane: Lane,
-    /// Its state.
+    /// Whether messages can pass in this direction.
     pub state: LaneState,
 }
 
 /// The state of one direction of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LaneState {
-    /// Messages pass.
+    /// Messages are delivered.
     Open,
-    /// An end does not run.
+    /// The link is intact, but one of its nodes is not running.
     Idle,
-    /// Nothing passes, and nothing passes the other way.
+    /// The link is cut in both directions, but its nodes are connected through others.
     Cut,
-    /// Its ends are in different groups of a partition.
+    /// The nodes are on different sides of a partition.
     Apart,
-    /// Nothing passes this way, but the other way is open.
+    /// This direction is cut, but the opposite one is open.
     CutOneWay,
 }
 
-/// Every direction between every two nodes.
+/// Returns both directions of the link between each pair of nodes.
 #[must_use]
 pub fn lanes(view: &View, layout: &Layout) -> Vec<LaneShape> {
     let runs =
@@ -270,7 +271,7 @@ pub fn groups(view: &View) -> Vec<Vec<NodeId>> {
     split(view, &view.cut)
 }
 
-/// The liveness as a name, for assistive technology and tests.
+/// The name of a node's status, for assistive technology and tests.
 #[must_use]
 pub fn status_name(liveness: Liveness) -> &'static str {
     match liveness {

@@ -1,46 +1,45 @@
-//! Maps times to the pixels of the timeline.
+//! Maps times to pixels on the timeline, and computes the axis labels.
 //!
-//! A window of time laid over a width of pixels, and the labels under it. Pure
-//! arithmetic; the window itself is chosen by the model.
+//! The caller chooses the time window.
 
 use super::geometry::Fixed;
 use super::motion::Micros;
 
-/// A window of time on a strip of pixels.
+/// A linear scale from a time window to pixels.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Ruler {
-    /// First time shown.
+    /// The start of the window.
     pub from: Micros,
-    /// Last time shown.
+    /// The end of the window.
     pub to: Micros,
-    /// Pixels from the first to the last.
+    /// The width in pixels, including both margins.
     pub width: f64,
 }
 
-/// Free pixels at both ends, so that a cursor at an end is seen whole.
+/// The margin at each end, in pixels, so that the cursor is never clipped.
 pub const MARGIN: f64 = 12.0;
 
 impl Ruler {
-    /// A ruler over these times; a window of no length gets a millisecond.
+    /// Creates a ruler. A window shorter than one millisecond is extended to that length.
     #[must_use]
     pub fn new(from: Micros, to: Micros, width: f64) -> Self {
         Self { from, to: to.max(from + 1_000.0), width: width.max(2.0 * MARGIN + 1.0) }
     }
 
-    /// The pixel of a time; may lie outside the strip.
+    /// The x coordinate of `time`, which may lie outside the ruler.
     #[must_use]
     pub fn x(&self, time: Micros) -> f64 {
         MARGIN + (time - self.from) / (self.to - self.from) * (self.width - 2.0 * MARGIN)
     }
 
-    /// The time at a pixel, within the window.
+    /// The time at coordinate `x`, clamped to the window.
     #[must_use]
     pub fn time(&self, x: f64) -> Micros {
         let share = ((x - MARGIN) / (self.width - 2.0 * MARGIN)).clamp(0.0, 1.0);
         self.from + share * (self.to - self.from)
     }
 
-    /// The part of a span that lies in the window, as left edge and width; `None` if no part does.
+    /// Clips a time range to the window and returns its left edge and width in pixels, or `None` if nothing remains.
     #[must_use]
     pub fn span(&self, from: Micros, to: Micros) -> Option<(f64, f64)> {
         let (from, to) = (from.max(self.from), to.min(self.to));
@@ -53,10 +52,10 @@ impl Ruler {
         time >= self.from && time <= self.to
     }
 
-    /// Times to label, round numbers, with room for each label.
+    /// Returns tick times at round numbers, spaced so that their labels do not overlap.
     #[must_use]
     pub fn ticks(&self) -> Vec<Micros> {
-        /// The least distance between two labels, in pixels.
+        /// The minimum distance between two labels, in pixels.
         const ROOM: f64 = 74.0;
         let wanted = (self.to - self.from) * ROOM / (self.width - 2.0 * MARGIN).max(1.0);
         let magnitude = 10u64.pow((wanted as u64).max(1).ilog10()) as f64;
@@ -71,7 +70,7 @@ impl Ruler {
     }
 }
 
-/// A time as people read it, in a unit that fits the step between two of them: `0.4 s`, `12 ms`.
+/// Formats `time` in a unit that suits the tick interval `step`: `0.4 s`, `12 ms`.
 #[must_use]
 pub fn label(time: Micros, step: Micros) -> String {
     if step >= 100_000.0 {

@@ -1,7 +1,7 @@
-//! How do groups of nodes share an area?
+//! Arranges groups of nodes within an area.
 //!
-//! It tries a few arrangements and keeps the one that leaves most room. If none leaves enough, the nodes shrink.
-//! If that does not help either, the sides of a partition keep room for one line of words at each node.
+//! The layout tries a few arrangements and keeps the most spacious one. If none has enough space, the nodes shrink. If
+//! that is still not enough during a partition, only one label line per node is reserved.
 
 use core::f64::consts::{FRAC_PI_2, PI, TAU};
 
@@ -9,33 +9,33 @@ use super::geometry::{Point, cos, sin};
 use super::layout::{RIM, RING_LIMIT};
 use crate::shape::Bounds;
 
-/// Pixels between two sides of a partition.
+/// The gap between two sides of a partition, in pixels.
 pub const GAP: f64 = 26.0;
 
-/// The least radius that holds a name.
+/// The minimum node radius that still fits a name.
 const SMALLEST: f64 = 15.0;
 
-/// What a node needs.
+/// The space requirements of a node.
 #[derive(Clone, Copy)]
 pub(super) struct Need {
     pub radius: f64,
-    /// The size of its words.
+    /// The font size of the label.
     pub letters: f64,
-    /// How many lines they have.
+    /// The number of lines in the label.
     pub lines: usize,
 }
 
-/// The places of one group.
+/// The box and node positions of one group.
 pub(super) struct Seats {
     pub bounds: Bounds,
     pub inside: Bounds,
     pub places: Vec<Point>,
-    /// The room that it has, as a share of the room that it needs.
+    /// The ratio of available to required space. Below 1, the group is cramped.
     ease: f64,
 }
 
 impl Seats {
-    /// Shrinks a box that is far larger than its nodes and their words need.
+    /// Shrinks the box to fit its nodes and their labels.
     fn hugged(self, need: Need) -> Self {
         let Some(nodes) = self.places.iter().map(|at| Bounds::new(*at, 0.0, 0.0)).reduce(Bounds::with) else {
             return self;
@@ -53,19 +53,19 @@ impl Seats {
 }
 
 impl Need {
-    /// The usual width and height of its words.
+    /// The typical width and height of the label.
     fn words(self) -> (f64, f64) {
         (self.letters * [0.0, 8.0, 11.5][self.lines.min(2)], self.lines as f64 * self.letters * 1.25 + 2.0)
     }
 }
 
-/// The radius of the nodes, and the seats of groups of these sizes.
+/// Computes the node radius and the positions for groups with the node counts in `counts`.
 pub(super) fn seat(counts: &[usize], area: Bounds, mut need: Need) -> (f64, Vec<Seats>) {
     let ease = |all: &[Seats]| all.iter().map(|seats| seats.ease).fold(f64::INFINITY, f64::min);
     let wanted = need.radius;
     loop {
         let tried = (1..=counts.len().min(7)).map(|rows| in_rows(counts, rows, area, need));
-        // Sides read best beside each other. Large nodes rather shrink a little than move into rows.
+        // Sides are easiest to read in a single row, so prefer shrinking large nodes slightly to adding rows.
         let enough = if need.radius > 2.0 * SMALLEST { 0.8 } else { 1.0 };
         let is_better = |next: &[Seats], best: &[Seats]| ease(best) < enough && ease(next) > ease(best) * 1.05;
         let best = tried.reduce(|best, next| if is_better(&next, &best) { next } else { best });
@@ -83,7 +83,7 @@ pub(super) fn seat(counts: &[usize], area: Bounds, mut need: Need) -> (f64, Vec<
     }
 }
 
-/// Gives each group a box, in so many rows. A larger group gets a larger box.
+/// Assigns each group a box, using at most `rows` rows. Larger groups get larger boxes.
 fn in_rows(counts: &[usize], rows: usize, area: Bounds, need: Need) -> Vec<Seats> {
     if let [count] = counts {
         return vec![in_box(*count, area, None, need)];
@@ -95,7 +95,7 @@ fn in_rows(counts: &[usize], rows: usize, area: Bounds, need: Need) -> Vec<Seats
     for (row, (top, height)) in rows.iter().zip(shares(&heights, area.from.y, area.to.y)) {
         let widths: Vec<f64> = row.iter().map(weight).collect();
         for (count, (left, width)) in row.iter().zip(shares(&widths, area.from.x, area.to.x)) {
-            // A narrow box has its caption in two lines.
+            // In a narrow box, the caption takes two lines.
             let caption = need.letters * if width < need.letters * 19.0 { 2.7 } else { 1.4 } + 6.0;
             all.push(in_box(*count, Bounds::new(Point::new(left, top), width, height), Some(caption), need));
         }
@@ -103,7 +103,7 @@ fn in_rows(counts: &[usize], rows: usize, area: Bounds, need: Need) -> Vec<Seats
     all
 }
 
-/// Divides a stretch by weights, with gaps: the start and the length of each part.
+/// Divides `from..to` in proportion to `weights`, with gaps in between. Yields the start and length of each part.
 fn shares(weights: &[f64], mut from: f64, to: f64) -> impl Iterator<Item = (f64, f64)> {
     let gaps = (weights.len() - 1) as f64;
     let gap = GAP.min((to - from) / (4.0 * gaps + 1.0));
@@ -118,18 +118,18 @@ fn shares(weights: &[f64], mut from: f64, to: f64) -> impl Iterator<Item = (f64,
 fn in_box(count: usize, bounds: Bounds, caption: Option<f64>, need: Need) -> Seats {
     let inside =
         caption.map_or(bounds, |caption| Bounds { from: bounds.from.moved(0.0, caption), ..bounds }.grown(-3.0));
-    // A large box keeps its nodes away from its outline.
+    // Add padding to large boxes.
     let padded = |length: f64| length - if caption.is_some() { ((length - 280.0) * 0.3).clamp(0.0, 70.0) } else { 0.0 };
     let (width, height) = (padded(inside.to.x - inside.from.x), padded(inside.to.y - inside.from.y));
     let reach = need.radius + RIM + 2.0;
     let (wide, tall) = need.words();
-    // The first node of a whole cluster is at the top. The ring of a side may turn.
+    // Without a partition, the first node is always at the top. The ring of a partition side may be rotated.
     let turns = [0.0, -PI / count.max(1) as f64, -FRAC_PI_2];
     let mut best = Seats { bounds, inside, places: Vec::new(), ease: f64::NEG_INFINITY };
     for turn in &turns[..if caption.is_some() { 3 } else { 1 }] {
         let (unit, extent) = pattern(count, *turn, width / height.max(1.0));
         let is_row = extent.y < 0.01;
-        // The words stand beside the nodes, or above and below them. Those of a single row, or of rows, stand below.
+        // Labels go beside the nodes, or above and below them. In a single row or a grid, none go above.
         let above = if is_row || count > RING_LIMIT { 0.0 } else { tall };
         let beside = (reach + wide, reach.max(tall / 2.0), reach.max(tall / 2.0));
         let stacked = (reach.max(wide * 0.42), reach + above, reach + tall);
@@ -148,7 +148,7 @@ fn in_box(count: usize, bounds: Bounds, caption: Option<f64>, need: Need) -> Sea
             let places: Vec<Point> = unit.iter().map(|at| middle.moved(at.x * x, at.y * y)).collect();
             let apart =
                 (need.radius * 3.2).max(need.radius * 2.0 + 40.0 + (top + bottom - 2.0 * reach - 40.0).max(0.0) / 3.0);
-            // A box without room for one node and its words is too small, however few nodes it holds.
+            // Even with few nodes, a box is too small if one node and its label do not fit.
             let fits = (width / (2.0 * side)).min(height / (top + bottom));
             let ease = (closest(&places) / apart).min(if fits < 1.0 { fits } else { 3.0 });
             if ease > best.ease + 0.03 || best.places.is_empty() {
@@ -159,7 +159,8 @@ fn in_box(count: usize, bounds: Bounds, caption: Option<f64>, need: Need) -> Sea
     best
 }
 
-/// A ring, or rows for a large group, stretched to a square of side 1 around the origin. Also its extent before that.
+/// Returns the points of a ring, or of a grid for a large group, normalised to a unit square centred on the origin.
+/// Also returns their extent before normalisation.
 fn pattern(count: usize, turn: f64, aspect: f64) -> (Vec<Point>, Point) {
     let columns = ((count as f64 * aspect * 1.2).sqrt().round() as usize).max(1);
     let place = |index: usize| {

@@ -1,4 +1,4 @@
-//! Which sides does a partition have, and does each hold a quorum?
+//! Finds the sides of a network partition and checks whether each has a quorum.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use quorumscope_core::types::NodeId;
 use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::view::{Liveness, NodeView, View};
 
-/// The rules that, while off, make a quorum one vote smaller.
+/// Disabling any of these rules makes quorums one vote smaller.
 const QUORUM_RULES: [Rule; 4] = [Rule::MajorityQuorum, Rule::PbftQuorum, Rule::HotStuffQuorum, Rule::HybridQuorum];
 
 /// Whether a scenario runs with quorums that are one vote too small.
@@ -19,8 +19,8 @@ pub fn is_weakened(scenario: &Scenario) -> bool {
     scenario.rules_off.iter().any(|rule| QUORUM_RULES.contains(rule))
 }
 
-/// The groups into which these cuts split a view's nodes: nodes that hear each other, perhaps through others or in one
-/// direction alone. One group means that there is no partition.
+/// Splits the nodes of `view` into connected components, given the cut links. Two nodes are adjacent if at least one
+/// direction between them is open. A single component means that there is no partition.
 #[must_use]
 pub fn split(view: &View, cut: &BTreeSet<(Endpoint, Endpoint)>) -> Vec<Vec<NodeId>> {
     let is_cut = |from, to| cut.contains(&(Endpoint::Node(from), Endpoint::Node(to)));
@@ -39,19 +39,19 @@ pub fn split(view: &View, cut: &BTreeSet<(Endpoint, Endpoint)>) -> Vec<Vec<NodeI
     groups
 }
 
-/// What a side can do.
+/// The result of the quorum check for one side of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verdict {
-    /// Its voters that run, out of all voters: `3 of 5`.
+    /// The number of available voters out of all voters: `3 of 5`.
     pub count: String,
-    /// The consequence: `a majority`.
+    /// The outcome as text: `a majority`.
     pub words: &'static str,
-    /// Whether they are enough.
+    /// Whether the side has enough voters to make progress.
     pub enough: bool,
 }
 
-/// Counts the votes of a side, in the configuration of its leader, or else of its newest log. The other side may
-/// believe in another one.
+/// Checks whether `side` has a quorum. Uses the configuration of the side's leader, or else of its node with the most
+/// up-to-date log. Other sides may have a different configuration.
 #[must_use]
 pub fn verdict(view: &View, side: &[NodeId], weakened: bool) -> Verdict {
     let nodes = || side.iter().filter_map(|id| view.nodes.get(id));
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
     use crate::{Figure, Options, Script, read_time};
 
-    /// What a side says at a time of a run.
+    /// Returns the caption of `side` at time `at` in the scenario `source`.
     fn says(source: &str, at: &str, side: &[u32]) -> String {
         let mut figure = Figure::new(Script::read(source, &Options::default()).expect(source)).expect(source);
         let (at, weakened) = (read_time(at).expect(at), is_weakened(&figure.script().scenario));
@@ -119,6 +119,7 @@ mod tests {
         }
     }
 
+    /// Learners do not count towards either majority.
     #[test]
     fn a_joint_configuration_needs_both_halves_and_a_learner_counts_for_nothing() {
         let joint = crate::scenarios::by_name("Joint consensus").expect("it is built in").toml;

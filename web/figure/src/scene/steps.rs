@@ -1,6 +1,6 @@
-//! The layout of a round: lanes on an axis of equal steps, and the room for what the nodes have counted.
+//! The layout of a round: lanes, one equal-width column per phase, and space for each node's vote tally.
 //!
-//! A chart with more columns than fit is cut into pages. The page with the newest phase is shown.
+//! A chart with too many columns is split into pages, and the page with the latest phase is shown.
 
 use core::ops::Range;
 
@@ -14,29 +14,29 @@ use super::layout::Size;
 use super::motion::Micros;
 use crate::shape::{font, ink};
 
-/// The least width of a column, in pixels, if a chart can be cut.
+/// The minimum column width of a paginated chart, in pixels.
 const LEAST_COLUMN: f64 = 60.0;
-/// A few columns do not grow beyond this width.
+/// The maximum column width, in pixels.
 const MOST_COLUMN: f64 = 250.0;
 /// The height of one row of tallies below the lanes.
 pub const TALLY_ROW: f64 = 36.0;
-/// The least distance between lanes that have a tally beside them.
+/// The minimum lane spacing for showing tallies beside the lanes.
 const TALLY_PITCH: f64 = 20.5;
-/// The width of a tally's words.
+/// The width of a tally's label, in pixels.
 pub const TALLY_WORDS: f64 = 92.0;
 /// The height of the chain of blocks below the lanes.
 const CHAIN: f64 = 104.0;
-/// The least distance between lanes that leaves room for something below them.
+/// The minimum lane spacing for showing tallies or blocks below the lanes.
 const LEAST_PITCH: f64 = 26.0;
 
 /// The geometry of a round.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Steps {
-    /// The lanes. Its head is the height of the title.
+    /// The lane geometry. Its `head` is the y coordinate of the title.
     pub frame: Frame,
     /// The columns of the chart that are shown.
     pub shown: Range<usize>,
-    /// The newest column that has begun, or else the first.
+    /// The index of the latest column that has started, or 0 if none has.
     pub current: usize,
     /// Whether any column has begun.
     pub begun: bool,
@@ -44,33 +44,33 @@ pub struct Steps {
     pub width: f64,
     /// The upper edge of the columns.
     pub top: f64,
-    /// The size of the names of phases.
+    /// The font size of the phase names.
     pub letters: f64,
-    /// Whether those names have room to be bold.
+    /// Whether the phase names fit in bold.
     pub bold: bool,
-    /// Whether they are wider than their columns, and so take two rows in turn.
+    /// Whether the phase names are wider than their columns and therefore alternate between two rows.
     pub staggered: bool,
-    /// The width that the title may take.
+    /// The maximum width of the title.
     pub title: f64,
-    /// Where the nodes' counts go.
+    /// The position of the vote tallies.
     pub aside: Aside,
 }
 
-/// The place of what the nodes have counted.
+/// The position of the vote tallies relative to the lanes.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Aside {
-    /// They count nothing, or there is no room.
+    /// Not shown, because the protocol has no tallies or there is no space.
     Nowhere,
     /// Beside each lane: the left edge and the width.
     Beside(f64, f64),
-    /// Below the lanes in two columns, from this height.
+    /// Below the lanes in two columns, starting at this y coordinate.
     Below(f64),
     /// One chain of blocks below the lanes, with this corner and size.
     Chain(Point, Size),
 }
 
 impl Steps {
-    /// Lays out a chart at a time. `reserved` pixels at the right of the title stay free.
+    /// Lays out `chart` at `time`, leaving `reserved` pixels free to the right of the title.
     #[must_use]
     pub fn new(size: Size, reserved: f64, view: &View, chart: &Chart, time: Micros) -> Self {
         let mut frame = Frame::compact(size, view, (0.0, 0.0));
@@ -108,25 +108,25 @@ impl Steps {
         Self { frame, shown, current, begun, width, top, letters, bold, staggered, title, aside }
     }
 
-    /// The left edge of the column at a place of the page.
+    /// The left edge of the column at index `place` of the current page.
     #[must_use]
     pub fn x(&self, place: usize) -> f64 {
         self.frame.gutter + self.width * place as f64
     }
 
-    /// Whether the column at a place of the page lies ahead of the cursor.
+    /// Whether the column at index `place` of the current page lies ahead of the cursor.
     #[must_use]
     pub fn is_ahead(&self, place: usize) -> bool {
         !self.begun || self.shown.start + place > self.current
     }
 
-    /// The columns that are shown, each with its place.
+    /// Iterates over the visible columns and their indices within the page.
     pub fn columns<'a>(&self, chart: &'a Chart) -> impl Iterator<Item = (usize, &'a Column)> + use<'a> {
         chart.columns.get(self.shown.clone()).unwrap_or_default().iter().enumerate()
     }
 }
 
-/// The side of a cell in a tally of so many voters.
+/// The side length of a tally cell for the given number of voters, in pixels.
 #[must_use]
 pub fn cell(voters: usize) -> f64 {
     (84.0 / voters.max(1) as f64).min(15.0)
@@ -149,7 +149,8 @@ fn aside(size: Size, view: &View, spare: f64, pitch: f64) -> Aside {
     }
 }
 
-/// The page that holds a column, given each column's round. If it can, a page ends before a round begins.
+/// Returns the page of at most `most` columns that contains `column`. `rounds` names the round of each column. Pages
+/// break at round boundaries if possible.
 fn page(rounds: &[&str], most: usize, column: usize) -> Range<usize> {
     let begins = |place: &usize| !rounds[..*place].contains(&rounds[*place]);
     let mut first = 0;
@@ -160,7 +161,7 @@ fn page(rounds: &[&str], most: usize, column: usize) -> Range<usize> {
         }
         first = end;
     }
-    // The last page reaches back, so that it is not left with a column or two.
+    // Extend the last page backwards, so that it does not show only one or two columns.
     (rounds.len().saturating_sub(most)..first).find(begins).unwrap_or(first)..rounds.len()
 }
 

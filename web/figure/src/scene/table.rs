@@ -1,7 +1,8 @@
 //! The layout of the log table.
 //!
-//! Each node has a row and each index a column. The table shows as many columns as fit, the newest last. Marks show the
-//! leader's view of its followers. *Committed* is the node's own knowledge, and *decided* the oracle's.
+//! Each node has a row and each log index a column. The table shows the latest columns that fit. Markers show the
+//! leader's nextIndex and matchIndex for each follower. *Committed* means that the node knows of the commit; *decided*
+//! means that the oracle does.
 
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ use quorumscope_lab::view::{Liveness, NodeView, View};
 
 use super::ring::{broken, hue_in};
 
-/// The whole table.
+/// The contents of the log table.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Table {
     /// The indices shown, oldest first.
@@ -24,7 +25,7 @@ pub struct Table {
     pub differs: Option<LogIndex>,
     /// For each column, whether the oracle counts it as committed.
     pub decided: Vec<bool>,
-    /// The first and last entry that is committed, though no running node knows it.
+    /// The first and last index that are committed without any running node knowing it yet.
     pub unknown: Option<(LogIndex, LogIndex)>,
     /// One row per node.
     pub rows: Vec<Row>,
@@ -35,56 +36,56 @@ pub struct Table {
 pub struct Row {
     /// The node.
     pub node: NodeId,
-    /// Whether it runs; the durable log of a node that does not is drawn faint.
+    /// Whether the node is running. If not, its durable log is drawn faded.
     pub up: bool,
-    /// Whether it leads.
+    /// Whether the node is a leader.
     pub leads: bool,
-    /// Its part in the cluster.
+    /// The node's membership status, such as voter or learner.
     pub part: Part,
-    /// Its commit index.
+    /// The node's commit index.
     pub commit: LogIndex,
     /// The number of columns that a snapshot has replaced, and the snapshot's last index. Those columns have no cells.
     pub compacted: (u64, LogIndex),
-    /// A snapshot on its way to the node.
+    /// A snapshot that is being transferred to the node.
     pub arriving: Option<Arriving>,
     /// One cell per column.
     pub cells: Vec<Cell>,
 }
 
-/// A snapshot on its way, in the place of the cells that it will fill.
+/// A snapshot transfer in progress, drawn in place of the cells that it will fill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Arriving {
-    /// How many cells precede it.
+    /// The number of cells before the snapshot.
     pub after: usize,
-    /// How many cells it replaces.
+    /// The number of cells that the snapshot covers.
     pub cells: usize,
-    /// Its progress, as the leader knows it.
+    /// The progress of the transfer, as known to the leader.
     pub transfer: Transfer,
 }
 
-/// One position of one log.
+/// One index of one node's log.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Cell {
     /// The entry, if there is one.
     pub entry: Option<Arc<Entry>>,
-    /// Whether the node knows that it is committed.
+    /// Whether the node knows that the entry is committed.
     pub committed: bool,
-    /// Whether the node has it on its disk.
+    /// Whether the node has persisted the entry.
     pub durable: bool,
-    /// Whether the leader will send this index to the node next.
+    /// Whether this is the leader's nextIndex for the node.
     pub next: bool,
-    /// Whether the leader knows that the logs are equal up to here.
+    /// Whether this is the leader's matchIndex for the node.
     pub matched: bool,
 }
 
-/// The table with at most `fit` columns. One column beyond the longest log stays free, as the place of the next entry.
+/// Builds the table with at most `fit` columns. One column after the longest log is left empty for the next entry.
 #[must_use]
 pub fn table(view: &View, fit: u64) -> Table {
     let longest = view.nodes.values().map(|node| node.last_index().0).max().unwrap_or(0);
     let fit = fit.max(1);
     let last = (longest + 1).max(fit);
     let columns: Vec<LogIndex> = (last - fit + 1..=last).map(LogIndex).collect();
-    // Only the leader of the highest term counts: a deposed one may still believe that it leads.
+    // Use the leader with the highest term, because a deposed leader may not have stepped down yet.
     let leads = view.leader();
     let leader = leads.and_then(|leader| view.nodes.get(&leader));
     let members = view.members();
@@ -134,13 +135,13 @@ fn up(node: &NodeView) -> bool {
     matches!(node.liveness, Liveness::Up | Liveness::Paused)
 }
 
-/// A node that is down knows nothing; of its durable log the oracle tells what is committed.
+/// Asks the oracle whether an entry in a stopped node's durable log is committed, since the node has no commit index.
 fn was_committed(view: &View, node: &NodeView, index: LogIndex) -> bool {
     let decided = view.decided.get(&index);
     decided.is_some() && decided.copied() == node.term_at(index)
 }
 
-/// The terms that have an entry in the table, for the legend.
+/// The terms that occur in any log or are a node's current term, for the legend.
 #[must_use]
 pub fn terms(view: &View) -> Vec<Term> {
     let of_nodes =

@@ -1,10 +1,10 @@
-//! Is every label of a picture legible?
+//! Bounding boxes, and a check that no label is clipped or covered.
 
 use super::{Claim, Font, Form, Motion, Shape};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Anchor, Size};
 
-/// A box with sides parallel to the picture's.
+/// An axis-aligned bounding box.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Bounds {
     /// The upper left corner.
@@ -14,13 +14,13 @@ pub struct Bounds {
 }
 
 impl Bounds {
-    /// The box with this upper left corner, width and height.
+    /// Creates a box from its upper left corner, width and height.
     #[must_use]
     pub fn new(from: Point, width: f64, height: f64) -> Self {
         Self { from, to: from.moved(width, height) }
     }
 
-    /// The box of the letters of a text with its baseline at a point.
+    /// Estimates the bounding box of `text` with its baseline at `at`.
     #[must_use]
     pub fn of_text(at: Point, text: &str, font: Font) -> Self {
         let width = font.width(text);
@@ -32,45 +32,45 @@ impl Bounds {
         Self::new(at.moved(-left, -font.size * 0.76), width, font.size * 0.96)
     }
 
-    /// This box, larger by a margin on each side.
+    /// Returns this box expanded by `margin` on each side.
     #[must_use]
     pub fn grown(self, margin: f64) -> Self {
         Self { from: self.from.moved(-margin, -margin), to: self.to.moved(margin, margin) }
     }
 
-    /// The smallest box around both.
+    /// Returns the smallest box that contains both boxes.
     #[must_use]
     pub fn with(self, other: Self) -> Self {
         let from = Point::new(self.from.x.min(other.from.x), self.from.y.min(other.from.y));
         Self { from, to: Point::new(self.to.x.max(other.to.x), self.to.y.max(other.to.y)) }
     }
 
-    /// Its centre.
+    /// The centre of the box.
     #[must_use]
     pub fn center(self) -> Point {
         self.from.towards(self.to, 0.5)
     }
 
-    /// Whether the two share an area.
+    /// Whether the two boxes overlap. Touching edges do not count.
     #[must_use]
     pub fn overlaps(self, other: Self) -> bool {
         self.from.x < other.to.x && other.from.x < self.to.x && self.from.y < other.to.y && other.from.y < self.to.y
     }
 
-    /// The distance to a point; 0 for a point within.
+    /// The distance to `point`, or 0 if the point is inside the box.
     #[must_use]
     pub fn distance(self, point: Point) -> f64 {
         point.distance(Point::new(point.x.max(self.from.x).min(self.to.x), point.y.max(self.from.y).min(self.to.y)))
     }
 
-    /// Whether it lies within a picture of this size.
+    /// Whether the box lies entirely within a picture of this size.
     #[must_use]
     pub fn is_within(self, size: Size) -> bool {
         self.from.x >= 0.0 && self.from.y >= 0.0 && self.to.x <= size.width && self.to.y <= size.height
     }
 }
 
-/// A text or a solid shape in the picture's coordinates. A circle is a point with a reach.
+/// A text or a solid shape in absolute coordinates. A circle is stored as a zero-size box with `reach` as its radius.
 struct Placed<'a> {
     bounds: Bounds,
     reach: f64,
@@ -78,7 +78,8 @@ struct Placed<'a> {
     claim: Claim,
 }
 
-/// One sentence for each label that is cut off or covered. `taken` are the boxes of what lies over the picture.
+/// Returns an error message for each label that is clipped or covered. `taken` holds the bounds of any overlays on top
+/// of the picture.
 #[must_use]
 pub fn faults(shapes: &[Shape], size: Size, taken: &[Bounds]) -> Vec<String> {
     let solid = |bounds: &Bounds| Placed { bounds: *bounds, reach: 0.0, text: None, claim: Claim::Solid };
@@ -130,6 +131,7 @@ mod tests {
     use crate::shape::ink::INK;
     use crate::shape::{fill, font};
 
+    /// A label is reported if it crosses the edge, or overlaps other text, a solid shape or an overlay.
     #[test]
     fn a_label_is_faulted_for_an_edge_a_text_a_solid_shape_and_a_taken_box() {
         let (at, size) = (Point::new(50.0, 50.0), Size { width: 100.0, height: 100.0 });

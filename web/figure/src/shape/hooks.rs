@@ -1,23 +1,23 @@
-//! What does the page add to a shape? Clicks, keys, names for assistive technology, and handles for its style sheet.
+//! Interactive properties of a shape: click and keyboard targets, accessible names and CSS classes.
 
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId};
 
 use super::Shape;
 
-/// A thing that a reader can select.
+/// An item that the user can select.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Selection {
     /// A node.
     Node(NodeId),
     /// One direction of a link.
     Link(NodeId, NodeId),
-    /// A message on its way: the record that sent it, and the copy.
+    /// A message in flight: the record that sent it and the number of the copy.
     Message(RecordId, u32),
-    /// A position of a node's log.
+    /// An entry in a node's log.
     Entry(NodeId, LogIndex),
     /// A client.
     Client(ClientId),
-    /// Something that happened.
+    /// A recorded event.
     Record(RecordId),
 }
 
@@ -32,22 +32,22 @@ impl Selection {
     }
 }
 
-/// The parts of a shape that only the page uses. A figure keeps the key and `data-node`.
+/// The properties of a shape that only the web app uses. Standalone figures use only the key and `data-node`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Hooks {
-    /// Tells it from its siblings, from frame to frame.
+    /// Identifies the shape among its siblings across frames.
     pub key: Option<String>,
-    /// Its classes, separated by spaces. A rule of the style sheet overrides the shape's paint.
+    /// Space-separated CSS classes. Style sheet rules override the shape's paint.
     pub class: String,
-    /// Its `data-testid`.
+    /// The `data-testid` attribute.
     pub test: Option<String>,
-    /// Its tooltip.
+    /// The tooltip text.
     pub title: Option<String>,
-    /// What a click on it selects.
+    /// The item that a click selects.
     pub selects: Option<Selection>,
-    /// What Enter and Space select while it has the focus.
+    /// The item that Enter or Space selects while the shape has focus.
     pub button: Option<Selection>,
-    /// Further attributes.
+    /// Additional SVG attributes.
     pub attributes: Vec<(&'static str, String)>,
 }
 
@@ -56,14 +56,14 @@ impl Shape {
         self.hooks.get_or_insert_default()
     }
 
-    /// Gives it a key that none of its siblings has.
+    /// Sets the key, which must be unique among the shape's siblings.
     #[must_use]
     pub fn key(mut self, key: impl Into<String>) -> Self {
         self.hook().key = Some(key.into());
         self
     }
 
-    /// Adds classes.
+    /// Adds CSS classes.
     #[must_use]
     pub fn class(mut self, class: &str) -> Self {
         let all = &mut self.hook().class;
@@ -71,41 +71,43 @@ impl Shape {
         self
     }
 
-    /// Adds classes if a condition holds.
+    /// Adds CSS classes if `holds` is true.
     #[must_use]
     pub fn class_if(self, holds: bool, class: &str) -> Self {
         if holds { self.class(class) } else { self }
     }
 
-    /// Names it for tests.
+    /// Sets the `data-testid` attribute.
     #[must_use]
     pub fn test(mut self, name: impl Into<String>) -> Self {
         self.hook().test = Some(name.into());
         self
     }
 
-    /// Gives it a tooltip.
+    /// Sets the tooltip.
     #[must_use]
     pub fn title(mut self, title: impl Into<String>) -> Self {
         self.hook().title = Some(title.into());
         self
     }
 
-    /// Adds an attribute. The page is slower to update such a shape, so use it on what rests.
+    /// Adds an attribute. Shapes with attributes are slower to update in the web app, so use this only on static
+    /// shapes.
     #[must_use]
     pub fn with(mut self, name: &'static str, value: impl Into<String>) -> Self {
         self.hook().attributes.push((name, value.into()));
         self
     }
 
-    /// Makes a click on it select something.
+    /// Sets the item that a click on the shape selects.
     #[must_use]
     pub fn selects(mut self, selection: Selection) -> Self {
         self.hook().selects = Some(selection);
         self
     }
 
-    /// Makes it a button with this accessible name, for the keyboard. It or a group around it takes the clicks.
+    /// Makes the shape a keyboard-focusable button with the accessible name `name`. Clicks are handled separately: call
+    /// `selects` on the shape or an enclosing group.
     #[must_use]
     pub fn button(mut self, selection: Selection, name: impl Into<String>, pressed: bool) -> Self {
         self.hook().button = Some(selection);
@@ -113,7 +115,7 @@ impl Shape {
         shape.with("aria-label", name).with("aria-pressed", if pressed { "true" } else { "false" })
     }
 
-    /// Hides it from assistive technology, because a button's name says the same.
+    /// Hides the shape from assistive technology. Use this if a button's accessible name already has the same text.
     #[must_use]
     pub fn silent(self) -> Self {
         self.with("aria-hidden", "true")

@@ -1,29 +1,29 @@
-//! Which colours does a picture have?
+//! The colour palette.
 //!
-//! Each is a design token of the page. A figure stands alone, so the token's two values are repeated here, and a test
-//! compares them.
+//! Each colour is a design token of the web app. Figures are standalone, so the light and dark values of each token are
+//! duplicated here, and a test keeps them in sync.
 
 use quorumscope_core::types::Term;
 
 use crate::scene::ring::hue;
 
-/// A colour: its name in a figure's CSS, its light and its dark value, and the page's token.
+/// A colour: its name in a figure's CSS, its light value, its dark value, and the web app's design token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ink(pub &'static [&'static str; 4]);
 
-/// The ground of a picture.
+/// The background.
 pub const BACKGROUND: Ink = Ink(&["background", "#ffffff", "#10141b", "var(--stage)"]);
-/// A surface on that ground.
+/// A raised surface on the background.
 pub const SURFACE: Ink = Ink(&["surface", "#f2f4f7", "#181e27", "var(--raise)"]);
-/// Text.
+/// Primary text.
 pub const INK: Ink = Ink(&["ink", "#141923", "#e9edf4", "var(--ink)"]);
-/// Text of less weight.
+/// Secondary text.
 pub const SOFT: Ink = Ink(&["soft", "#414b5c", "#aab4c4", "var(--soft)"]);
-/// Text of least weight.
+/// The least prominent text.
 pub const MUTED: Ink = Ink(&["muted", "#596476", "#8792a4", "var(--mute)"]);
-/// Outlines of what is absent. Too faint for text.
+/// Outlines of absent or inactive items. The contrast is too low for text.
 pub const FAINT: Ink = Ink(&["faint", "#9aa4b2", "#4a5567", "var(--faint)"]);
-/// Lines.
+/// Lines and borders.
 pub const LINE: Ink = Ink(&["line", "#c2c9d4", "#364152", "var(--line-strong)"]);
 /// The selection and the cursor.
 pub const ACCENT: Ink = Ink(&["accent", "#2f5fd0", "#9db8ff", "var(--ring)"]);
@@ -36,7 +36,7 @@ pub const BAD: Ink = Ink(&["bad", "#c22a35", "#ff7b76", "var(--bad)"]);
 /// The first two sides of a partition.
 pub const SIDES: [Ink; 2] =
     [Ink(&["side-1", "#0e7a8b", "#5cc7d6", "var(--side-1)"]), Ink(&["side-2", "#b4501e", "#e08f66", "var(--side-2)"])];
-/// The hues of terms. The first is grey.
+/// The colours of terms, indexed by hue. Index 0 is grey.
 pub const TERMS: [Ink; 7] = [
     Ink(&["term-0", "#596476", "#8792a4", "var(--hue-0)"]),
     Ink(&["term-1", "#1a6ac0", "#58a8f5", "var(--hue-1)"]),
@@ -48,20 +48,20 @@ pub const TERMS: [Ink; 7] = [
 ];
 
 impl Ink {
-    /// The hue of a term.
+    /// Returns the colour of `term`.
     #[must_use]
     pub fn of(term: Term) -> Self {
         TERMS[hue(term) as usize]
     }
 
-    /// Its value on the page.
+    /// The CSS value that the web app uses, such as `var(--ink)`.
     #[must_use]
     pub fn token(self) -> &'static str {
         self.0[3]
     }
 }
 
-/// All colours.
+/// Iterates over all colours.
 pub fn palette() -> impl Iterator<Item = Ink> {
     [BACKGROUND, SURFACE, INK, SOFT, MUTED, FAINT, LINE, ACCENT, GOOD, WARN, BAD].into_iter().chain(SIDES).chain(TERMS)
 }
@@ -75,7 +75,7 @@ mod tests {
         let css = include_str!("../../../static/style.css");
         let (dark_tokens, light_tokens) = css.split_once("[data-theme=\"light\"]").expect("two themes");
         for ink @ Ink([name, light, dark, token]) in palette() {
-            // A figure lies on a panel of its host.
+            // A standalone figure uses the panel colour as its background.
             let token = if ink == BACKGROUND { "--panel" } else { &token[4..token.len() - 1] };
             assert!(light_tokens.contains(&format!("{token}: {light};")), "{name}");
             assert!(dark_tokens.contains(&format!("{token}: {dark};")), "{name}");

@@ -1,8 +1,8 @@
-//! What is a picture made of?
+//! The renderer-independent drawing primitives.
 //!
-//! A picture is a list of [`Shape`]s in the order of painting. `draw` makes the lists. Two renderers read them: one
-//! writes SVG text for figures and films, and the page builds its elements. Both ask [`Shape::element`] for the
-//! geometry, so they cannot disagree. [`faults`] measures the same list.
+//! A picture is a list of [`Shape`]s in paint order, produced by `draw`. Two renderers consume the list: one writes SVG
+//! text for figures and animations, and the web app builds DOM elements. Both get the geometry from [`Shape::element`],
+//! so they cannot disagree. [`faults`] checks the same list for illegible labels.
 
 mod audit;
 mod hooks;
@@ -19,83 +19,83 @@ use crate::scene::geometry::{Fixed, Point};
 /// One element of a picture, or a group of them.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Shape {
-    /// Its geometry.
+    /// The geometry.
     pub form: Form,
-    /// Its colours. A shape without any only takes clicks or waits for a style sheet, and figures leave it out.
+    /// The fill and stroke. An unpainted shape is only a click target or is styled by CSS, and figures omit it.
     pub paint: Paint,
-    /// The one property that changes from frame to frame. A film interpolates it for the shapes of the top level.
+    /// The one property that changes between frames. Animations interpolate it for top-level shapes.
     pub motion: Motion,
-    /// Where SVG text paints a shape of the top level. A film needs it, because its shapes come and go.
+    /// The z-order of a top-level shape in SVG output. Animations need it, because shapes appear and disappear.
     pub layer: Layer,
-    /// What [`faults`] demands of it, or of all shapes in the group.
+    /// How [`faults`] treats this shape or, for a group, all of its children.
     pub claim: Claim,
-    /// What the page adds.
+    /// Interactive properties for the web app.
     pub hooks: Option<Box<Hooks>>,
 }
 
 /// The geometry of a shape.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Form {
-    /// Shapes that are scaled, turned by so many degrees, and then moved to an origin.
+    /// Child shapes that are scaled, rotated, and then translated to `at`.
     Group {
         /// The origin.
         at: Point,
-        /// The scale.
+        /// The scale factor.
         scale: f64,
-        /// The angle, clockwise.
+        /// The clockwise rotation, in degrees.
         turn: f64,
-        /// The members.
+        /// The children, in paint order.
         shapes: Vec<Shape>,
     },
-    /// A centre and a radius.
+    /// A circle: its centre and radius.
     Circle(Point, f64),
-    /// The upper left corner, the width and height, and the radius of the corners.
+    /// A rectangle: its upper left corner, its width and height, and its corner radius.
     Rect(Point, (f64, f64), f64),
     /// An SVG path.
     Path(String),
-    /// One line of text with its baseline at a point.
+    /// A single line of text with its baseline at the given point.
     Text(Point, String, Font),
 }
 
-/// The property of a shape that changes smoothly.
+/// The animated property of a shape.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Motion {
-    /// None.
+    /// The shape is static.
     Rest,
-    /// Its offset.
+    /// A translation.
     At(Point),
-    /// Its opacity.
+    /// The opacity, from 0 to 1.
     Opacity(f64),
-    /// The start of its dashes.
+    /// The `stroke-dashoffset`, in pixels.
     DashOffset(f64),
 }
 
-/// The order of painting.
+/// The z-order of a shape, from back to front.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layer {
     /// Backgrounds and links.
     Ground,
     /// Most shapes.
     Nodes,
-    /// What travels over them.
+    /// Moving shapes, drawn on top.
     Moving,
 }
 
-/// A shape's claim to its room.
+/// How the label overlap check treats a shape.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Claim {
-    /// None of its own.
+    /// No constraint of its own. The shape inherits the claim of its parent group.
     Free,
-    /// Its text must lie within the picture, clear of all other text and of all solid shapes.
+    /// The shape's text must lie within the picture and must not overlap other text or solid shapes.
     Label,
-    /// Its circles and rectangles hide what they touch.
+    /// The shape's circles and rectangles cover any label that they overlap.
     Solid,
-    /// It travels beneath the labels. Like a solid shape, it hides those that are painted before it.
+    /// The shape moves beneath labels. It only covers labels that are painted before it.
     Beneath,
 }
 
 impl Motion {
-    /// The attribute that it sets, with its value.
+    /// Returns the name and value of the SVG attribute that this motion sets.
     #[must_use]
     pub fn attribute(self) -> Option<(&'static str, String)> {
         match self {
@@ -124,7 +124,7 @@ impl Shape {
         Self::new(Form::Group { at, scale, turn: 0.0, shapes }, Paint::default())
     }
 
-    /// A group with its own origin, turned clockwise by so many degrees.
+    /// A group with its own origin, rotated clockwise by `turn` degrees.
     #[must_use]
     pub fn turned(at: Point, turn: f64, shapes: Vec<Self>) -> Self {
         Self::new(Form::Group { at, scale: 1.0, turn, shapes }, Paint::default())
@@ -136,7 +136,7 @@ impl Shape {
         Self::new(Form::Circle(at, radius.max(0.0)), paint)
     }
 
-    /// A rectangle with round corners.
+    /// A rectangle with the corner radius `round`.
     #[must_use]
     pub fn rect(corner: Point, (width, height): (f64, f64), round: f64, paint: Paint) -> Self {
         Self::new(Form::Rect(corner, (width.max(0.0), height.max(0.0)), round), paint)
@@ -154,55 +154,55 @@ impl Shape {
         Self::path(format!("M{from}L{to}"), paint)
     }
 
-    /// A path that is centred on the origin, drawn at a place.
+    /// An icon: a path centred on the origin, scaled and translated to `at`.
     #[must_use]
     pub fn glyph(path: &str, at: Point, scale: f64, paint: Paint) -> Self {
         Self::placed(at, scale, vec![Self::path(path, paint)])
     }
 
-    /// Text with its baseline at a point.
+    /// A line of text with its baseline at `at`.
     #[must_use]
     pub fn text(at: Point, text: impl Into<String>, font: Font) -> Self {
         Self::new(Form::Text(at, text.into(), font), fill(font.ink))
     }
 
-    /// Gives it a motion. A group with an origin of its own cannot have [`Motion::At`]: put it into another.
+    /// Sets the animated property. A group with its own origin cannot use [`Motion::At`]; wrap it in another group.
     #[must_use]
     pub fn moving(self, motion: Motion) -> Self {
         Self { motion, ..self }
     }
 
-    /// Puts it into a layer.
+    /// Sets the layer.
     #[must_use]
     pub fn on(self, layer: Layer) -> Self {
         Self { layer, ..self }
     }
 
-    /// Claims that its text is legible: see [`Claim::Label`].
+    /// Marks the shape as a label that must stay legible. See [`Claim::Label`].
     #[must_use]
     pub fn label(self) -> Self {
         Self { claim: Claim::Label, ..self }
     }
 
-    /// Declares that it hides labels: see [`Claim::Solid`].
+    /// Marks the shape as opaque, so that it must not overlap labels. See [`Claim::Solid`].
     #[must_use]
     pub fn solid(self) -> Self {
         Self { claim: Claim::Solid, ..self }
     }
 
-    /// Declares that labels are painted over it: see [`Claim::Beneath`].
+    /// Marks the shape as one that labels may be painted over. See [`Claim::Beneath`].
     #[must_use]
     pub fn beneath(self) -> Self {
         Self { claim: Claim::Beneath, ..self }
     }
 
-    /// The members of a group.
+    /// The children of a group, or an empty slice for other shapes.
     #[must_use]
     pub fn children(&self) -> &[Self] {
         if let Form::Group { shapes, .. } = &self.form { shapes } else { &[] }
     }
 
-    /// Returns the name of its SVG element, and passes on its attributes other than colours, motion and hooks.
+    /// Returns the SVG element name, and calls `set` for each attribute except colours, motion and hooks.
     pub fn element(&self, set: &mut dyn FnMut(&'static str, String)) -> &'static str {
         let mut numbers = |numbers: &[(&'static str, f64)]| {
             for (name, value) in numbers.iter().filter(|(_, value)| *value != 0.0) {

@@ -1,4 +1,4 @@
-//! How is a shape painted, and how wide is a text?
+//! Fill, stroke and font styles, and text width estimation.
 
 use super::Ink;
 use crate::scene::geometry::{Fixed, Point};
@@ -7,54 +7,54 @@ use crate::scene::layout::Anchor;
 /// How a shape is filled and stroked. The default paints nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Paint {
-    /// The colour of its inside, with the opacity.
+    /// The fill colour and opacity.
     pub fill: Option<(Ink, f64)>,
-    /// The colour of its outline, with the width.
+    /// The stroke colour and width.
     pub stroke: Option<(Ink, f64)>,
     /// The lengths of a dash and of a gap.
     pub dashes: Option<(f64, f64)>,
-    /// How much of the whole shape is taken away, from 0 to 1.
+    /// The transparency of the whole shape, from 0 (opaque) to 1 (invisible).
     pub fade: f64,
 }
 
-/// An opaque inside.
+/// An opaque fill.
 #[must_use]
 pub fn fill(ink: Ink) -> Paint {
     tint(ink, 1.0)
 }
 
-/// An inside of this opacity.
+/// A fill with the given opacity.
 #[must_use]
 pub fn tint(ink: Ink, opacity: f64) -> Paint {
     Paint { fill: Some((ink, opacity)), ..Paint::default() }
 }
 
-/// An outline of this width.
+/// A stroke of the given width, with no fill.
 #[must_use]
 pub fn stroke(ink: Ink, width: f64) -> Paint {
     Paint::default().stroke(ink, width)
 }
 
 impl Paint {
-    /// Adds an outline of this width.
+    /// Sets the stroke colour and width.
     #[must_use]
     pub fn stroke(self, ink: Ink, width: f64) -> Self {
         Self { stroke: Some((ink, width)), ..self }
     }
 
-    /// Dashes the outline.
+    /// Makes the stroke dashed. The lengths are in pixels.
     #[must_use]
     pub fn dashed(self, dash: f64, gap: f64) -> Self {
         Self { dashes: Some((dash, gap)), ..self }
     }
 
-    /// Gives inside and outline this opacity.
+    /// Sets the opacity of both fill and stroke.
     #[must_use]
     pub fn opacity(self, opacity: f64) -> Self {
         Self { fade: 1.0 - opacity, ..self }
     }
 
-    /// Passes on its attributes other than colours.
+    /// Calls `set` for each non-default SVG attribute except colours.
     pub(super) fn measures(self, set: &mut dyn FnMut(&'static str, String)) {
         let amount = |part: Option<(Ink, f64)>| part.map_or(1.0, |(_, amount)| amount);
         let measures =
@@ -68,55 +68,56 @@ impl Paint {
     }
 }
 
-/// How text is set.
+/// A text style.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Font {
-    /// Its colour.
+    /// The text colour.
     pub ink: Ink,
-    /// Its size in pixels.
+    /// The font size in pixels.
     pub size: f64,
-    /// Whether it is bold.
+    /// Whether the text is bold.
     pub bold: bool,
-    /// Whether all letters have one width.
+    /// Whether the font is monospaced.
     pub mono: bool,
-    /// Whether the page clears the lines behind it.
+    /// Whether the web app draws a halo that hides lines behind the text.
     pub halo: bool,
-    /// Its alignment.
+    /// The horizontal alignment.
     pub anchor: Anchor,
 }
 
-/// Centred text of this size in pixels.
+/// A regular, centred font of `size` pixels.
 #[must_use]
 pub fn font(ink: Ink, size: f64) -> Font {
     Font { ink, size, bold: false, mono: false, halo: false, anchor: Anchor::Middle }
 }
 
 impl Font {
-    /// Makes it bold.
+    /// Makes the font bold.
     #[must_use]
     pub fn bold(self) -> Self {
         Self { bold: true, ..self }
     }
 
-    /// Gives all letters one width.
+    /// Makes the font monospaced.
     #[must_use]
     pub fn mono(self) -> Self {
         Self { mono: true, ..self }
     }
 
-    /// Clears the lines behind it.
+    /// Adds a halo that hides lines behind the text.
     #[must_use]
     pub fn halo(self) -> Self {
         Self { halo: true, ..self }
     }
 
-    /// Aligns it.
+    /// Sets the horizontal alignment.
     #[must_use]
     pub fn anchor(self, anchor: Anchor) -> Self {
         Self { anchor, ..self }
     }
 
-    /// An estimate on the wide side: the reader's font is unknown, and DejaVu Sans is the widest of the likely ones.
+    /// Estimates the width of `text` in pixels. The viewer's font is unknown, so this assumes DejaVu Sans, the widest
+    /// of the likely fonts.
     #[must_use]
     pub fn width(self, text: &str) -> f64 {
         text.chars().map(|letter| self.advance(letter)).sum()
@@ -135,7 +136,8 @@ impl Font {
         self.size * share * if self.bold { 1.13 } else { 1.0 }
     }
 
-    /// The text, cut with an ellipsis if it is wider than `room`. Empty if not even two letters fit.
+    /// Truncates `text` with an ellipsis if it is wider than `room` pixels. Returns an empty string if fewer than two
+    /// characters would remain.
     #[must_use]
     pub fn fit(self, text: &str, room: f64) -> String {
         if self.width(text) <= room {
