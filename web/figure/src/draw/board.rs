@@ -1,7 +1,7 @@
-//! How is the board drawn? A grid of votes for each replica, a table of accepted values, or a `chain` of blocks.
+//! Draws the board: a vote grid for each replica, a table of accepted values, or a `chain` of blocks.
 //!
-//! A grid has one row per voter, one column per step, a mark for each received vote, and the count below. The
-//! laboratory chooses the kind of board and its contents; this module knows no protocol.
+//! A grid has one row per voter, one column per phase, a mark for each received vote, and the count below. The lab
+//! crate chooses the kind of board and its contents; this module is protocol-independent.
 
 use quorumscope_core::types::{NodeId, Term};
 use quorumscope_lab::trace::face::{self, Board, Cell, Column, Grid, Group, Mark, Reached, Table};
@@ -15,15 +15,15 @@ use crate::scene::layout::{Anchor, Size};
 use crate::shape::ink::{ACCENT, BAD, FAINT, GOOD, INK, LINE, MUTED, SOFT, SURFACE};
 use crate::shape::{Font, Ink, Paint, Selection, Shape, fill, font, stroke, tint};
 
-/// The height of a row of a grid.
+/// The row height of a vote grid.
 const ROW: f64 = 16.0;
-/// The height above a grid's rows: the replica, two lines of its activity, the group and the steps.
+/// The height of a grid's header: the replica name, two lines of status, the group title and the phase letters.
 const GRID_HEAD: f64 = 60.0;
-/// The width of a column of a table.
+/// The column width of the table of accepted values.
 const TABLE_COLUMN: f64 = 112.0;
 
-/// The board at a width, and its height. If it may be `tall`, grids take two rows, so that each shows more positions. A
-/// protocol without a board has none.
+/// Draws the board at `width` and returns its shapes and height, or `None` if the protocol has no board. If `tall` is
+/// true, the grids use two rows, so that each can show more sequence numbers.
 #[must_use]
 pub fn draw(view: &View, width: f64, tall: bool, selection: Option<Selection>) -> Option<(Vec<Shape>, f64)> {
     let nodes = view.nodes.len();
@@ -36,11 +36,11 @@ pub fn draw(view: &View, width: f64, tall: bool, selection: Option<Selection>) -
     })
 }
 
-/// The board within a size: smaller if it is too high. A protocol without a board shows its logs.
+/// Draws the board, scaled down to fit `size` if necessary. Draws the logs instead if the protocol has no board.
 #[must_use]
 pub fn within(view: &View, size: Size) -> Vec<Shape> {
     let mut drawn = (Vec::new(), 1.0);
-    // A phone shrinks the board a little, so that two instances of Paxos fit.
+    // On a phone, shrink the board slightly so that two Paxos instances fit.
     let is_narrow = size.width < 2.0 * MARGIN + 3.0 * TABLE_COLUMN;
     for scale in [1.0, 0.85, 0.7, 0.55, 0.4].into_iter().skip(is_narrow.into()) {
         let Some((shapes, height)) = draw(view, size.width / scale, false, None) else {
@@ -57,7 +57,7 @@ pub fn within(view: &View, size: Size) -> Vec<Shape> {
 fn grids(grids: &[Grid], width: f64, (across, groups): (usize, usize), selected: Option<NodeId>) -> (Vec<Shape>, f64) {
     let voters = grids.first().map_or(0, |grid| grid.rows.len());
     let (wide, high) = ((width - 2.0 * MARGIN) / across as f64, GRID_HEAD + voters as f64 * ROW + 18.0);
-    // Non-voters are asked for no votes, and come after the voters.
+    // Non-voters do not take part in voting, so list them last.
     let ordered = grids.iter().filter(|grid| grid.votes).chain(grids.iter().filter(|grid| !grid.votes));
     let place = |(number, of): (usize, &Grid)| {
         let at = Point::new(MARGIN + (number % across) as f64 * wide, 4.0 + (number / across) as f64 * high);
@@ -109,7 +109,7 @@ fn grid(grid: &Grid, width: f64, most: usize, selected: bool) -> Vec<Shape> {
     shapes
 }
 
-/// One subject of votes, three cells wide.
+/// Draws the votes on one subject, such as a sequence number, as a group three cells wide.
 fn group(group: &Group, voters: &[NodeId]) -> Vec<Shape> {
     let (ink, sign) = match group.reached {
         Reached::Open => (SOFT, ""),
@@ -128,14 +128,14 @@ fn group(group: &Group, voters: &[NodeId]) -> Vec<Shape> {
     let mut shapes = vec![described(Shape::group(head).class("subject"), told)];
     let indent = (3.0 - group.columns.len() as f64) / 2.0;
     for (place, of) in group.columns.iter().enumerate() {
-        // The steps have the colours of the phases of a round.
+        // Use the same phase colours as the round panel.
         let ink = Ink::of(Term(place as u64 + 1));
         shapes.push(column(of, voters, (indent + place as f64) * CELL, ink));
     }
     shapes
 }
 
-/// Gives a group one description, as its tooltip and for assistive technology.
+/// Sets `text` as both the tooltip and the accessible name of `shape`.
 pub(super) fn described(shape: Shape, text: String) -> Shape {
     shape.with("role", "img").with("aria-label", text.clone()).title(text)
 }
@@ -147,7 +147,7 @@ fn column(column: &Column, voters: &[NodeId], left: f64, ink: Ink) -> Shape {
         let corner = Point::new(middle - 8.0, GRID_HEAD + row as f64 * ROW);
         shapes.extend(mark(*of, column.full, corner, (16.0, ROW - 3.5), ink));
     }
-    // A quorum of one has no count, nor has a decision of an earlier view, whose votes no longer count.
+    // Omit the count for a quorum of one, and for a decision from an earlier view, whose votes no longer count.
     if column.needed > 1 {
         let at = Point::new(middle, GRID_HEAD + column.marks.len() as f64 * ROW + 6.0);
         let font = font(if column.full { GOOD } else { MUTED }, SMALL);
@@ -158,7 +158,7 @@ fn column(column: &Column, voters: &[NodeId], left: f64, ink: Ink) -> Shape {
     described(Shape::group(shapes), wording::spoken(column, &heard.map(|(voter, _)| *voter).collect::<Vec<_>>()))
 }
 
-/// One voter's vote. An awaited vote is fainter once it is `spare`.
+/// Draws one voter's cell. A missing vote is drawn fainter if it is no longer needed (`spare`).
 pub(super) fn mark(mark: Mark, spare: bool, corner: Point, (width, height): (f64, f64), ink: Ink) -> Vec<Shape> {
     let square = |paint| Shape::rect(corner, (width, height), 2.5, paint);
     match mark {
@@ -172,7 +172,7 @@ pub(super) fn mark(mark: Mark, spare: bool, corner: Point, (width, height): (f64
     }
 }
 
-/// The newest columns of a table.
+/// Draws the last `fit` columns of `table`, and returns the shapes and their height.
 fn table(table: &Table, width: f64, fit: usize) -> (Vec<Shape>, f64) {
     const HEAD: f64 = 44.0;
     const PITCH: f64 = 22.0;

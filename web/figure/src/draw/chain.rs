@@ -1,5 +1,7 @@
-//! How is a tree of blocks drawn? Each block shows its commands and how far it has come. An arrow leads to its parent,
-//! whose certificate it carries. A bracket spans the blocks that have committed the newest one.
+//! Draws a block tree.
+//!
+//! Each block shows its commands and its status. An arrow points to its parent, whose quorum certificate (QC) it
+//! carries. A bracket spans the chain of blocks that caused the latest commit.
 
 use quorumscope_lab::trace::face::{self, Block, Board, Tree};
 use quorumscope_lab::view::View;
@@ -14,13 +16,13 @@ use crate::shape::{Shape, fill, font, stroke, tint};
 
 /// The height above the blocks, which holds the bracket.
 const HEAD: f64 = 30.0;
-/// The height of a block, and of a lane of blocks with the words below them.
+/// The height of a block, and of a lane of blocks including the labels below them.
 const HEIGHT: f64 = 40.0;
 const LANE: f64 = 74.0;
-/// The most views that a tree shows, however wide it is.
+/// The maximum number of views shown, regardless of the available width.
 const MOST: usize = 12;
 
-/// The tree with its legend, and its height.
+/// Draws the tree and its legend, and returns the shapes and their height.
 pub(super) fn draw(view: &View, width: f64) -> (Vec<Shape>, f64) {
     let (mut shapes, height) = without_legend(view, width);
     let arrow = Shape::group(arrow(Point::new(7.0, 0.0), Point::new(-6.0, 0.0)));
@@ -29,7 +31,7 @@ pub(super) fn draw(view: &View, width: f64) -> (Vec<Shape>, f64) {
 }
 
 pub(super) fn without_legend(view: &View, width: f64) -> (Vec<Shape>, f64) {
-    // Four blocks always fit: a chain of three, and the block that carries its last certificate.
+    // Always fit four blocks: a three-chain and the block that carries its last QC.
     let room = width - 2.0 * MARGIN;
     let gap = (room / 16.0).clamp(20.0, 30.0);
     let pitch = ((room + gap) / 4.0).min(106.0);
@@ -45,13 +47,13 @@ pub(super) fn without_legend(view: &View, width: f64) -> (Vec<Shape>, f64) {
     let mut blocks = Vec::new();
     for (number, of) in tree.blocks.iter().enumerate() {
         let corner = grid.corner(number);
-        // A lock covers the ancestors of its block.
+        // Locking a block also locks its ancestors.
         let is_locked = !of.locked.is_empty()
             || tree.blocks.iter().any(|child| child.parent == Some(number) && !child.locked.is_empty());
         blocks.push(block(of, is_locked, corner, grid.width, voters));
         let Some(parent) = of.parent.map(|parent| grid.corner(parent)) else { continue };
         let (from, to) = (corner.moved(0.0, HEIGHT / 2.0), parent.moved(grid.width + 1.0, HEIGHT / 2.0));
-        // An arrow to another lane runs along the block's own, and turns in the gap after its parent.
+        // An arrow to a parent in another lane follows the child's lane, and bends in the gap next to the parent.
         let bend = Point::new(to.x + gap - 3.0, from.y);
         shapes.push(Shape::line(from, bend, stroke(SOFT, 1.5)));
         shapes.extend(arrow(bend, to));
@@ -63,7 +65,7 @@ pub(super) fn without_legend(view: &View, width: f64) -> (Vec<Shape>, f64) {
     (shapes, HEAD + grid.placed.lanes as f64 * LANE)
 }
 
-/// The blocks' places in pixels.
+/// Maps blocks to pixel positions.
 struct Grid {
     placed: Placed,
     pitch: f64,

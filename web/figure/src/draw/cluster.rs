@@ -1,7 +1,7 @@
-//! How is the cluster drawn?
+//! Draws the cluster.
 //!
-//! From the ground up: the sides of a partition and the links, then timers and messages, then clients and nodes with
-//! their words. So nothing that travels covers a name. A [`Cluster`] holds what stays between two events.
+//! From back to front: partition sides and links, then timers and messages, then clients and nodes with their labels.
+//! Moving shapes therefore never cover a name. A [`Cluster`] holds the state that is constant between two events.
 
 use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_lab::trace::why::committed::Support;
@@ -17,12 +17,12 @@ use crate::scene::sides::{self, Verdict};
 use crate::shape::ink::{ACCENT, BACKGROUND, BAD, FAINT, GOOD, LINE, MUTED, SIDES, SOFT, SURFACE};
 use crate::shape::{Bounds, Layer, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
 
-/// The parts of the picture that a lesson can leave out or add. The default is the laboratory's.
+/// The optional elements of the picture, which a lesson can show or hide. The default is what the web app shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Details {
     /// The term of each node, as a number and a hue.
     pub terms: bool,
-    /// Crowns, votes and the names of roles. A node that is down always shows it.
+    /// Crowns, votes and role names. A node that is down is always marked as such.
     pub roles: bool,
     /// The timers.
     pub timers: bool,
@@ -34,15 +34,16 @@ pub struct Details {
     pub heartbeats: bool,
     /// The values in the state machine of each node.
     pub values: bool,
-    /// What the checkers know and the nodes do not: commits, entries that differ, and quorums that a rule has weakened.
+    /// Facts known to the checkers but not to the nodes: commits, conflicting entries, and quorums weakened by a
+    /// disabled rule.
     pub commits: bool,
-    /// The whole way of each message, which gives its direction in a still picture.
+    /// An arrow along each message's path, which shows its direction in a static image.
     pub arrows: bool,
     /// The legend.
     pub legend: bool,
-    /// The menu at the selected node.
+    /// The action menu of the selected node.
     pub actions: bool,
-    /// Tools, clicks and tab stops.
+    /// Interactive controls: tools, click targets and tab stops.
     pub controls: bool,
 }
 
@@ -66,7 +67,7 @@ impl Default for Details {
 }
 
 impl Details {
-    /// The details of a lesson's page, which has no controls. `shows` says whether the page names a detail.
+    /// The details for a lesson page, which has no controls. `shows` returns whether the page enables the named detail.
     #[must_use]
     pub fn of_lesson(shows: impl Fn(&str) -> bool) -> Self {
         let [terms, roles, timers, disks, clients, heartbeats, values, commits, legend] =
@@ -75,7 +76,7 @@ impl Details {
         Self { terms, roles, timers, disks, clients, heartbeats, values, commits, legend, ..plain }
     }
 
-    /// Who is on the stage in a view.
+    /// Returns the nodes and clients of `view` that need to be laid out.
     #[must_use]
     pub fn cast(self, view: &View) -> Cast {
         let notes = view.nodes.values().next().map_or(0, |node| view.notes(node).len());
@@ -87,39 +88,39 @@ impl Details {
     }
 }
 
-/// What the reader points at.
+/// The items that the user has selected or highlighted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pointed {
     /// The selection.
     pub selection: Option<Selection>,
-    /// The nodes that are chosen for one side of a partition.
+    /// The nodes selected for one side of a new partition.
     pub chosen: Vec<NodeId>,
-    /// The glossary's entry for the term in a node, and the id of its definition.
+    /// The glossary word for the term shown inside each node, and the element id of its definition.
     pub term: Option<(String, String)>,
 }
 
-/// The cluster between two events, with a place for everything.
+/// The fully laid out cluster between two events.
 #[derive(Clone, Debug)]
 pub struct Cluster {
     /// The positions of nodes and clients.
     pub layout: Layout,
-    /// What it shows.
+    /// The optional elements to show.
     pub details: Details,
     pub(super) floor: Floor,
     nodes: Vec<(NodeShape, Vec<Shape>)>,
     verdicts: Vec<Verdict>,
-    /// Whether the sides show their verdicts in words.
+    /// Whether each side of a partition has a caption that says if it has a quorum.
     captioned: bool,
 }
 
 impl Cluster {
-    /// Finds room for the words of a view. `weakened` says that its quorums are one vote too small.
+    /// Places the labels of `view`. `weakened` means that quorums are one vote too small.
     #[must_use]
     pub fn new(view: &View, layout: Layout, details: Details, weakened: bool) -> Self {
         Self::with_names(view, layout, details, weakened, &[])
     }
 
-    /// The same with the names that people have chosen for their nodes.
+    /// Like `new`, but also shows user-chosen node names.
     #[must_use]
     pub fn with_names(
         view: &View,
@@ -146,7 +147,7 @@ impl Cluster {
             (words, floor)
         };
         let is_note = |line: &&Shape| line.hooks.as_ref().is_some_and(|hooks| hooks.class.ends_with("note"));
-        // If the notes of one node have no room, no node shows them.
+        // If the notes of any node do not fit, omit the notes of all nodes.
         let lacks = |words: &[Vec<Shape>]| {
             shapes.iter().zip(words).any(|(shape, words)| words.iter().filter(is_note).count() < shape.notes.len())
         };
@@ -156,20 +157,20 @@ impl Cluster {
         Self { layout, details, floor, nodes, verdicts, captioned: details.commits || !weakened }
     }
 
-    /// The sides of a partition and the links.
+    /// Draws the background layer: partition sides and links.
     #[must_use]
     pub fn ground(&self, view: &View, selection: Option<Selection>) -> Vec<Shape> {
         let Layout { sides, settled, .. } = &self.layout;
         let side = |(index, (side, verdict)): (usize, (&Side, &Verdict))| {
             let (Bounds { from, to }, ink) = (side.bounds, [SIDES[0], SIDES[1], MUTED][index % 3]);
             let from = if self.captioned { from } else { Point::new(from.x, side.inside.from.y - 6.0) };
-            // A side that can decide has a solid outline.
+            // A side with a quorum has a solid outline.
             let paint = tint(ink, 0.07).stroke(ink, 1.4);
             let paint = if verdict.enough { paint } else { paint.dashed(5.0, 6.0) };
             Shape::rect(from, (to.x - from.x, to.y - from.y), 16.0, paint).class("hull")
         };
         let mut boxes: Vec<Shape> = sides.iter().zip(&self.verdicts).enumerate().map(side).collect();
-        // Without captions, a cross in the gap says why the two sides stand apart.
+        // Without captions, mark the partition with a cross between the two sides.
         if let ([left, right], false) = (&sides[..], self.captioned)
             && left.bounds.to.x < right.bounds.from.x
         {
@@ -178,7 +179,7 @@ impl Cluster {
             boxes.push(Shape::path(glyph::cross(at, half), stroke(BAD, 3.0)));
         }
         let sides = Shape::group(boxes);
-        // The links of a larger cluster would fill the picture. The gap between two sides stands for those across it.
+        // In a large cluster, open links would clutter the picture. Links across a partition are implied by the gap.
         let is_drawn = |link: &LaneShape| match link.state {
             LaneState::Open | LaneState::Idle => view.nodes.len() <= RING_LIMIT,
             LaneState::Cut | LaneState::CutOneWay => true,
@@ -190,7 +191,7 @@ impl Cluster {
         vec![sides.on(Layer::Ground), Shape::group(links.collect()).on(Layer::Ground)]
     }
 
-    /// The clients, the nodes, and the captions of the sides.
+    /// Draws the clients, the nodes and the captions of the partition sides.
     #[must_use]
     pub fn nodes(&self, pointed: &Pointed) -> Vec<Shape> {
         let (layout, mut shapes) = (&self.layout, Vec::new());
@@ -223,7 +224,7 @@ impl Cluster {
         shapes
     }
 
-    /// The copies of an entry, on the disks that hold them.
+    /// Draws a badge with `index` on the disk of each node that stores the entry.
     #[must_use]
     pub fn copies(&self, index: LogIndex, support: &Support, strength: f64) -> Shape {
         let ((offset, scale), text) = (node::disk_place(self.layout.radius), index.0.to_string());
@@ -238,7 +239,7 @@ impl Cluster {
         Shape::group(copies.collect()).class("copies").moving(Motion::Opacity(strength))
     }
 
-    /// The flash of a commit, among the nodes that made it. `None` if its words have no room.
+    /// Draws a brief commit notice among the nodes in `by`. Returns `None` if its text does not fit.
     #[must_use]
     pub fn commit(&self, [what, how]: [&str; 2], by: &[NodeId], strength: f64) -> Option<Shape> {
         let Layout { area, space, .. } = self.layout;
@@ -249,7 +250,7 @@ impl Cluster {
         let has_tick = self.floor.is_free(with_tick, area);
         let bounds = if has_tick { with_tick } else { self.floor.near(middle, (width, height), area)? };
         let last = Point::new(bounds.center().x, bounds.to.y - plain.size * 0.3);
-        // Messages pass beneath the plate.
+        // An opaque background hides the messages that pass beneath the text.
         let corner = Point::new(bounds.from.x - 3.0, bounds.to.y - height);
         let mut shapes = vec![
             Shape::rect(corner, (width + 6.0, height + 1.0), 6.0, fill(BACKGROUND)).class("plate"),
@@ -264,8 +265,8 @@ impl Cluster {
         Some(Shape::group(shapes).class("decided").moving(Motion::Opacity(strength)))
     }
 
-    /// A place beside a node for the first of these boxes that covers no node and no words, with its index. Failing
-    /// that, the last box may cover words, but no node.
+    /// Places a menu next to `node`. Returns the index and bounds of the first of `sizes` that covers no node and no
+    /// label. If there is none, falls back to the last size, which may then cover labels but not nodes.
     #[must_use]
     pub fn menu(&self, node: NodeId, sizes: &[(f64, f64)]) -> Option<(usize, Bounds)> {
         let Layout { area, space, radius, .. } = self.layout;
@@ -285,7 +286,7 @@ impl Cluster {
     }
 }
 
-/// One direction of a link. A wide stroke without paint takes the clicks.
+/// Draws one direction of a link. A wide, invisible stroke serves as the click target.
 fn link(LaneShape { from, to, lane, state }: &LaneShape, selected: bool) -> Shape {
     let (paint, blade) = match state {
         LaneState::Open => (stroke(LINE, 1.0).opacity(0.55), None),

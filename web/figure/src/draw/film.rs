@@ -1,6 +1,6 @@
-//! How do many frames become one animated SVG?
+//! Merges frames into one animated SVG.
 //!
-//! A sprite that stays from frame to frame is written once. SMIL shows it for those frames and interpolates its motion.
+//! A sprite that persists across frames is written once. SMIL shows it during those frames and interpolates its motion.
 //! A renderer without SMIL draws the first frame.
 
 use super::svg::{LAYERS, Sprite, attribute};
@@ -11,10 +11,10 @@ use crate::shape::Motion;
 /// Real time between two frames, in milliseconds.
 pub const FRAME_MS: f64 = 100.0;
 
-/// The last frame stays for so many frames before the animation repeats.
+/// The number of frames for which the last frame is held before the animation repeats.
 const HOLD: usize = 20;
 
-/// About how many bytes the animation of a sprite takes, and each of its frames.
+/// The estimated output size per track, and per frame of a track.
 const TRACK_BYTES: usize = 200;
 const FRAME_BYTES: usize = 20;
 
@@ -25,11 +25,11 @@ struct Track {
     motions: Vec<Motion>,
 }
 
-/// The frames so far.
+/// An animation under construction.
 #[derive(Default)]
 pub struct Film {
     tracks: Vec<Track>,
-    /// The tracks of the newest frame.
+    /// The indices of the tracks that are visible in the latest frame.
     live: Vec<usize>,
     frames: usize,
     /// An estimate of the document's size.
@@ -86,7 +86,8 @@ impl Film {
         self.animate(if moves { "animateTransform type=\"translate\"" } else { "animate" }, attribute, &keys)
     }
 
-    /// An element that gives an attribute these values at these frames; nothing if the value never changes.
+    /// Returns a SMIL element that animates `attribute` through the keyframes `keys`, or an empty string if the value
+    /// is constant.
     fn animate(&self, element: &str, attribute: &str, keys: &[(usize, String)]) -> String {
         if keys.iter().all(|(_, value)| *value == keys[0].1) {
             return String::new();
@@ -103,7 +104,7 @@ impl Film {
     }
 }
 
-/// The attribute that a motion sets, and its value as SMIL writes it.
+/// Returns the attribute that `motion` sets, and its value in SMIL syntax.
 fn parts(motion: Motion) -> Option<(&'static str, String)> {
     if let Motion::At(at) = motion { Some(("transform", at.to_string())) } else { motion.attribute() }
 }

@@ -1,7 +1,7 @@
-//! Where do the words beside a node stand, and the caption of a side?
+//! Places node labels and the captions of partition sides.
 //!
-//! Words take the first free place outside the ring. If there is none, they wrap, and then they shrink. In a crowd the
-//! last lines are left out: the outline and the accessible name say the same.
+//! A label takes the first free position outside the ring. If there is none, it wraps, and then it shrinks. If it still
+//! does not fit, its last lines are omitted; the node's outline and accessible name carry the same information.
 
 use quorumscope_lab::trace::face::Ring;
 use quorumscope_lab::trace::state::state_of;
@@ -16,10 +16,10 @@ use crate::scene::sides::Verdict;
 use crate::shape::ink::{BAD, GOOD, INK, MUTED, SOFT};
 use crate::shape::{Font, Shape, font};
 
-/// From one line to the next, as a share of the size of its letters.
+/// The line height, as a multiple of the font size.
 const LEADING: f64 = 1.22;
 
-/// The most values of a state machine that stand at a node.
+/// The maximum number of state machine values shown next to a node.
 const VALUES: usize = 2;
 
 #[derive(Clone)]
@@ -29,7 +29,7 @@ struct Line {
     class: &'static str,
 }
 
-/// The words of a node, relative to its centre. They take their room from the floor.
+/// Lays out a node's label relative to the node's centre, and reserves its space in `floor`.
 pub(super) fn of_node(
     view: &View,
     (shape, name): (&NodeShape, Option<&str>),
@@ -102,7 +102,7 @@ fn lines(view: &View, shape: &NodeShape, letters: f64, details: Details) -> Vec<
 }
 
 impl Line {
-    /// This line at a scale. A long one may break at the space nearest to its middle, or better after a comma.
+    /// Scales this line. If `wrap` is true, splits a long line at a space near its middle, preferably after a comma.
     fn set(&self, wrap: bool, scale: f64) -> Vec<Self> {
         let (text, font) = (self.text.as_str(), Font { size: self.font.size * scale, ..self.font });
         let badness = |at: &usize| at.abs_diff(text.len() / 2) + if text[..*at].ends_with([',', ':']) { 0 } else { 5 };
@@ -112,7 +112,7 @@ impl Line {
     }
 }
 
-/// The verdict at the top of a side's box, in one line or two.
+/// Draws the quorum caption at the top of a side's box, on one or two lines.
 pub(super) fn of_side(side: &Side, verdict: &Verdict, letters: f64) -> Shape {
     let Verdict { count, words, enough } = verdict;
     let (room, top) = (side.bounds.to.x - side.bounds.from.x - 12.0, side.bounds.from.y + 3.0);

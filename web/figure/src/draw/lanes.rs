@@ -1,7 +1,7 @@
-//! How is a space-time diagram drawn? A lane for each client and node, an arrow for each message; time runs right.
+//! Draws a space-time diagram: a lane for each client and node, and an arrow for each message. Time runs to the right.
 //!
-//! [`still`] stays as it is until the window of time moves. The [`cursor`] passes over it. Read `round` for the same
-//! lanes on an axis of equal steps.
+//! The output of [`still`] is constant until the time window moves, and the [`cursor`] is drawn on top of it. See
+//! `round` for the same lanes with one equal-width column per phase.
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{Term, Time};
@@ -20,14 +20,14 @@ use crate::scene::{glyph, ruler};
 use crate::shape::ink::{ACCENT, BACKGROUND, BAD, FAINT, GOOD, INK, LINE, MUTED, SOFT, SURFACE, TERMS};
 use crate::shape::{Ink, Layer, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
 
-/// More messages than these are drawn as lines alone.
+/// Above this number of messages, only their lines are drawn, without symbols.
 const WITH_SYMBOLS: usize = 260;
-/// The least distance between two symbols, in pixels.
+/// The minimum distance between two symbols, in pixels.
 const APART: f64 = 24.0;
-/// A narrower phase has no name above it.
+/// The minimum width of a phase for its name to be shown, in pixels.
 const LEAST_NAMED: f64 = 12.0;
 
-/// The whole diagram. With a time, it has a cursor.
+/// Draws the whole diagram, with a cursor if `time` is given.
 #[must_use]
 pub fn draw(view: &View, lanes: &Lanes, frame: &Frame, time: Option<Micros>) -> Vec<Shape> {
     let mut shapes = still(lanes, frame, None);
@@ -36,19 +36,19 @@ pub fn draw(view: &View, lanes: &Lanes, frame: &Frame, time: Option<Micros>) -> 
     shapes
 }
 
-/// The hue of a term. The first term has one too, because here every line would be grey.
+/// The colour of a term. Term 0 gets a colour too, because otherwise all of its lines would be grey.
 pub(super) fn ink(term: Term) -> Ink {
     TERMS[working_hue(term) as usize]
 }
 
-/// All that does not move with the cursor.
+/// Draws everything that does not depend on the cursor.
 #[must_use]
 pub fn still(lanes: &Lanes, frame: &Frame, selection: Option<Selection>) -> Vec<Shape> {
     let mut ground: Vec<Shape> = Vec::new();
     let rows = frame.rows(&lanes.rounds);
     let ends = |round: &Round| (x(frame, Some(round.span().0)), x(frame, round.span().1));
     for (index, (row, round)) in rows.iter().enumerate() {
-        // Two rounds of one row share the gap between them.
+        // Adjacent rounds in a row split the gap between them.
         let beside = |(other, round): &(usize, &Round)| (other == row).then(|| ends(round));
         let (from, to) = ends(round);
         let edge = if *row == 0 { 0.0 } else { frame.gutter };
@@ -69,7 +69,7 @@ pub fn still(lanes: &Lanes, frame: &Frame, selection: Option<Selection>) -> Vec<
         let wanted = !face.letter.is_empty() && lanes.flights.len() <= WITH_SYMBOLS;
         let mut places = [0.4, 0.65, 0.2].into_iter().map(|share| line.from.towards(line.to, share));
         if let Some(at) = places.find(|at| wanted && is_free(at)) {
-            // Only conflicting votes say what they are for.
+            // Only label a vote with its subject if votes conflict.
             let tag = subjects.tag(face).filter(|tag| tag.ends_with(char::is_uppercase));
             let tag = tag.map(|tag| Shape::placed(at.moved(-4.0, -2.0), 1.0, vec![message::tag(tag)]));
             let symbol = Shape::group([message::symbol(face, ink, at, 0.6)].into_iter().chain(tag).collect());
@@ -91,7 +91,7 @@ pub fn still(lanes: &Lanes, frame: &Frame, selection: Option<Selection>) -> Vec<
     [ground, arrows, symbols].map(|shapes| Shape::group(shapes).on(Layer::Ground)).into()
 }
 
-/// The cursor, and a veil over what follows it.
+/// Draws the cursor and an overlay that dims everything after it.
 #[must_use]
 pub fn cursor(frame: &Frame, time: Micros) -> Vec<Shape> {
     let (top, bottom) = (Point::new(0.0, frame.ends.0 - 16.0), Point::new(0.0, frame.ends.1));
@@ -101,7 +101,7 @@ pub fn cursor(frame: &Frame, time: Micros) -> Vec<Shape> {
     vec![Shape::group(vec![veil, line]).on(Layer::Moving).moving(at).key((frame.window().0 as u64).to_string())]
 }
 
-/// The pixel of a time, within the window. No time means the end.
+/// The x coordinate of `time`, clamped to the window. `None` means the end of the window.
 fn x(frame: &Frame, time: Option<Time>) -> f64 {
     let (from, to) = frame.window();
     frame.x(time.map_or(to, |time| (time.0 as f64).max(from).min(to)))
@@ -125,10 +125,10 @@ fn axis(frame: &Frame) -> Vec<Shape> {
     shapes
 }
 
-/// A round's phases as a row of names. Those of the first row are also columns behind the lanes.
+/// Draws a round's phases as a row of labels. Phases in the first row also get a shaded column behind the lanes.
 ///
-/// The first and the last name may reach into the `free` pixels around the round. A name that still has no room is left
-/// to the tooltip.
+/// The first and last label may extend into the x range `free` around the round. A label that still does not fit
+/// appears only in the tooltip.
 fn phases(row: usize, round: &Round, frame: &Frame, free: (f64, f64)) -> Vec<Shape> {
     let (top, font) = (frame.head + row as f64 * ROW, small(SOFT));
     let mut shapes = Vec::new();
@@ -190,7 +190,7 @@ fn arrow(flight: &Flight, Line { from, to, lost, open }: Line, ink: Ink, chosen:
     selectable(flight, (from, to), shapes, chosen)
 }
 
-/// The shapes of a message, with its tooltip and a wide line that takes clicks.
+/// Groups the shapes of a message, and adds a tooltip and a wide, invisible click target.
 pub(super) fn selectable(flight: &Flight, (from, to): (Point, Point), mut shapes: Vec<Shape>, chosen: bool) -> Shape {
     shapes.push(Shape::line(from, to, Paint::default()).class("reach"));
     Shape::group(shapes)

@@ -1,7 +1,8 @@
-//! How are the logs drawn? A row for each node, a column for each index.
+//! Draws the logs, with a row for each node and a column for each index.
 //!
-//! An entry is filled once its node knows that it is committed, and dashed before. A snapshot is a hatched block in the
-//! place of the entries that it has replaced. On its way to a node it fills that node's row, chunk by chunk.
+//! An entry has a dashed outline until its node knows that it is committed, and is filled afterwards. A snapshot is a
+//! hatched block in place of the entries that it replaced. During a snapshot transfer, the block fills the receiver's
+//! row chunk by chunk.
 
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::record::Endpoint;
@@ -21,16 +22,16 @@ use crate::scene::table::{self, Arriving, Cell, Row, Table};
 use crate::shape::ink::{ACCENT, BACKGROUND, BAD, GOOD, INK, LINE, MUTED, SOFT, SURFACE};
 use crate::shape::{Ink, Layer, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
 
-/// The height of the indices above the rows.
+/// The height of the header row of log indices.
 const HEAD: f64 = 22.0;
-/// The least width of a column.
+/// The minimum column width.
 const COLUMN: f64 = 64.0;
-/// The greatest width of a travelling chunk, so that it hides little.
+/// The maximum width of a snapshot chunk in flight, so that it does not hide much of the table.
 const MOST_CHUNK: f64 = 26.0;
-/// The height of a row on the page, and the greatest one in a figure.
+/// The row height in the web app, and the maximum row height in a figure.
 const PITCH: (f64, f64) = (25.0, 32.0);
 
-/// The height that the logs want at a width.
+/// The preferred height of the log table at the given width, in pixels.
 #[must_use]
 pub fn height(view: &View, width: f64) -> f64 {
     HEAD + view.nodes.len() as f64 * PITCH.0 + foot(width)
@@ -44,7 +45,7 @@ fn legend_lines(width: f64) -> usize {
     if width < 520.0 { 2 } else { 1 }
 }
 
-/// The table with its pixels.
+/// A log table and its pixel dimensions.
 struct Sheet {
     table: Table,
     gutter: f64,
@@ -65,7 +66,7 @@ impl Sheet {
         Point::new(self.gutter + self.width * column as f64, HEAD + self.pitch * row as f64)
     }
 
-    /// The size of so many cells in a row.
+    /// The width and height of `count` adjacent cells.
     fn cells(&self, count: usize) -> (f64, f64) {
         (self.width * count as f64 - 5.0, self.pitch * 0.82)
     }
@@ -75,7 +76,7 @@ impl Sheet {
     }
 }
 
-/// The logs of all nodes.
+/// Draws the logs of all nodes.
 #[must_use]
 pub fn draw(view: &View, size: Size, selection: Option<Selection>) -> Vec<Shape> {
     let sheet = Sheet::new(view, size);
@@ -118,7 +119,7 @@ fn indices(sheet: &Sheet) -> Shape {
     Shape::group(shapes).on(Layer::Ground)
 }
 
-/// A node's name, its sign, and its commit index if there is room.
+/// Draws a row header: the node's name, its status icon and, if it fits, its commit index.
 fn owner(row: &Row, sheet: &Sheet, number: usize) -> Vec<Shape> {
     let at = Point::new(MARGIN, sheet.corner(number, 0).y + sheet.cells(1).1 / 2.0);
     let idle = !row.up || matches!(row.part, Part::Spare | Part::StandsBy);
@@ -140,7 +141,7 @@ fn owner(row: &Row, sheet: &Sheet, number: usize) -> Vec<Shape> {
     shapes
 }
 
-/// Slanted lines within a box.
+/// Draws diagonal hatching inside a rectangle.
 fn hatch(corner: Point, (width, height): (f64, f64), ink: Ink) -> Shape {
     let mut path = String::new();
     for step in 1..((width + height) / 6.0) as u32 {
@@ -151,7 +152,7 @@ fn hatch(corner: Point, (width, height): (f64, f64), ink: Ink) -> Shape {
     Shape::path(path, stroke(ink, 1.0).opacity(0.45))
 }
 
-/// A text on a plate in the middle of a box.
+/// Draws the first of `texts` that fits, on an opaque background centred in a rectangle.
 fn plate(
     texts: impl IntoIterator<Item = String>,
     corner: Point,
@@ -170,7 +171,7 @@ fn folded(through: LogIndex, corner: Point, size: (f64, f64), letters: f64) -> S
     Shape::group(shapes).class("compacted").title(wording::COMPACTED)
 }
 
-/// A snapshot on its way: the outline of the whole, and the part that has come.
+/// Draws a snapshot transfer as a progress bar.
 fn arriving(Arriving { cells, transfer, .. }: Arriving, corner: Point, sheet: &Sheet) -> Shape {
     let size = sheet.cells(cells);
     let come = (size.0 * (transfer.offset as f64 / transfer.total.max(1) as f64).min(1.0), size.1);
@@ -182,7 +183,8 @@ fn arriving(Arriving { cells, transfer, .. }: Arriving, corner: Point, sheet: &S
     described(Shape::group(shapes).class("compacted arriving").test("arriving"), wording::ARRIVING.into())
 }
 
-/// The chunks of snapshots that travel at a time, from the sender's block to their place in the receiver's row.
+/// Draws the snapshot chunks in flight at `time`. Each moves from the sender's snapshot to its offset in the receiver's
+/// row.
 #[must_use]
 pub fn chunks(view: &View, size: Size, time: Micros, pace: Pace) -> Vec<Shape> {
     if !view.nodes.values().flat_map(|node| &node.status.progress).any(|progress| progress.snapshot.is_some()) {
@@ -265,7 +267,7 @@ fn cell(
     shape.class_if(differs, "differs").selects(this).title(format!("{} · term {term} · {state}{other}", look.text))
 }
 
-/// The legend of what the table shows now. It begins with the entries that no node knows to be committed.
+/// Draws the legend for the styles in use, preceded by a notice if entries are committed without any node knowing yet.
 fn key(sheet: &Sheet, size: Size) -> Vec<Shape> {
     let top = sheet.corner(sheet.table.rows.len(), 0).y + 1.0;
     let (mut shapes, mut left) = (Vec::new(), MARGIN);

@@ -1,4 +1,4 @@
-//! How is a message drawn? Its kind gives the outline and the letter, and its term the hue.
+//! Draws message symbols. The message kind determines the outline and letter, and the term determines the colour.
 
 use quorumscope_lab::trace::face::{self, MessageFace, MessageKind};
 
@@ -8,16 +8,16 @@ use crate::scene::layout::Anchor;
 use crate::shape::ink::{BACKGROUND, INK, MUTED, SOFT};
 use crate::shape::{Ink, Shape, fill, font, stroke};
 
-/// How far a message reaches from its centre, in pixels at full scale.
+/// The radius of a message symbol at full scale, in pixels.
 pub const REACH: f64 = 13.5;
 
-/// The colour of a message: that of its term, or grey for a client's.
+/// The colour of a message: that of its term, or grey for a client message.
 #[must_use]
 pub fn ink(face: &MessageFace) -> Ink {
     face.term.map_or(SOFT, Ink::of)
 }
 
-/// A message in this colour.
+/// Draws the symbol of a message in the colour `ink`.
 #[must_use]
 pub fn symbol(face: &MessageFace, ink: Ink, at: Point, scale: f64) -> Shape {
     let letter = face.sign.map_or(face.letter, |sign| sign.text());
@@ -29,14 +29,14 @@ pub fn symbol(face: &MessageFace, ink: Ink, at: Point, scale: f64) -> Shape {
     Shape::placed(at, scale, shapes).class("glyph")
 }
 
-/// The subject of a vote, beside a symbol at the origin.
+/// Draws a label with the subject of a vote, next to a symbol at the origin.
 #[must_use]
 pub fn tag(subject: impl Into<String>) -> Shape {
     Shape::text(Point::new(11.0, 14.0), subject, font(INK, 10.5).bold().mono().halo().anchor(Anchor::Start))
         .class("tag")
 }
 
-/// A kind of message as a legend shows it: without a term.
+/// Draws the legend symbol for a message kind, in grey.
 #[must_use]
 pub fn sample(kind: MessageKind, at: Point, scale: f64) -> Shape {
     sample_in(kind, MUTED, at, scale)
@@ -52,7 +52,7 @@ pub(super) fn sample_in(kind: MessageKind, ink: Ink, at: Point, scale: f64) -> S
     )
 }
 
-/// A slice of the hatched block into which a log folds.
+/// Draws a snapshot chunk, hatched like a snapshot in the log table.
 fn chunk(letter: &str) -> Vec<Shape> {
     let hatching = "M-14-3l7-7M-14 4l14-14M-13 10l20-20M-6 10l20-20M1 10l13-13M8 10l6-6";
     vec![

@@ -1,8 +1,8 @@
-//! How does one moment of a run become an SVG document?
+//! Renders one instant of a run as an SVG document.
 //!
-//! Panels are stacked vertically: `cluster`, `round`, `board`, `logs`, `lanes`. They draw what `scene` lays out, and know
-//! no protocol. `film` merges many moments into an animation. A document has no ids, scripts or references, so any
-//! number of them can share a page.
+//! Panels are stacked vertically: `cluster`, `round`, `board`, `logs`, `lanes`. They draw the layouts from `scene` and
+//! are protocol-independent. `film` merges many frames into an animation. A document has no ids, scripts or references,
+//! so any number of them can share a page.
 
 pub mod board;
 mod chain;
@@ -44,7 +44,7 @@ use crate::scene::motion::{Loss, Micros, Pace};
 use crate::shape::ink::{BACKGROUND, LINE};
 use crate::shape::{Layer, Shape, fill, stroke};
 
-/// A part of a figure.
+/// A section of a figure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Panel {
     /// The nodes, with the messages between them.
@@ -55,7 +55,7 @@ pub enum Panel {
     Lanes,
     /// The messages of one round, with a column for each phase.
     Round,
-    /// The votes or blocks that the nodes hold. A protocol without a board shows its logs.
+    /// The votes or blocks that the nodes hold. Falls back to the logs if the protocol has no board.
     Board,
 }
 
@@ -68,27 +68,28 @@ const PANELS: [(Panel, f64); 5] = [
     (Panel::Lanes, 220.0),
 ];
 
-/// The longest side of a figure, in pixels.
+/// The maximum width and height of a figure, in pixels.
 const MAX_SIDE: f64 = 4_000.0;
 
-/// How a figure is drawn.
+/// Rendering options for a figure.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Look {
-    /// In pixels; clamped to 280..=4000.
+    /// The width in pixels, clamped to 280..=4000.
     pub width: f64,
-    /// In pixels; at least half of the default, which depends on the panels alone.
+    /// The height in pixels, clamped to at least half the default. The default depends only on `panels`.
     pub height: Option<f64>,
-    /// The panels that it shows.
+    /// The panels to show.
     pub panels: Vec<Panel>,
-    /// Its colours.
+    /// The colour theme.
     pub theme: Theme,
     /// A node to highlight.
     pub selected: Option<NodeId>,
     /// How messages move.
     pub pace: Pace,
-    /// Whether this is one frame of many. The sides of a partition then glide; in a still picture they rest.
+    /// Whether this frame is part of playback. If so, partition changes are animated; otherwise nodes are drawn at
+    /// their final positions.
     pub playing: bool,
-    /// The time that the lanes cover. Without it they follow the moment drawn, and mark it with a cursor.
+    /// A fixed time window for the lanes panel. If `None`, the window follows the rendered time and shows a cursor.
     pub window: Option<(Time, Time)>,
 }
 
@@ -108,10 +109,10 @@ impl Default for Look {
 }
 
 impl Panel {
-    /// Reads a name. The page's names for its views, `ring`, `log`, `votes` and `blocks`, work too.
+    /// Parses a panel name. Also accepts the web app's view names `ring`, `log`, `votes` and `blocks`.
     ///
     /// # Errors
-    /// An unknown name.
+    /// Returns `Error::Option` if the name is unknown.
     pub fn named(name: &str) -> Result<Self, Error> {
         match name {
             "cluster" | "ring" => Ok(Self::Cluster),
@@ -125,10 +126,10 @@ impl Panel {
 }
 
 impl Theme {
-    /// Reads a name.
+    /// Parses a theme name: `auto`, `light`, `dark` or `page`.
     ///
     /// # Errors
-    /// An unknown name.
+    /// Returns `Error::Option` if the name is unknown.
     pub fn named(name: &str) -> Result<Self, Error> {
         match name {
             "auto" => Ok(Self::Auto),
@@ -163,30 +164,30 @@ impl Look {
         self.chosen().map(move |(panel, height)| (panel, Size { height: height * scale, ..size }))
     }
 
-    /// The positions of a view's nodes; `None` without the cluster panel.
+    /// Returns the node positions for `view`, or `None` if the cluster panel is not shown.
     #[must_use]
     pub fn layout(&self, view: &View, details: cluster::Details) -> Option<Layout> {
         self.sized().find(|(panel, _)| *panel == Panel::Cluster).map(|(_, size)| ring::layout(view, size, details))
     }
 }
 
-/// All that is drawn of one instant.
+/// The data needed to render one frame.
 pub(crate) struct Moment<'a> {
     pub view: &'a View,
     pub time: Micros,
-    /// Messages lost within `linger` before.
+    /// Recently dropped messages. Their markers are shown for `linger`.
     pub losses: Vec<Loss>,
     pub linger: Micros,
     pub outlook: Outlook,
     /// The events in `window`.
     pub lanes: &'a Lanes,
     pub window: (Micros, Micros),
-    /// The round at that time.
+    /// The round in progress at `time`.
     pub chart: &'a Chart,
 }
 
 impl Moment<'_> {
-    /// A still picture.
+    /// Renders this frame as a static SVG document.
     pub fn svg(&self, look: &Look) -> String {
         let (sprites, mut body) = (self.sprites(look), String::new());
         for layer in LAYERS {

@@ -1,4 +1,4 @@
-//! Whose lane is it? The names at the left of both kinds of lanes, with each node's role at the cursor.
+//! Draws the lane names of the space-time and round diagrams, with each node's role at the cursor.
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
@@ -13,10 +13,10 @@ use crate::scene::ring::status_name;
 use crate::shape::ink::{BAD, INK, MUTED, SOFT, SURFACE};
 use crate::shape::{Paint, Selection, Shape, fill, font};
 
-/// Roles need a gutter of this width, and lanes this far apart.
+/// The minimum gutter width and lane spacing for showing roles, in pixels.
 const ROOM_FOR_ROLES: (f64, f64) = (60.0, 28.0);
 
-/// The names of all lanes.
+/// Draws the names of all lanes.
 #[must_use]
 pub fn names(view: &View, frame: &Frame, selected: Option<NodeId>) -> Vec<Shape> {
     let name = |lane: &Endpoint| {
@@ -47,7 +47,7 @@ fn node(view: &View, (id, node): (NodeId, &NodeView), frame: &Frame, at: Point, 
     let ink = |plain| if node.lies { BAD } else { plain };
     let (name, role) = (font(ink(INK), letters).bold(), font(ink(MUTED), SMALL));
     let (name, role) = (name.anchor(Anchor::End), role.anchor(Anchor::End));
-    // The seal's sign replaces the word for a conviction, and in a narrow gutter the whole role.
+    // A convicted node is marked with § instead of a word. In a narrow gutter, § is shown in place of the role.
     let (seal, room) = (if convicted { "§" } else { "" }, frame.gutter - 10.0);
     let (before, below) = match (frame.gutter >= ROOM_FOR_ROLES.0, frame.pitch() >= ROOM_FOR_ROLES.1) {
         (true, true) => {

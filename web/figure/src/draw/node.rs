@@ -1,7 +1,7 @@
-//! How is a node drawn?
+//! Draws a node.
 //!
-//! Its name and its term stand inside, where nothing can cover them. The outline shows the role, and the hue the term.
-//! All shapes are relative to the node's centre.
+//! The name and term are inside the circle, where nothing can cover them. The outline shows the role, and the colour
+//! shows the term. All shapes are relative to the node's centre.
 
 use quorumscope_lab::trace::face::{self, Ring};
 use quorumscope_lab::trace::members::Part;
@@ -16,13 +16,13 @@ use crate::shape::{Ink, Motion, Paint, Selection, Shape, fill, font, stroke, tin
 
 const CENTER: Point = Point::new(0.0, 0.0);
 
-/// The corners of a node that hold a sign.
+/// The corner of the node in which each icon is drawn.
 const DISK: (f64, f64) = (1.0, 1.0);
 const METER: (f64, f64) = (-1.0, 1.0);
 const BADGE: (f64, f64) = (1.0, -1.0);
 const SEAL: (f64, f64) = (-1.0, -1.0);
 
-/// A node with the words beside it. Its body is the button, whose accessible name tells all that is drawn.
+/// Draws a node and its label. The circle is the button, and its accessible name describes the node's state.
 pub(super) fn node(shape: &NodeShape, words: &[Shape], layout: &Layout, details: Details, pointed: &Pointed) -> Shape {
     let (id, full) = (shape.id, layout.radius);
     let ring = if details.roles || shape.look.ring == Ring::Crossed { shape.look.ring } else { Ring::Plain };
@@ -71,7 +71,7 @@ fn outline(ring: Ring, part: Part, ink: Ink) -> Paint {
     if matches!(part, Part::Spare | Part::StandsBy | Part::Retired) { paint.dashed(0.5, 4.0) } else { paint }
 }
 
-/// From top to bottom: a sign of the role, the name, and the term.
+/// Draws the inside of a node. From top to bottom: the role icon, the name and the term.
 fn inside(
     shape: &NodeShape,
     (ring, ink): (Ring, Ink),
@@ -83,7 +83,7 @@ fn inside(
     let down = ring == Ring::Crossed;
     let name = font(if down { MUTED } else { INK }, (radius * 0.5).max(letters).min(radius * 0.85)).bold();
     let small = font(SOFT, (radius * 0.3).max(letters * 0.9));
-    // An acceptor's words give its whole ballot.
+    // An acceptor's label already shows its full ballot.
     let has_term = details.terms && !down && shape.notes.is_empty() && radius >= letters * 1.5;
     let baseline = if has_term || down { radius * 0.06 } else { name.size * 0.36 };
     let mut drawn = vec![Shape::text(Point::new(0.0, baseline), shape.id.to_string(), name).class("name").label()];
@@ -115,7 +115,7 @@ fn inside(
     drawn
 }
 
-/// One dot for each voter, along the upper rim.
+/// Draws one dot per voter along the top of the node.
 fn votes(votes: &[VoteDot], radius: f64, ink: Ink) -> impl Iterator<Item = Shape> {
     let step = (2.4 / votes.len() as f64).min(0.4);
     let (first, size) = (-core::f64::consts::FRAC_PI_2 - step * (votes.len() as f64 - 1.0) / 2.0, radius * step * 0.27);
@@ -130,18 +130,18 @@ fn votes(votes: &[VoteDot], radius: f64, ink: Ink) -> impl Iterator<Item = Shape
     })
 }
 
-/// The place and the scale of the sign in a corner of a node.
+/// The position and scale of the icon in a corner of a node.
 fn corner((x, y): (f64, f64), radius: f64) -> (Point, f64) {
     let offset = (radius + 6.0) * 0.71;
     (Point::new(x * offset, y * offset), (radius / 38.0).clamp(0.5, 1.0))
 }
 
-/// The place and the scale of a node's disk.
+/// The position and scale of a node's disk icon.
 pub(super) fn disk_place(radius: f64) -> (Point, f64) {
     corner(DISK, radius)
 }
 
-/// The discs that a node and its signs take.
+/// The circles that a node and its icons occupy, as centre and radius.
 pub(super) fn discs(shape: &NodeShape, radius: f64) -> impl Iterator<Item = (Point, f64)> {
     let has_badge = shape.lies || badge(shape.part).is_some();
     let corners = [(DISK, true), (METER, shape.threat.is_some()), (BADGE, has_badge), (SEAL, shape.verdict.is_some())];
@@ -161,7 +161,7 @@ fn signs(shape: &NodeShape, ink: Ink, radius: f64, details: Details) -> Vec<Shap
     if let Some(threat) = &shape.threat {
         signs.push(sign(METER, meter(threat.step)).class("meter"));
     }
-    // Byzantine protocols have no joining or leaving voters, so the mask can have the corner of their badge.
+    // Byzantine protocols have no joining or leaving voters, so the mask can reuse the corner of the membership badge.
     if shape.lies {
         let rim = Shape::circle(CENTER, 13.0, fill(BACKGROUND).stroke(BAD, 1.6)).solid();
         let face = [Shape::path(glyph::MASK, fill(BAD)), Shape::path(glyph::MASK_EYES, stroke(BACKGROUND, 1.8))];
@@ -187,7 +187,7 @@ fn badge(part: Part) -> Option<&'static str> {
     }
 }
 
-/// A small platter.
+/// Draws the disk icon.
 fn disk(disk: Disk) -> Vec<Shape> {
     let plain = fill(BACKGROUND).stroke(MUTED, 1.2);
     let (side, top) = match disk {
@@ -198,7 +198,7 @@ fn disk(disk: Disk) -> Vec<Shape> {
     vec![Shape::path("M-9-3v6a9 3 0 0 0 18 0v-6", side), Shape::path("M-9-3a9 3 0 0 0 18 0a9 3 0 0 0-18 0", top)]
 }
 
-/// Rising bars that show a threat level, around the origin. `step` of them are filled.
+/// Draws a threat level as ascending bars around the origin, of which `step` are filled.
 #[must_use]
 pub fn meter(step: u8) -> Vec<Shape> {
     let ink = if step > face::STEPS / 2 { BAD } else { WARN };
@@ -210,7 +210,7 @@ pub fn meter(step: u8) -> Vec<Shape> {
     (0..face::STEPS).map(bar).collect()
 }
 
-/// A seal with a section sign around the origin, for a node that the cluster has convicted.
+/// Draws the § badge, centred on the origin, that marks a node proven to be Byzantine.
 #[must_use]
 pub fn seal() -> Vec<Shape> {
     let plate = Shape::rect(Point::new(-10.0, -10.0), (20.0, 20.0), 4.0, fill(INK).stroke(BACKGROUND, 2.0));

@@ -1,41 +1,41 @@
-//! How do words get their room? Helpers for the labels and legends of lanes, logs and boards.
+//! Text fitting and wrapping helpers for the labels and legends of lanes, logs and boards.
 
 use crate::scene::geometry::Point;
 use crate::scene::layout::Anchor;
 use crate::shape::ink::MUTED;
 use crate::shape::{Font, Ink, Paint, Shape, font};
 
-/// The size of the smallest text that a reader needs, in pixels.
+/// The smallest regular font size, in pixels.
 pub(super) const SMALL: f64 = 10.5;
-/// A word that must stay whole may shrink to this size.
+/// The minimum font size for text that is shrunk instead of truncated.
 const TINY: f64 = 8.5;
 /// The height of a line of small text.
 pub(super) const LEADING: f64 = 15.0;
-/// The free pixels at the sides of a picture.
+/// The left and right margin of a picture, in pixels.
 pub(super) const MARGIN: f64 = 12.0;
 
-/// Small text that starts at its point.
+/// A small, left-aligned font.
 pub(super) fn small(ink: Ink) -> Font {
     font(ink, SMALL).anchor(Anchor::Start)
 }
 
-/// A label whose letters are centred on the height of a point.
+/// A label that is vertically centred on `at`.
 pub(super) fn label(at: Point, text: impl Into<String>, font: Font) -> Shape {
     Shape::text(at.moved(0.0, font.size * 0.35), text, font).label()
 }
 
-/// The first text that fits, or none.
+/// Returns the first of `texts` that fits into `room` pixels, or an empty string.
 pub(super) fn first_fit(texts: impl IntoIterator<Item = String>, font: Font, room: f64) -> String {
     texts.into_iter().find(|text| font.width(text) <= room).unwrap_or_default()
 }
 
-/// The font, made smaller if a text needs that to fit. It stays legible, so the text may still be too wide.
+/// Shrinks `font` so that `text` fits into `room` pixels. The size stops at `TINY`, so the text may still overflow.
 pub(super) fn shrunk(text: &str, font: Font, room: f64) -> Font {
     let fitting = font.size * (room - 0.01) / font.width(text).max(1.0);
     Font { size: fitting.max(TINY).min(font.size), ..font }
 }
 
-/// A text in lines of this width. Each line but the last keeps its trailing space.
+/// Wraps `text` to lines of `room` pixels. Each line but the last keeps its trailing space.
 pub(super) fn wrap(text: &str, font: Font, room: f64) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split_inclusive([' ', '-']) {
@@ -47,7 +47,7 @@ pub(super) fn wrap(text: &str, font: Font, room: f64) -> Vec<String> {
     lines
 }
 
-/// At most `most` lines of a text, from a point down. The last one is cut if it has to be.
+/// Draws `text` wrapped to at most `most` lines, starting at `at`. The last line is truncated if necessary.
 pub(super) fn lines(at: Point, text: &str, font: Font, room: f64, most: usize) -> Vec<Shape> {
     let mut lines = wrap(text, font, room);
     let rest = lines.split_off(lines.len().min(most.max(1)).saturating_sub(1)).concat();
@@ -56,12 +56,12 @@ pub(super) fn lines(at: Point, text: &str, font: Font, room: f64, most: usize) -
     lines.into_iter().enumerate().map(line).collect()
 }
 
-/// A legend's small box, centred on the origin.
+/// A legend swatch, centred on the origin.
 pub(super) fn swatch(paint: Paint) -> Option<Shape> {
     Some(Shape::rect(Point::new(-6.0, -5.0), (12.0, 10.0), 2.5, paint))
 }
 
-/// A legend of samples and their meanings, below `top`. What does not fit into `most` lines is left out.
+/// Draws a legend of symbols and their descriptions below `top`. Items that do not fit into `most` lines are omitted.
 pub(super) fn legend(items: Vec<(Option<Shape>, &str)>, (left, top): (f64, f64), width: f64, most: usize) -> Shape {
     let (mut shapes, mut x, mut line) = (Vec::new(), left, 0);
     for (sample, text) in items {
@@ -81,7 +81,7 @@ pub(super) fn legend(items: Vec<(Option<Shape>, &str)>, (left, top): (f64, f64),
     Shape::group(shapes).class("key")
 }
 
-/// Shrinks a picture towards its upper left corner, shape by shape.
+/// Scales a picture and moves its upper left corner to `at`. Each shape is wrapped separately to preserve its layer.
 pub(super) fn scaled(shapes: Vec<Shape>, at: Point, scale: f64) -> Vec<Shape> {
     let place = |shape: Shape| {
         let layer = shape.layer;

@@ -1,4 +1,4 @@
-//! What does the cluster panel of a figure add to the cluster? A legend and a clock.
+//! The cluster panel of a figure: the cluster with a legend and a clock.
 
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::trace::face;
@@ -17,17 +17,18 @@ use crate::shape::{Selection, Shape, fill, font};
 /// The height of the legend below the nodes, in pixels.
 const LEGEND: f64 = 22.0;
 
-/// The width of the clock beside it.
+/// The width of the clock next to the legend, in pixels.
 const CLOCK: f64 = 66.0;
 
-/// What the cluster panel needs to know beyond the view.
+/// The inputs of the cluster panel that are not part of the view.
 #[derive(Default)]
 pub(crate) struct Outlook {
     /// Whether quorums are one vote too small.
     pub weakened: bool,
-    /// What it shows.
+    /// The optional elements to show.
     pub details: Details,
-    /// The sides after the next change of links, and how far the nodes have glided there. The glide ends at the change.
+    /// The partition sides after the next link change, and the progress of the transition to them from 0 to 1. The
+    /// transition ends at the time of the change.
     pub coming: Option<(Vec<Vec<NodeId>>, f64)>,
 }
 
@@ -62,7 +63,8 @@ pub(super) fn shapes(moment: &Moment<'_>, size: Size, look: &Look) -> Vec<Shape>
     shapes
 }
 
-/// Names a violation if there is one. Otherwise it names the newest terms and the messages in flight, as many as fit.
+/// Draws the first violation if there is one. Otherwise draws as many of the latest terms and in-flight message kinds
+/// as fit.
 fn legend(view: &View, size: Size) -> Vec<Shape> {
     let (mut at, room) = (Point::new(10.0, size.height - 9.0), size.width - CLOCK);
     if let Some(violation) = view.violations.first() {

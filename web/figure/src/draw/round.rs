@@ -1,8 +1,8 @@
-//! How is a round drawn? As in the papers: a lane for each client and node, and a column of equal width for each phase.
+//! Draws a round as in the papers: a lane for each client and node, and an equal-width column for each phase.
 //!
-//! Every arrow crosses its column, however long its message took. [`still`] draws the whole round faintly, and
-//! [`filled`] draws over it what has happened by the cursor. `tally` adds what each node has counted.
-//! Whatever tells of the future has the class `ahead`, so that a lesson can hide it.
+//! Every arrow spans its column, regardless of the message's latency. [`still`] draws the whole round faintly, and
+//! [`filled`] overlays the part up to the cursor. `tally` adds each node's vote counts. Shapes that reveal future
+//! events have the class `ahead`, so that a lesson can hide them.
 
 use quorumscope_core::record::{DropReason, Endpoint};
 use quorumscope_core::types::NodeId;
@@ -22,10 +22,10 @@ use crate::scene::steps::Steps;
 use crate::shape::ink::{ACCENT, BAD, FAINT, INK, LINE, MUTED, SOFT};
 use crate::shape::{Ink, Layer, Paint, Selection, Shape, fill, font, stroke, tint};
 
-/// The opacity of a message that has not travelled yet.
+/// The opacity of a message that has not been sent yet.
 const AHEAD: f64 = 0.2;
 
-/// The whole picture. `reserved` pixels at the right of its title stay free.
+/// Draws the whole round, leaving `reserved` pixels free to the right of the title.
 #[must_use]
 pub fn draw(view: &View, chart: &Chart, size: Size, reserved: f64, time: Micros, pace: Pace) -> Vec<Shape> {
     let steps = Steps::new(size, reserved, view, chart, time);
@@ -35,7 +35,7 @@ pub fn draw(view: &View, chart: &Chart, size: Size, reserved: f64, time: Micros,
     shapes
 }
 
-/// What depends on the view: the lanes' names, and what each node has counted.
+/// Draws the parts that depend on `view`: the lane names and each node's vote tally.
 #[must_use]
 pub fn standing(view: &View, chart: &Chart, steps: &Steps, selection: Option<Selection>) -> Vec<Shape> {
     let mut shapes = names::names(view, &steps.frame, selection.and_then(Selection::node));
@@ -48,7 +48,7 @@ pub fn standing(view: &View, chart: &Chart, steps: &Steps, selection: Option<Sel
     shapes
 }
 
-/// The columns, the lanes, and all messages in faint.
+/// Draws the columns, the lanes, and a faint arrow for every message.
 #[must_use]
 pub fn still(chart: &Chart, steps: &Steps, selection: Option<Selection>) -> Vec<Shape> {
     let subjects = Subjects::of(chart.flights().map(|flight| &flight.face));
@@ -84,7 +84,7 @@ fn refuses(flight: &Flight) -> bool {
     flight.face.sign == Some(Sign::Minus)
 }
 
-/// A column's band, its phase and its round.
+/// Draws a column's background, phase name and round name.
 fn heading(column: &Column, steps: &Steps, place: usize) -> Shape {
     let (ink, left, width) = (ink(column), steps.x(place), steps.width);
     let (top, middle, bottom) = (steps.top, left + width / 2.0, steps.frame.ends.1 - 2.0);
@@ -101,7 +101,7 @@ fn heading(column: &Column, steps: &Steps, place: usize) -> Shape {
         let x = middle.min(steps.frame.size.width - font.width(name) / 2.0 - 1.0);
         shapes.push(label(Point::new(x, at.y + (place % 2) as f64 * 13.0), name, font));
     } else {
-        // The columns are not measured for the word that replaces a phase's name.
+        // Columns are sized for the phase names, so the replacement text may need to shrink.
         let font = if refused { shrunk(name, font, width - 2.0) } else { font };
         shapes.extend(lines(at, name, font, width - 2.0, if column.round.is_empty() { 2 } else { 1 }));
     }
@@ -109,12 +109,12 @@ fn heading(column: &Column, steps: &Steps, place: usize) -> Shape {
     let forms = [Some(&*column.round), column.round.split(',').next(), column.round.rsplit(' ').next()];
     let round = first_fit(forms.into_iter().flatten().map(Into::into), below, width - 3.0);
     shapes.push(label(at.moved(0.0, 13.5), round, below));
-    // The phases of a round are always the same. Which round comes next is news.
+    // The phases of a round are fixed, but the name of a later round would reveal the future.
     let is_news = !steps.begun || steps.is_ahead(place) && !column.round.is_empty();
     Shape::group(shapes).class_if(is_news, "ahead").test("phase").with("data-phase", column.phase).title(&column.title)
 }
 
-/// The lanes between two columns. A node's lane ends with a cross where it is first down.
+/// Draws the lane segments between two column boundaries. A cross marks where a node goes down.
 fn lanes(steps: &Steps, (from, to): (usize, usize), before: Option<&Column>, down: &[NodeId]) -> Vec<Shape> {
     let (mut shapes, is_ahead) = (Vec::new(), steps.is_ahead(from));
     for lane in steps.frame.lanes() {
@@ -136,13 +136,13 @@ fn lanes(steps: &Steps, (from, to): (usize, usize), before: Option<&Column>, dow
     shapes
 }
 
-/// A message in its column.
+/// The arrow of a message within its column.
 struct Arrow {
     from: Point,
     to: Point,
     lost: bool,
     refuses: bool,
-    /// Whether it is about another batch than the first of several.
+    /// Whether the message refers to a conflicting batch other than the first.
     rival: bool,
 }
 
@@ -150,7 +150,7 @@ impl Arrow {
     fn of(flight: &Flight, steps: &Steps, place: usize, subjects: &Subjects) -> Option<Self> {
         let from = Point::new(steps.x(place) + 1.0, steps.frame.y(flight.from)?);
         let to = Point::new(steps.x(place + 1) - 1.0, steps.frame.y(flight.to)?);
-        // Tips stop short of their common point, so that each stays visible.
+        // Stop arrows short of their shared endpoint, so that each arrowhead stays visible.
         let short = |pixels: f64| 1.0 - pixels / from.distance(to).max(2.0 * pixels);
         let share = match flight.end {
             End::Lost(_, DropReason::ReceiverDown) => short(12.0),
@@ -162,7 +162,7 @@ impl Arrow {
         Some(Self { from, to: from.towards(to, share), lost, refuses: refuses(flight), rival })
     }
 
-    /// The outline of its tip. A refusal ends in a bar.
+    /// The SVG path of the arrowhead. A rejection ends in a bar instead.
     fn end(&self) -> String {
         if !self.refuses {
             return glyph::tip(self.from, self.to);
@@ -173,7 +173,7 @@ impl Arrow {
     }
 }
 
-/// How much of its way a message has gone; `None` before it leaves.
+/// The fraction of its flight that a message has completed, or `None` if it has not been sent yet.
 fn progress(flight: &Flight, time: Micros, pace: Pace) -> Option<f64> {
     let left = flight.departed.0 as f64;
     let over = match flight.end {
@@ -187,7 +187,7 @@ fn progress(flight: &Flight, time: Micros, pace: Pace) -> Option<f64> {
     })
 }
 
-/// Outlines of one paint. A frame draws a few long paths, not one for each message.
+/// Merges paths with the same paint, so that a frame has a few long paths instead of one per message.
 #[derive(Default)]
 struct Strokes(Vec<(Paint, String)>);
 
@@ -204,14 +204,14 @@ impl Strokes {
     }
 }
 
-/// The title, each message as far as it has come, and the count below each phase.
+/// Draws the title, each message's progress at `time`, and the message count below each phase.
 #[must_use]
 pub fn filled(chart: &Chart, steps: &Steps, time: Micros, pace: Pace) -> Vec<Shape> {
     let subjects = Subjects::of(chart.flights().map(|flight| &flight.face));
     let (mut shapes, mut travelling, mut has_rival) = (Vec::new(), Strokes::default(), false);
     for (place, column) in steps.columns(chart) {
         let (mut over, mut sent, mut lost) = (Strokes::default(), 0, 0);
-        // Many arrows are thinner, so that a column does not become one patch.
+        // Use thinner arrows in a crowded column, so that they stay distinguishable.
         let width = if column.flights.len() > 30 { 0.9 } else { 1.6 };
         for flight in &column.flights {
             let (Some(share), Some(arrow)) = (progress(flight, time, pace), Arrow::of(flight, steps, place, &subjects))

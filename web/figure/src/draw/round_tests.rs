@@ -1,4 +1,4 @@
-//! Do rounds, boards and logs say what happens, with every label legible?
+//! Checks the contents and label legibility of the round, board and log panels.
 
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::Run;
@@ -12,7 +12,7 @@ use crate::scene::motion::Pace;
 use crate::shape::{Form, Motion, Shape, faults};
 use crate::{Figure, Look, Options, Panel, Script};
 
-/// The picture's own pixels on a desktop, in lecture mode, on a phone, and in a figure.
+/// The picture size on a desktop, in lecture mode, on a phone, and in a figure.
 const SIZES: [(f64, f64); 4] = [(706.0, 520.0), (666.0, 215.0), (390.0, 480.0), (340.0, 340.0)];
 
 fn played(source: &str, ms: u64) -> Timeline {

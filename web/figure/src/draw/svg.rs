@@ -1,7 +1,7 @@
-//! How do shapes become SVG text?
+//! Serialises shapes to SVG.
 //!
-//! Each shape of the top level becomes a sprite: fixed markup and at most one value that changes smoothly, so that
-//! `film` can merge the sprites of many frames. All text passes through [`escape`].
+//! Each top-level shape becomes a sprite: fixed markup and at most one animated value, so that `film` can merge the
+//! sprites of many frames. All text passes through [`escape`].
 
 use super::theme::{MONO, Theme};
 use crate::scene::geometry::Point;
@@ -12,7 +12,7 @@ pub(super) const LAYERS: [Layer; 3] = [Layer::Ground, Layer::Nodes, Layer::Movin
 #[derive(Clone, Debug)]
 pub(super) struct Sprite {
     pub layer: Layer,
-    /// Tells sprites with the same markup apart.
+    /// Distinguishes sprites with identical markup.
     pub key: Option<String>,
     pub markup: String,
     pub motion: Motion,
@@ -28,12 +28,12 @@ pub(super) fn sprites(shapes: Vec<Shape>, origin: Point, theme: Theme) -> impl I
     })
 }
 
-/// A motion as an attribute, with a space before it.
+/// Formats `motion` as an SVG attribute with a leading space.
 pub(super) fn attribute(motion: Motion) -> String {
     motion.attribute().map_or_else(String::new, |(name, value)| format!(" {name}=\"{value}\""))
 }
 
-/// Empty for a shape that shows nothing.
+/// Returns the SVG markup of `shape`, or an empty string if the shape is invisible.
 fn markup(shape: &Shape, theme: Theme) -> String {
     let (mut attributes, mut classes) = (attribute(shape.motion), Vec::new());
     let mut set = |name: &str, value: &str| attributes.extend([" ", name, "=\"", value, "\""]);
@@ -69,7 +69,7 @@ fn markup(shape: &Shape, theme: Theme) -> String {
     }
 }
 
-/// Text as the content of an element or a quoted attribute. Characters that XML forbids become spaces.
+/// Escapes `text` for use as element content or a quoted attribute value. Characters that XML forbids become spaces.
 pub(super) fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for letter in text.chars() {

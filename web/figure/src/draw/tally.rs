@@ -1,6 +1,6 @@
-//! What has each node counted in a round? Its votes stand beside its lane, or below the lanes on a phone.
+//! Draws each node's vote tally for a round: beside its lane, or below the lanes on a phone.
 //!
-//! They come from the board, so they are what the node itself reports, and not what the arrows suggest.
+//! The tallies come from the board, so they show the state that the node reports and are not inferred from the arrows.
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
@@ -16,9 +16,9 @@ use crate::scene::steps::{Aside, Steps, TALLY_ROW, cell};
 use crate::shape::ink::{GOOD, INK, MUTED, SOFT};
 use crate::shape::{Ink, Shape, font};
 
-/// How many positions of a replica are searched for the round's.
+/// The number of a replica's sequence numbers that are searched for the round's votes.
 const POSITIONS: usize = 16;
-/// The width of a node's name before its tally below the lanes.
+/// The width of the node name in front of a tally below the lanes, in pixels.
 const NAME: f64 = 24.0;
 
 pub(super) fn draw(view: &View, chart: &Chart, steps: &Steps) -> Vec<Shape> {
@@ -90,7 +90,7 @@ pub(super) fn draw(view: &View, chart: &Chart, steps: &Steps) -> Vec<Shape> {
     shapes
 }
 
-/// The legend of a half-filled cell, if a tally has one.
+/// Draws the legend for half-filled cells, if any tally has one.
 fn half_cell(grids: &[Grid], votes: &Votes, width: f64) -> Option<Vec<Shape>> {
     let groups = grids.iter().filter(|grid| grid.up && grid.votes).filter_map(|grid| group(grid, votes));
     let mut columns = groups.flat_map(|group| group.columns.iter().rev().take(votes.phases.len()));
@@ -102,7 +102,7 @@ fn half_cell(grids: &[Grid], votes: &Votes, width: f64) -> Option<Vec<Shape>> {
     })
 }
 
-/// The voters' numbers above their cells.
+/// Draws the voter numbers above the tally cells.
 fn voters(voters: &[NodeId]) -> Vec<Shape> {
     let (side, font) = (cell(voters.len()), font(SOFT, SMALL));
     let number = |(place, voter): (usize, &NodeId)| {
@@ -114,7 +114,7 @@ fn voters(voters: &[NodeId]) -> Vec<Shape> {
     shapes
 }
 
-/// One row of cells for each phase that counts votes, centred on the height of the origin.
+/// Draws one row of cells per voting phase, vertically centred on the origin.
 fn votes(view: &View, chart: &Chart, grid: &Grid, (width, line): (f64, f64)) -> Vec<Shape> {
     let said = |text: &str| match small(MUTED).width(text) > width && line > 12.0 {
         true => lines(Point::new(0.0, -6.0), text, small(MUTED), width, 2),
@@ -124,7 +124,7 @@ fn votes(view: &View, chart: &Chart, grid: &Grid, (width, line): (f64, f64)) -> 
         return said(if grid.up { &grid.words } else { wording::DOWN });
     };
     let group = group(grid, votes);
-    // A replica reports no votes for a round that is over, or for a view that it has not asked for.
+    // A replica reports no votes for a finished round, or for a view change that it has not requested.
     if group.is_none() && chart.has_reached(grid.node, view.at) {
         return said(&grid.words);
     }
@@ -152,12 +152,12 @@ fn votes(view: &View, chart: &Chart, grid: &Grid, (width, line): (f64, f64)) -> 
 }
 
 fn group<'a>(grid: &'a Grid, votes: &Votes) -> Option<&'a face::Group> {
-    // The votes for leaving a view name it. The others count in the replica's own view.
+    // View-change votes name their view. All other votes belong to the replica's current view.
     let is_in_term = grid.term.within_instance() == votes.term.within_instance();
     grid.groups.iter().find(|group| group.label == votes.label && (is_in_term || group.columns.len() == 1))
 }
 
-/// A node's promise, and its value for the newest position.
+/// Draws a node's promise and its value for the latest Paxos instance.
 fn values(row: &Row, (width, line): (f64, f64)) -> Vec<Shape> {
     let Some(last) = row.cells.last().filter(|_| row.up) else {
         return vec![label(Point::default(), wording::DOWN, small(MUTED))];

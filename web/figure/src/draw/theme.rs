@@ -1,20 +1,20 @@
-//! How does a figure get its colours?
+//! Colour themes for figures.
 //!
-//! Every shape carries its colours as plain attributes, which any SVG renderer reads. Where a figure follows its
-//! surroundings, shapes also carry classes, and a style sheet overrides the attributes.
+//! Every shape carries its colours as plain attributes, which any SVG renderer supports. If a figure adapts to its host
+//! page, shapes also carry classes, and a style sheet overrides the attributes.
 
 use crate::shape::ink::{Ink, palette};
 
-/// How a figure gets its colours.
+/// The colour theme of a figure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Theme {
-    /// Light or dark, as the browser prefers. Other renderers draw it light.
+    /// Follows the browser's light or dark preference. Other renderers use the light theme.
     Auto,
     /// Light, without CSS.
     Light,
     /// Dark, without CSS.
     Dark,
-    /// For a document that has the [`stylesheet`] already.
+    /// Like `Auto`, but for a document that already includes the [`stylesheet`].
     Page,
 }
 
@@ -24,7 +24,7 @@ pub(super) const MONO: &str = "'JetBrains Mono', Menlo, Consolas, monospace";
 /// CSS that makes figures follow `color-scheme` and the custom properties `--qs-*`.
 #[must_use]
 pub fn stylesheet() -> String {
-    // Renderers that know neither `var()` nor `light-dark()` skip the whole block.
+    // Renderers without `var()` and `light-dark()` support skip the whole block.
     let mut css = format!("@supports (color:light-dark(red,red)){{.qs{{font-family:var(--qs-font,{FONT})}}");
     for Ink([name, light, dark, _]) in palette() {
         let colour = format!("var(--qs-{name},light-dark({light},{dark}))");

@@ -1,4 +1,4 @@
-//! How is that part of the cluster drawn which changes with each frame? Timers, messages, and the marks of lost ones.
+//! Draws the parts of the cluster that change every frame: timers, messages and the markers of dropped messages.
 
 use core::f64::consts::TAU;
 
@@ -17,26 +17,26 @@ use crate::scene::ring::hue_in;
 use crate::shape::ink::{ACCENT, BAD, MUTED, SOFT, TERMS, WARN};
 use crate::shape::{Bounds, Ink, Layer, Motion, Paint, Selection, Shape, fill, font, stroke};
 
-/// More messages than these would only cover each other.
+/// The maximum number of messages drawn. Any more would only overlap.
 const MAX_MESSAGES: usize = 400;
 
-/// One frame.
+/// The per-frame inputs for drawing messages.
 #[derive(Clone, Copy, Debug)]
 pub struct Instant<'a> {
     /// The cursor's time.
     pub time: Micros,
     /// How messages move.
     pub pace: Pace,
-    /// The messages that were lost a moment ago.
+    /// Recently dropped messages.
     pub losses: &'a [Loss],
-    /// How long their marks linger.
+    /// How long the marker of a dropped message stays visible.
     pub linger: Micros,
     /// The selection.
     pub selection: Option<Selection>,
 }
 
 impl Cluster {
-    /// The timers. Each is a circle with one long dash, so that a single number shortens it.
+    /// Draws the timers. Each is a circle with one long dash, so that the dash offset alone animates it.
     #[must_use]
     pub fn timers(&self, view: &View, time: Micros) -> Vec<Shape> {
         let radius = self.layout.radius + 6.0;
@@ -55,7 +55,7 @@ impl Cluster {
         motion::timers(view, time).filter(|_| self.details.timers).filter_map(timer).collect()
     }
 
-    /// The messages on their way.
+    /// Draws the messages in flight.
     #[must_use]
     pub fn messages(&self, view: &View, now: Instant<'_>) -> Vec<Shape> {
         let (subjects, mut shapes) = (Subjects::at(view), Vec::new());
@@ -63,7 +63,7 @@ impl Cluster {
         let travelling = motion::messages(view, &self.layout, now.time, now.pace);
         let faces: Vec<_> =
             travelling.iter().take(MAX_MESSAGES).map(|moving| face::message(&moving.message.content)).collect();
-        // A tag is news if another differs from it, or if its letter marks one of two proposals for a position.
+        // Only show tags if they differ, or if a tag's letter identifies one of two conflicting proposals.
         let tags: Vec<_> = faces.iter().map(|face| subjects.tag(face)).collect();
         let first = tags.iter().flatten().next().cloned();
         let is_news = tags.iter().flatten().any(|tag| Some(tag) != first.as_ref() || tag.ends_with(char::is_uppercase));
@@ -105,7 +105,7 @@ impl Cluster {
         shapes
     }
 
-    /// A cross for each message that was lost a moment ago. The last gives its reason, if there is room.
+    /// Draws a cross for each recently dropped message. The latest one is labelled with the reason if there is space.
     #[must_use]
     pub fn losses(&self, now: Instant<'_>) -> Vec<Shape> {
         let marks = motion::losses(now.losses, &self.layout, now.time, now.linger);
@@ -113,7 +113,7 @@ impl Cluster {
         let mark = |(index, loss): (usize, &motion::LossMark)| {
             let mut shapes = vec![Shape::path(glyph::cross(loss.at, 6.0), stroke(BAD, 2.4))];
             let (at, why) = (loss.at.moved(12.0, 4.0), reason(loss.reason));
-            // The gap between two sides says that the link is cut.
+            // During a partition, the gap between the sides already shows that the link is cut.
             let is_news = index + 1 == marks.len() && (loss.reason != DropReason::Cut || self.layout.sides.is_empty());
             if is_news && self.details.controls && self.floor.is_free(Bounds::of_text(at, why, plain), self.layout.area)
             {
@@ -125,15 +125,15 @@ impl Cluster {
     }
 }
 
-/// The colour that a message's phase has in the picture of a round. Raft's messages keep the hue of their term, and so
-/// do those of Paxos from the second ballot on: there the hue tells rivals apart.
+/// The colour of a message's phase in the round panel. Returns `None` for Raft, and for Paxos from the second ballot
+/// on: these use the term's colour, which distinguishes competing leaders.
 fn phase(view: &View, message: &MessageView) -> Option<Ink> {
     let (Content::Peer(content), Endpoint::Node(from)) = (&message.content, message.from) else { return None };
     let has_one_ballot = || view.era() == "ballot" && view.nodes.values().all(|node| node.status.term.0 <= 1);
     (view.may_lie() || has_one_ballot()).then(|| phase_hue(view.runs(), content, from)).flatten().map(Ink::of)
 }
 
-/// A kind of message in the cluster's legend: in the colour of its phase, or else grey.
+/// Draws the legend symbol for a message kind, in the colour of its phase or else in grey.
 #[must_use]
 pub fn sample(view: &View, kind: MessageKind, at: Point, scale: f64) -> Shape {
     let coloured =
@@ -141,7 +141,7 @@ pub fn sample(view: &View, kind: MessageKind, at: Point, scale: f64) -> Shape {
     message::sample_in(kind, view.messages.values().find_map(coloured).unwrap_or(MUTED), at, scale)
 }
 
-/// The lane of a message as an arrow. A client's is dashed.
+/// Draws a message's path as an arrow, dashed for client messages.
 fn way(Travelling { lane, message, .. }: &Travelling<'_>, ink: Ink, strength: f64) -> Shape {
     let between_nodes = matches!((message.from, message.to), (Endpoint::Node(_), Endpoint::Node(_)));
     let line = if between_nodes { stroke(ink, 1.2) } else { stroke(ink, 1.2).dashed(2.0, 4.0) };
@@ -149,7 +149,7 @@ fn way(Travelling { lane, message, .. }: &Travelling<'_>, ink: Ink, strength: f6
     Shape::group(arrow).class("way").moving(Motion::Opacity(strength)).on(Layer::Ground)
 }
 
-/// Which part of its snapshot a chunk is.
+/// Draws a label with the byte range of a snapshot chunk.
 fn part_of_snapshot(face: &MessageFace, scale: f64, letters: f64) -> Option<Shape> {
     let Chunk { offset, bytes, total } = face.chunk?;
     let words = format!("{offset}–{} of {total} B", offset.saturating_add(bytes));

@@ -1,4 +1,4 @@
-//! The texts in lanes, logs and boards. The names of phases, roles and entries come from the laboratory.
+//! The user-facing strings of lanes, logs and boards. The names of phases, roles and entries come from the lab crate.
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{LogIndex, NodeId, Time};
@@ -43,7 +43,7 @@ pub(super) const PROPOSED: &str = "proposed";
 pub(super) const PREPARED: &str = "prepared";
 pub(super) const LOCKED: &str = "locked";
 
-/// A kind of message in a legend. A rejection in Paxos has the outline of a promise, so its sign tells them apart.
+/// The legend text for a message kind. Paxos rejections and promises share a symbol and differ only in their sign.
 #[must_use]
 pub fn kind(view: &View, kind: MessageKind) -> &'static str {
     let faces = || view.messages.values().map(|message| face::message(&message.content));
@@ -55,7 +55,7 @@ pub fn kind(view: &View, kind: MessageKind) -> &'static str {
     }
 }
 
-/// Describes a message and its fate.
+/// Describes a message and whether it arrived.
 #[must_use]
 pub fn flight(flight: &Flight) -> String {
     let Flight { from, to, departed, end, face, .. } = flight;
@@ -83,7 +83,7 @@ pub(super) fn left_out(count: u64) -> String {
     format!("{count} more messages are not drawn")
 }
 
-/// The count below a phase, from the longest form to the shortest.
+/// The message count below a phase, in a long and a short form.
 pub(super) fn sent(sent: usize, lost: usize) -> [String; 2] {
     match lost {
         0 => [format!("{sent} sent"), sent.to_string()],
@@ -91,12 +91,12 @@ pub(super) fn sent(sent: usize, lost: usize) -> [String; 2] {
     }
 }
 
-/// A node's votes in one phase: the word for a quorum, or how many it has.
+/// Describes a node's votes in one phase: `reached` once it has a quorum, otherwise the vote count.
 pub(super) fn tally(phase: &str, reached: &str, column: &Column) -> String {
     if column.full { format!("✓ {reached}") } else { format!("{phase} {}", of(column)) }
 }
 
-/// The equal replies that a client has.
+/// Describes how many matching replies a client has received.
 pub(super) fn replies(equal: u32, needed: u32) -> String {
     if equal < needed { format!("{equal} of {needed} equal replies") } else { format!("✓ {equal} equal replies") }
 }
@@ -115,7 +115,7 @@ pub(super) fn of(column: &Column) -> String {
     }
 }
 
-/// One step of a grid as a sentence.
+/// The accessible description of one column of a vote grid.
 pub(super) fn spoken(column: &Column, by: &[NodeId]) -> String {
     let (by, end) =
         (if by.is_empty() { "nobody".into() } else { names(by) }, if column.full { ", enough" } else { "" });
@@ -130,7 +130,7 @@ pub(super) fn grid(node: NodeId) -> String {
     format!("What {node} has heard")
 }
 
-/// The nodes at which something holds.
+/// Describes a subset of `of` nodes: `at all`, `at n1, n2` or `at 3 of 5`.
 pub(super) fn at(nodes: &[NodeId], of: usize) -> String {
     match nodes.len() {
         0 => String::new(),
@@ -144,7 +144,7 @@ fn names(nodes: &[NodeId]) -> String {
     nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// A sign for a part that is not that of a plain voter.
+/// The badge character for a membership status, if it has one.
 pub(super) fn part(part: Part) -> Option<&'static str> {
     match part {
         Part::Voter | Part::Spare | Part::StandsBy | Part::Retired => None,
@@ -168,7 +168,7 @@ pub(super) fn earlier(through: LogIndex) -> String {
     format!("… {}", through.0)
 }
 
-/// Entries are committed, and no running node has learned it.
+/// The notice for entries that are committed without any running node knowing it yet.
 pub(super) fn unknown(first: LogIndex, last: LogIndex) -> String {
     match first == last {
         true => format!("entry {} is committed: no node knows yet", first.0),
@@ -185,12 +185,12 @@ pub(super) fn state(committed: bool, durable: bool) -> &'static str {
     }
 }
 
-/// An acceptor's value.
+/// The label for an acceptor's accepted value.
 pub(super) fn accepted(value: &str) -> String {
     format!("accepted {}", if value.is_empty() { "nothing" } else { value })
 }
 
-/// A value that a node knows to be chosen.
+/// The label for a value that a node knows to be chosen.
 pub(super) fn chosen(value: &str) -> String {
     format!("✓ chosen {}", value.trim_start_matches('✓'))
 }
