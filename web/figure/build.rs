@@ -1,5 +1,5 @@
-//! Lists the run of each page of a lesson for `named`, which keeps the lessons' texts out of the engine. Also keeps the
-//! linker's relocations, which `xtask/split` needs to divide the engine's data.
+//! Generates the table of lesson pages and their scenarios for `named`, so that the engine does not embed the lesson
+//! texts. Also keeps the linker's relocations, which `xtask/split` needs to split the engine's data.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -8,7 +8,7 @@ use std::{env, fs};
 
 use quorumscope_lesson::Lesson;
 
-/// The folders of the built-in scenarios. A scenario's id is the name of its file.
+/// The directories of the built-in scenarios. A scenario's id is its file stem.
 const SCENARIOS: [&str; 2] = ["scenarios", "../../tests/scenarios"];
 
 fn main() -> Result<(), Box<dyn Error>> {

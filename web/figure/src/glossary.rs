@@ -1,17 +1,17 @@
-//! The glossary, and the marks by which a text refers to it.
+//! The glossary and the markup that references it.
 //!
-//! An author marks a term as `[[leader]]`, or as `[[leaders|leader]]` with the shown text first. Spelling alone marks
-//! nothing, because one word can have two meanings: a block of HotStuff is not the block of a snapshot. Brackets that
-//! name no term stay as they are.
+//! Authors reference a term as `[[leader]]`, or as `[[leaders|leader]]` with the display text first. Terms are never
+//! detected automatically, because a word can have two meanings: a HotStuff block is not a snapshot block. References
+//! to unknown terms are left unchanged.
 
 mod words;
 
 pub use words::WORDS;
 
-/// A term: its name and its definition.
+/// A glossary entry: the term and its definition.
 pub type Word = (&'static str, &'static str);
 
-/// The names alone, so that a program that only strips marks holds no definitions.
+/// The terms without their definitions, so that a binary that only strips markup does not embed the definitions.
 const NAMES: [&str; WORDS.len()] = {
     let mut names = [""; WORDS.len()];
     let mut place = 0;
@@ -22,22 +22,22 @@ const NAMES: [&str; WORDS.len()] = {
     names
 };
 
-/// A part of a text.
+/// A segment of marked-up text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Piece<'a> {
-    /// Text without a mark.
+    /// Plain text.
     Plain(&'a str),
-    /// The shown text of a mark, and the index of its term in [`WORDS`].
+    /// A glossary reference: its display text and the index of its term in [`WORDS`].
     Term(&'a str, usize),
 }
 
-/// The index in [`WORDS`] of the term with this name, in any case.
+/// Returns the index of the term `name` in [`WORDS`], ignoring ASCII case.
 #[must_use]
 pub fn index(name: &str) -> Option<usize> {
     NAMES.iter().position(|known| known.eq_ignore_ascii_case(name))
 }
 
-/// Two brackets on each side of a text without brackets.
+/// A `[[...]]` span with no further brackets inside.
 struct Mark<'a> {
     start: usize,
     end: usize,
@@ -54,7 +54,7 @@ fn marks(text: &str) -> impl Iterator<Item = Mark<'_>> {
     })
 }
 
-/// Splits a text at its marks.
+/// Splits `text` into plain text and glossary references.
 #[must_use]
 pub fn pieces(text: &str) -> Vec<Piece<'_>> {
     let between = |from, to| text.get(from..to).filter(|plain: &&str| !plain.is_empty()).map(Piece::Plain);
@@ -70,19 +70,19 @@ pub fn pieces(text: &str) -> Vec<Piece<'_>> {
     pieces
 }
 
-/// A text without its marks, for places that show no tips.
+/// Strips the glossary markup from `text`, for output that has no tooltips.
 #[must_use]
 pub fn plain(text: &str) -> String {
     pieces(text).into_iter().map(|(Piece::Plain(shown) | Piece::Term(shown, _))| shown).collect()
 }
 
-/// The names that a text marks and the glossary lacks.
+/// Returns the terms that `text` references but the glossary does not define.
 #[must_use]
 pub fn unknown(text: &str) -> Vec<&str> {
     marks(text).map(|mark| mark.name).filter(|name| index(name).is_none()).collect()
 }
 
-/// A text that looks the same and has no marks. Use it where a client's data stands among an author's words.
+/// Escapes glossary markup without changing how `text` looks. Use it to embed client data in marked-up text.
 #[must_use]
 pub fn literal(text: &str) -> String {
     // A word joiner has no width, and screen readers skip it.
@@ -131,6 +131,7 @@ mod tests {
         }
     }
 
+    /// Every protocol's word for a leadership period (term, view or ballot) has a glossary entry.
     #[test]
     fn the_term_view_or_ballot_of_every_protocol_is_explained() {
         for protocol in ProtocolName::ALL {
@@ -148,7 +149,8 @@ mod tests {
         }
     }
 
-    /// Appends the marks without a term in the Rust files of a folder, apart from tests, comments and placeholders.
+    /// Appends the unknown terms referenced by the Rust files under `folder` to `found`. Skips tests, comments and
+    /// format placeholders.
     fn unknown_in(folder: &Path, found: &mut Vec<String>) {
         for entry in std::fs::read_dir(folder).expect("the folder exists") {
             let path = entry.expect("it can be listed").path();

@@ -1,7 +1,8 @@
-//! How is a figure played?
+//! Playback of a figure.
 //!
-//! The caller owns the clock and the cursor. No call does more than a slice of work: one that is not done says so, and
-//! the caller repeats it. So a figure can run on the main thread of someone else's page.
+//! The caller owns the clock and the cursor. Each call does a bounded slice of work and reports whether it has
+//! finished; if not, the caller repeats it. This lets a figure run on the main thread of a host page without blocking
+//! it.
 
 use quorumscope_core::few;
 use quorumscope_core::record::Body;
@@ -23,31 +24,32 @@ use crate::scene::sides::{is_weakened, split};
 use crate::script::Script;
 use crate::speed::latency;
 
-/// How far the run is known ahead of the cursor, in milliseconds of playback. It covers the widest window of lanes.
+/// How far the simulation runs ahead of the cursor, in milliseconds of playback. Covers the widest time window of the
+/// lanes panel.
 const AHEAD_MS: f64 = 20_000.0;
-/// One pixel of the lanes, in milliseconds of playback.
+/// The playback time that one pixel of the lanes panel represents, in milliseconds.
 const PIXEL_MS: f64 = 20.0;
-/// How long a lost message leaves a mark, in milliseconds of playback.
+/// How long the marker of a dropped message stays visible, in milliseconds of playback.
 const LINGER_MS: f64 = 900.0;
-/// How many records back such losses are looked for.
+/// The number of most recent records that are searched for dropped messages.
 const RECENT: u64 = 256;
-/// The size of the largest animation.
+/// The maximum size of an animated SVG.
 const MAX_FILM_BYTES: usize = 8 << 20;
 
-/// A run that can be drawn at any time.
+/// A simulation run that can be rendered at any point in time.
 pub struct Figure {
     script: Script,
     recording: Recording,
-    /// The lanes drawn last, with their window and the number of records up to its end.
+    /// The cached space-time diagram and its cache key: the time window and the number of records up to its end.
     lanes: (Lanes, Option<(Time, Time, u64)>),
-    /// The round drawn last.
+    /// The cached chart of the most recently drawn round.
     chart: (Chart, Charts),
-    /// A command and the run with it, while that catches up.
+    /// A pending command and the new run that includes it, kept until that run reaches the command's time.
     replay: Option<((Time, String), Recording)>,
     filming: Option<Filming>,
 }
 
-/// An animation in the making.
+/// A partially rendered animation.
 struct Filming {
     order: (Time, Time, Look),
     next: Time,
@@ -55,10 +57,10 @@ struct Filming {
 }
 
 impl Figure {
-    /// A figure of which nothing is simulated yet.
+    /// Creates a figure without simulating anything yet.
     ///
     /// # Errors
-    /// Settings that cannot run.
+    /// Fails if the scenario's settings are invalid.
     pub fn new(script: Script) -> Result<Self, Error> {
         let recording = Recording::new(&script.scenario)?;
         Ok(Self {
@@ -71,7 +73,7 @@ impl Figure {
         })
     }
 
-    /// The script that it plays, with the commands so far.
+    /// The script being played, including the steps added by `command`.
     #[must_use]
     pub fn script(&self) -> &Script {
         &self.script
@@ -82,7 +84,8 @@ impl Figure {
         self.script.caption(at, text);
     }
 
-    /// Simulates one slice. True once `at` can be drawn, or the run has reached [`MAX_RECORDS`](crate::MAX_RECORDS).
+    /// Runs one slice of the simulation. Returns true once `at` can be rendered or the run has reached
+    /// [`MAX_RECORDS`](crate::MAX_RECORDS).
     pub fn prepare(&mut self, at: Time) -> bool {
         let done = self.recording.extend(Time(at.0.saturating_add(self.span(AHEAD_MS) as u64)));
         if self.recording.is_full() {
@@ -92,20 +95,20 @@ impl Figure {
         done
     }
 
-    /// How far the run is simulated. Later times are drawn as this one.
+    /// The time up to which the run has been simulated. Rendering clamps later times to this value.
     #[must_use]
     pub fn known(&self) -> Time {
         self.recording.known.unwrap_or_default().min(self.script.scenario.until)
     }
 
-    /// The cursor after so many milliseconds of playback. It hurries while nothing happens, and stops at the next
-    /// caption and at the end.
+    /// Returns the cursor position after `real_ms` milliseconds of playback from `at`. Playback fast-forwards through
+    /// idle periods, and stops at the next caption and at the end.
     pub fn advance(&mut self, at: Time, real_ms: f64) -> Time {
         self.prepare(at);
         let Script { scenario, captions, start, end, .. } = &self.script;
         let said = self.recording.lines.iter().chain(captions).map(|(at, _)| *at);
         let steps = scenario.steps.iter().map(|step| step.at);
-        // A pre-vote has no headline. It starts a round trip before its election.
+        // Pre-votes are not narrated, so assume that one starts a round trip before each election.
         let elections = self.recording.timeline.marks().iter().filter(|mark| mark.kind == MarkKind::Election);
         let pre_votes = elections.map(|mark| Time(mark.at.0.saturating_sub(2 * latency(scenario) as u64)));
         let (mut last, mut next) = (at.min(*start), self.known());
@@ -124,9 +127,10 @@ impl Figure {
         wanted.min(caption.unwrap_or(*end)).min(*end).min(self.known()).max(at)
     }
 
-    /// A moment at which something happens, for the first picture. Prepare the script's [`poster`](Script::poster)
-    /// first. With captions it is that moment. Without, it is shortly before the last commit, while the messages that
-    /// decide it travel; after a later fault or any violation it is the end.
+    /// Picks a time for the initial frame. Call `prepare` for the script's [`poster`](Script::poster) time first.
+    ///
+    /// This is shortly before the last commit, while the deciding messages are in flight. It is the poster time instead
+    /// if the script has captions, nothing commits, a fault follows the last commit, or a property is violated.
     #[must_use]
     pub fn opening(&self) -> Time {
         let Script { scenario, captions, start, end, .. } = &self.script;
@@ -140,13 +144,13 @@ impl Figure {
         }
     }
 
-    /// The state of the cluster.
+    /// Returns the state of the cluster at time `at`.
     pub fn view(&mut self, at: Time) -> &View {
         let position = self.recording.timeline.position_at(at.min(self.known()));
         self.recording.timeline.view_at(position)
     }
 
-    /// One moment as an SVG document.
+    /// Renders the frame at time `at` as an SVG document.
     pub fn frame(&mut self, at: Time, look: &Look) -> String {
         self.moment(at, look).svg(look)
     }
@@ -154,7 +158,7 @@ impl Figure {
     /// Adds one frame to an animated SVG document, and returns the document after the last frame.
     ///
     /// # Errors
-    /// An empty span of time, or a document that would exceed 8 MB.
+    /// Fails if the time range is empty or the document would exceed 8 MB.
     pub fn animation(&mut self, from: Time, to: Time, look: &Look) -> Result<Option<String>, Error> {
         if !self.prepare(to.min(self.script.end)) {
             return Ok(None);
@@ -180,29 +184,30 @@ impl Figure {
         Ok(None)
     }
 
-    /// The newest sentence about the run.
+    /// Returns the latest line of narration at or before `at`, or an empty string.
     #[must_use]
     pub fn narration(&self, at: Time) -> &str {
         self.recording.lines.iter().rfind(|(said, _)| *said <= at).map_or("", |(_, text)| text)
     }
 
-    /// The events as far as the run is known, in order.
+    /// The events simulated so far, in chronological order.
     #[must_use]
     pub fn events(&self) -> &[Event] {
         &self.recording.events
     }
 
-    /// The steps that could not be carried out.
+    /// The errors of the scenario steps that were skipped because they could not be executed.
     #[must_use]
     pub fn skipped(&self) -> &[RunError] {
         &self.recording.skipped
     }
 
-    /// Adds a step, written as one line of a scenario: `crash = "n1"`. Replays one slice of the run with it, and returns
-    /// true once it has taken effect. Later steps stay. Later captions go, as they may no longer be true.
+    /// Adds a step, written as one line of a scenario: `crash = "n1"`. Each call replays one slice of the run, and
+    /// returns true once the step has taken effect. Later steps are kept. Later captions are removed, because they may
+    /// no longer be true.
     ///
     /// # Errors
-    /// A step that is invalid or cannot be carried out. The figure stays as it was.
+    /// Fails if the step is invalid or cannot be executed. The figure is then unchanged.
     pub fn command(&mut self, at: Time, step: &str) -> Result<bool, Error> {
         let order = (at, step.to_owned());
         let mut replay = match self.replay.take() {
@@ -237,13 +242,13 @@ impl Figure {
         Ok(Recording::new(&scenario)?)
     }
 
-    /// The fragment of an address that opens this run in the page, at this time.
+    /// Returns the URL fragment that opens this run in the web app at time `at`.
     #[must_use]
     pub fn link(&self, at: Time) -> String {
         share::encode(&Link { cursor: at, ..Link::to(self.script.scenario.clone()) })
     }
 
-    /// How much time fits into the lanes, in microseconds.
+    /// The duration that the lanes panel covers, in microseconds.
     #[must_use]
     pub fn lanes_span(&self, look: &Look) -> Micros {
         self.span((look.size().width * PIXEL_MS).min(AHEAD_MS))

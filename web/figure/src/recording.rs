@@ -1,4 +1,4 @@
-//! How is a run simulated a little at a time, and what is kept of it?
+//! Runs a simulation incrementally and stores its records, narration and events.
 
 use quorumscope_core::record::Body;
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
@@ -6,33 +6,33 @@ use quorumscope_lab::scenario::{Run, RunError, Scenario, ScenarioError};
 use quorumscope_lab::trace::narrate::{self, Weight};
 use quorumscope_lab::trace::timeline::{Mark, MarkKind, Timeline};
 
-/// A figure stops after so many records.
+/// The number of records after which a figure stops simulating.
 pub const MAX_RECORDS: u64 = 100_000;
 
-/// Events in one slice of work, without and with signatures to verify.
+/// Simulator events per slice of work: for protocols without signatures, and for those with signatures to verify.
 const SLICE: (u32, u32) = (48, 4);
 
-/// Something in a run that a host page may react to.
+/// An event in a run that a host page can react to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// When.
+    /// The simulated time of the event.
     pub at: Time,
-    /// Where, if at one node.
+    /// The node at which the event occurred, if it concerns a single node.
     pub node: Option<NodeId>,
-    /// What.
+    /// The kind of event.
     pub kind: EventKind,
-    /// The same as text.
+    /// A human-readable description.
     pub text: String,
 }
 
 /// The kind of an [`Event`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EventKind {
-    /// A node began to lead this term.
+    /// A node became leader in this term.
     Election(Term),
-    /// The entry of this index and term was committed.
+    /// The entry with this index and term was committed.
     Commit(LogIndex, Term),
-    /// The property of this name was violated.
+    /// The named property was violated.
     Violation(String),
     /// A fault began or ended.
     Fault,
@@ -44,9 +44,9 @@ pub enum EventKind {
 pub(crate) struct Recording {
     run: Run,
     pub timeline: Timeline,
-    /// All records up to this time are there.
+    /// The timeline is complete up to this time.
     pub known: Option<Time>,
-    /// The narration, in order.
+    /// The narration, sorted by time.
     pub lines: Vec<(Time, String)>,
     pub events: Vec<Event>,
     pub skipped: Vec<RunError>,
@@ -75,7 +75,7 @@ impl Recording {
         self.timeline.len() >= MAX_RECORDS
     }
 
-    /// Simulates one slice. True once there is nothing more to do up to `until`.
+    /// Runs one slice of the simulation. Returns true once there is nothing left to do up to `until`.
     pub fn extend(&mut self, until: Time) -> bool {
         if self.known >= Some(until) || self.is_full() {
             return true;

@@ -1,7 +1,8 @@
-//! Which runs come with the page?
+//! The built-in scenarios.
 //!
-//! They are ordinary scenario files, and each describes itself. The laboratory opens the first one, and lessons build on
-//! some. A lookup matches a scenario's name, its synonyms, and its former names, which older links still use.
+//! These are ordinary scenario files, each with its own description. The web app opens the first one by default, and
+//! lessons build on some of them. Lookups match a scenario's name, its synonyms, and its former name, which older links
+//! still use.
 
 use quorumscope_lab::scenario::ProtocolName;
 
@@ -9,24 +10,25 @@ mod others;
 
 pub use others::OTHERS;
 
-/// A scenario that comes with the page.
+/// A built-in scenario.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Built {
-    /// Its name in forms.
+    /// The identifier used in forms and lookups.
     pub id: &'static str,
-    /// Its title; the scenario's own name.
+    /// The display title. Equals the `name` in the scenario file.
     pub title: &'static str,
-    /// Its earlier name, if it had one, and what else people call it, with bars between them.
+    /// Aliases separated by `|`: first the former name (empty if there is none), then synonyms.
     pub also: &'static str,
-    /// When its key moment is, in milliseconds: it opens a little before. 0 is the end of the first timer.
+    /// The time of the key event, in milliseconds. The scenario opens shortly before it. 0 means the first timer
+    /// expiry.
     pub at: u32,
     /// Suggestions for the user. The first one says what to look at when the scenario opens.
     pub tries: &'static [&'static str],
-    /// The scenario.
+    /// The contents of the scenario file.
     pub toml: &'static str,
 }
 
-/// A scenario to look at and to try things in.
+/// Shorthand constructor for the scenario tables.
 const fn shown(
     id: &'static str,
     title: &'static str,
@@ -38,7 +40,7 @@ const fn shown(
     Built { id, title, also, at, tries, toml }
 }
 
-/// The best-known runs, in the order of their lessons.
+/// The best-known scenarios, in lesson order.
 pub static CLASSICS: [Built; 9] = [
     shown(
         "first-election",
@@ -134,39 +136,39 @@ pub static CLASSICS: [Built; 9] = [
     ),
 ];
 
-/// All of them, in the order of the list.
+/// Iterates over all built-in scenarios in display order.
 pub fn all() -> impl Iterator<Item = &'static Built> {
     CLASSICS.iter().chain(&OTHERS)
 }
 
-/// The scenario of this id.
+/// Looks up a scenario by id.
 #[must_use]
 pub fn by_id(id: &str) -> Option<&'static Built> {
     all().find(|built| built.id == id)
 }
 
-/// The scenario of this name, or of this earlier name.
+/// Looks up a scenario by its title or, failing that, its former name.
 #[must_use]
 pub fn by_name(name: &str) -> Option<&'static Built> {
     let is_earlier = |built: &&Built| !name.is_empty() && built.also.split('|').next() == Some(name);
     all().find(|built| built.title == name).or_else(|| all().find(is_earlier))
 }
 
-/// The scenario that the laboratory opens with.
+/// The scenario that the web app opens by default.
 #[must_use]
 pub fn first() -> &'static Built {
     &CLASSICS[0]
 }
 
 impl Built {
-    /// The protocol that it runs.
+    /// The protocol that the scenario runs.
     #[must_use]
     pub fn protocol(&self) -> ProtocolName {
         let runs = |name: &ProtocolName| self.toml.contains(&format!("protocol = \"{}\"", name.name()));
         ProtocolName::ALL.into_iter().find(runs).unwrap_or(ProtocolName::Raft)
     }
 
-    /// Whether each typed word occurs in the scenario's title, synonyms, protocol name or id.
+    /// Whether every word of the query `typed` occurs in the scenario's title, synonyms, protocol name or id.
     #[must_use]
     pub fn fits(&self, typed: &str) -> bool {
         let names = format!("{} {} {} {}", self.title, self.also, self.protocol().name(), self.id).to_lowercase();
@@ -179,6 +181,7 @@ mod tests {
     use super::*;
     use quorumscope_lab::scenario::Scenario;
 
+    /// Each title and protocol matches the scenario file, and each scenario has a description and suggestions.
     #[test]
     fn every_title_is_the_name_of_its_scenario_and_every_scenario_says_what_it_shows() {
         for built in all() {
@@ -209,6 +212,7 @@ mod tests {
         assert!(found("tendermint").is_empty());
     }
 
+    /// Old links use the former names.
     #[test]
     fn links_from_before_the_names_changed_still_find_their_scenario() {
         for (name, id) in [

@@ -1,7 +1,7 @@
-//! What does an author write?
+//! Parses the source of a figure.
 //!
-//! A scenario or the name of one, options that override it, and captions. A caption is a comment line,
-//! `#: 600ms The network splits.`, so the text stays a valid scenario.
+//! The source consists of a scenario (TOML or a built-in name), options that override it, and captions. A caption is a
+//! comment line such as `#: 600ms The network splits.`, so the text remains a valid scenario.
 
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::{self, MAX_DOCUMENT_BYTES, Scenario, ScenarioError, read_span};
@@ -11,20 +11,20 @@ use crate::draw::cluster::Details;
 use crate::speed::{Speed, latency};
 use crate::{Error, named};
 
-/// The end of the run behind a figure. It leaves time to go on by hand, here or in the page.
+/// The minimum length of the underlying run. It leaves time to continue interactively, in the figure or the web app.
 const LONG: Time = Time(600_000_000);
 
-/// A figure plays up to its scenario's `until` if that is no later than this.
+/// By default, a figure plays to its scenario's `until` only if that is no later than this.
 const SHORT: Time = Time(60_000_000);
 
 /// The options that override a scenario.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// The protocol's name. If the scenario has none either: `raft`.
+    /// The protocol name. Defaults to the scenario's, or else `raft`.
     pub protocol: Option<String>,
-    /// The number of nodes. If the scenario has none either: five, or four of a Byzantine protocol.
+    /// The number of nodes. Defaults to the scenario's, or else five (four for a Byzantine protocol).
     pub nodes: Option<u64>,
-    /// The seed.
+    /// The random seed. Defaults to the scenario's, or else 1.
     pub seed: Option<u64>,
     /// The start of playback.
     pub start: Option<Time>,
@@ -32,34 +32,34 @@ pub struct Options {
     pub end: Option<Time>,
 }
 
-/// A scenario and how to present it.
+/// A scenario together with its presentation settings.
 #[derive(Clone, Debug)]
 pub struct Script {
-    /// The scenario, without its expectations: a figure does not show them.
+    /// The scenario. Its expectations are removed, because a figure does not show them.
     pub scenario: Scenario,
-    /// Captions, in order of time.
+    /// The captions, sorted by time.
     pub captions: Vec<(Time, String)>,
     /// The start of playback.
     pub start: Time,
     /// The end of playback.
     pub end: Time,
-    /// What the picture of the cluster shows.
+    /// The optional elements to show in the cluster panel.
     pub details: Details,
 }
 
-/// Reads a time such as `1.5s` or `600ms`.
+/// Parses a time such as `1.5s` or `600ms`.
 ///
 /// # Errors
-/// Anything else.
+/// Returns `Error::Option` if `text` is not a valid duration.
 pub fn read_time(text: &str) -> Result<Time, Error> {
     read_span(text).map(|span| Time(span.0)).map_err(Error::Option)
 }
 
 impl Script {
-    /// Reads TOML, or takes the scenario of a name. An empty source is a fresh cluster.
+    /// Parses `source` as TOML or as the name of a built-in scenario. An empty source gives a default cluster.
     ///
     /// # Errors
-    /// An unknown name, an invalid scenario, or options that do not fit it.
+    /// Fails if the name is unknown, the scenario is invalid, or the options conflict with it.
     pub fn read(source: &str, options: &Options) -> Result<Self, Error> {
         let word = source.trim();
         let is_name = !word.is_empty() && !word.contains(['=', '#', '[', '\n']);
@@ -72,7 +72,7 @@ impl Script {
         let chosen = named.and_then(named::Named::details).unwrap_or_default();
         let details = Details { disks: false, arrows: true, controls: false, ..chosen };
         let mut script = Self { scenario, details, captions: Vec::new(), start: Time(0), end: Time(0) };
-        // Built-in captions describe one run only.
+        // Built-in captions are only accurate for the original protocol, node count and seed.
         let changed = options.protocol.is_some() || options.nodes.is_some() || options.seed.is_some();
         if named.is_none() || !changed {
             script.read_captions(&text)?;
@@ -98,7 +98,7 @@ impl Script {
         Ok(script)
     }
 
-    /// A moment for a still picture: the middle caption, or else the end.
+    /// The time to use for a static image: that of the middle caption, or the end if there are no captions.
     #[must_use]
     pub fn poster(&self) -> Time {
         let middle = self.captions.get(self.captions.len() / 2);
@@ -109,7 +109,7 @@ impl Script {
         Speed::suiting(latency(&self.scenario))
     }
 
-    /// A time by which the cluster has usually reacted to all steps, and to something done at `after`.
+    /// Estimates when the cluster has finished reacting to all steps and to an action at time `after`.
     pub(crate) fn settled(&self, after: Time) -> Time {
         let last = self.scenario.steps.last().map_or(after, |step| step.at.max(after));
         let timeouts = if self.scenario.protocol.signs() { 2_000_000 } else { 700_000 };
@@ -138,11 +138,12 @@ impl Script {
     }
 }
 
-/// Reads a scenario with options in the place of its own keys, and says whether it has `until`. The text is edited
-/// rather than the result, so that the reader checks every step against the new protocol and nodes.
+/// Parses a scenario with `options` overriding its keys, and also returns whether it sets `until`. The overrides are
+/// applied to the text, not the parsed result, so that the parser validates every step against the new protocol and
+/// nodes.
 fn overridden(text: &str, options: &Options) -> Result<(Scenario, bool), Error> {
     let Some(Ok(table)) = (text.len() <= MAX_DOCUMENT_BYTES).then(|| DeTable::parse(text)) else {
-        // The reader says what is wrong.
+        // Let the scenario parser report the error.
         return Ok((Scenario::from_toml(text)?, false));
     };
     let find = |name: &str| table.get_ref().iter().find(|(key, _)| key.get_ref() == name);

@@ -1,18 +1,17 @@
-//! How fast does the run pass?
+//! Playback speeds.
 //!
-//! A short list of speeds from a thousandth of real time to as fast as records
-//! come. A run begins at the one that suits its network: a message travels for
-//! about a second, so that an election takes about four.
+//! The speeds range from 1/1000 of real time to as fast as records arrive. The initial speed depends on the network
+//! latency: a message should take about a second on screen, so that an election takes about four.
 
 use quorumscope_lab::scenario::Scenario;
 
 use crate::scene::motion::Micros;
 
-/// Time passes as usual for so long after something that has a line, and before it, in milliseconds.
+/// How long playback stays at normal speed after and before a narrated event, in milliseconds.
 const AROUND_MS: (f64, f64) = (1_400.0, 1_000.0);
-/// Silence shorter than this, in milliseconds at the speed of the run, is not worth a hurry.
+/// Idle periods shorter than this, in milliseconds of playback, are not fast-forwarded.
 const SHORT_MS: f64 = 1_500.0;
-/// In silence time passes so much faster, and at this fraction of real time at least.
+/// The fast-forward speed: a multiple of the current speed, and a lower bound as a fraction of real time.
 const HURRY: (f64, f64) = (40.0, 0.4);
 
 /// The mean latency of a scenario's slowest link.
@@ -22,11 +21,11 @@ pub fn latency(Scenario { network, .. }: &Scenario) -> Micros {
     (latencies.map(|(least, most)| least.0 + most.0).max().unwrap_or_default() / 2) as f64
 }
 
-/// A speed of the list.
+/// A playback speed, chosen from a fixed list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Speed(usize);
 
-/// The name of each speed, and its factor against real time. `None` is as fast as possible.
+/// The name of each speed and its ratio to real time. `None` means as fast as possible.
 const SPEEDS: [(&str, Option<f64>); 10] = [
     ("1/1000", Some(0.001)),
     ("1/400", Some(0.0025)),
@@ -41,15 +40,15 @@ const SPEEDS: [(&str, Option<f64>); 10] = [
 ];
 
 impl Speed {
-    /// A hundredth of real time: it suits messages of 10 ms.
+    /// 1/100 of real time, which suits a latency of 10 ms.
     pub const NORMAL: Self = Self(3);
-    /// Real time: what a live cluster begins with.
+    /// Real time, the initial speed for a live cluster.
     pub const REAL: Self = Self(8);
 
-    /// The speed at which a message of so many microseconds can be followed.
+    /// Picks a speed at which a message with the given latency is easy to follow on screen.
     #[must_use]
     pub fn suiting(latency: Micros) -> Self {
-        /// It travels for so many milliseconds, or a little less.
+        /// The target on-screen flight time. The actual time may be shorter.
         const TRAVEL_MS: f64 = 1_300.0;
         Self::all().find(|speed| *speed == Self::REAL || speed.span(TRAVEL_MS) >= latency).unwrap_or(Self::NORMAL)
     }
@@ -59,55 +58,57 @@ impl Speed {
         (0..SPEEDS.len()).map(Self)
     }
 
-    /// The speed of this place in the list.
+    /// Returns the speed at `index`, or `None` if it is out of range.
     #[must_use]
     pub fn nth(index: usize) -> Option<Self> {
         (index < SPEEDS.len()).then_some(Self(index))
     }
 
-    /// Its place in the list.
+    /// The index of this speed in `all`.
     #[must_use]
     pub fn index(self) -> usize {
         self.0
     }
 
-    /// The next slower one.
+    /// The next slower speed, saturating at the slowest.
     #[must_use]
     pub fn slower(self) -> Self {
         Self(self.0.saturating_sub(1))
     }
 
-    /// The next faster one.
+    /// The next faster speed, saturating at the fastest.
     #[must_use]
     pub fn faster(self) -> Self {
         Self((self.0 + 1).min(SPEEDS.len() - 1))
     }
 
-    /// Its name.
+    /// The display name, such as `1/100`.
     #[must_use]
     pub fn name(self) -> &'static str {
         SPEEDS[self.0].0
     }
 
-    /// Microseconds of the run in a microsecond of real time. `None` if it runs as fast as it can.
+    /// The ratio of simulated time to real time, or `None` for as fast as possible.
     #[must_use]
     pub fn factor(self) -> Option<f64> {
         SPEEDS[self.0].1
     }
 
-    /// Microseconds of the run that pass in this many milliseconds of real time; a generous second if it is unbounded.
+    /// Converts milliseconds of real time to microseconds of simulated time. The unbounded speed counts as four times
+    /// real time.
     #[must_use]
     pub fn span(self, real_ms: f64) -> f64 {
         real_ms * 1_000.0 * self.factor().unwrap_or(4.0)
     }
 
-    /// Like [`span`](Self::span), while nothing happens.
+    /// Like [`span`](Self::span), but while fast-forwarding through an idle period.
     #[must_use]
     pub fn hurried(self, real_ms: f64) -> Micros {
         (self.span(real_ms) * HURRY.0).max(real_ms * 1_000.0 * HURRY.1)
     }
 
-    /// Up to when playback may hurry from `time`, between two events. `hurries` says whether it does so already.
+    /// Returns the time up to which playback may fast-forward from `time`, given the `last` and `next` events.
+    /// `hurries` is true if playback is already fast-forwarding.
     #[must_use]
     pub fn silence(self, time: Micros, (last, next): (Micros, Micros), hurries: bool) -> Option<Micros> {
         let end = next - self.span(AROUND_MS.1);

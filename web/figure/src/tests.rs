@@ -1,4 +1,4 @@
-//! Do figures show the run that the laboratory computes, as valid SVG, whatever an author writes?
+//! Checks that figures match the simulator's run and produce valid SVG for arbitrary input.
 
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::scenario::{ProtocolName, Run, Scenario, share};
@@ -38,7 +38,7 @@ fn texts(svg: &str) -> Vec<String> {
         .collect()
 }
 
-/// The view that the page would show.
+/// Computes the view that the web app would show at time `at`.
 fn view_of(scenario: &Scenario, at: Time) -> View {
     let (mut run, mut timeline) = (Run::new(scenario).expect("it can run"), Timeline::new());
     run.run_until(at);
@@ -193,6 +193,7 @@ fn an_animation_runs_from_its_first_frame_to_its_last() {
     }
 }
 
+/// The run is also simulated in many small slices.
 #[test]
 fn a_busy_run_is_simulated_in_slices_and_ends_at_the_limit() {
     let mut figure = prepared("nodes = 9\nuntil = '60s'\n[protocol-config]\nheartbeat = '1ms'", Time(0));
@@ -230,6 +231,7 @@ fn built_in_captions_stand_at_events_of_their_runs() {
     }
 }
 
+/// Acceptors show their promise and accepted value. Single-decree Paxos shows no leader.
 #[test]
 fn an_acceptor_shows_its_promise_and_its_vote_and_single_decree_has_no_leader() {
     let mut figure = prepared("paxos-single-decree", ms(300));

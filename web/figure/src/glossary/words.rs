@@ -4,7 +4,7 @@
 
 use super::Word;
 
-/// All terms.
+/// All glossary entries, grouped by protocol.
 pub const WORDS: &[Word] = &[
     // All protocols
     (

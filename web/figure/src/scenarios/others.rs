@@ -1,8 +1,8 @@
-//! Which further runs come with the page?
+//! The built-in scenarios that are not in `CLASSICS`.
 
 use super::{Built, shown};
 
-/// The others.
+/// The remaining built-in scenarios, in display order.
 pub static OTHERS: [Built; 36] = [
     shown(
         "leader-lost",

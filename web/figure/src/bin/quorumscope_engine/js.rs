@@ -1,7 +1,7 @@
-//! How does JavaScript use a figure?
+//! JavaScript bindings for figures.
 //!
-//! This file only converts values; [`quorumscope_figure::Figure`] documents the methods. Times are milliseconds.
-//! Errors are `Error` objects with a `code` (`scenario`, `option` or `command`) and, where known, a `line`.
+//! This file only converts values; [`quorumscope_figure::Figure`] documents the methods. Times are in milliseconds.
+//! Errors are `Error` objects with a `code` (`scenario`, `option` or `command`) and, if known, a `line`.
 
 use js_sys::{Array, Object, Reflect};
 use quorumscope_core::types::{NodeId, Time};
@@ -10,20 +10,21 @@ use quorumscope_figure::{Error, Event, EventKind, Look, Options, Panel, Script, 
 use quorumscope_lab::trace::face::Ring;
 use wasm_bindgen::prelude::*;
 
-/// A run that can be drawn at any time.
+/// A simulation run that can be rendered at any point in time.
 #[wasm_bindgen]
 pub struct Figure(quorumscope_figure::Figure);
 
 #[wasm_bindgen]
 impl Figure {
-    /// Takes TOML or a name, and `{protocol, nodes, seed, start, end}` as strings.
+    /// Creates a figure from TOML or a scenario name. `options` is `{protocol, nodes, seed, start, end}`, all optional
+    /// strings.
     #[wasm_bindgen(constructor)]
     pub fn new(source: &str, options: &JsValue) -> Result<Figure, Thrown> {
         let script = Script::read(source, &read_options(options)?)?;
         Ok(Self(quorumscope_figure::Figure::new(script)?))
     }
 
-    /// `{name, about, protocol, nodes, start, end, poster}`.
+    /// Returns the figure's metadata: `{name, about, protocol, nodes, start, end, poster}`.
     pub fn info(&self) -> JsValue {
         let script @ Script { scenario, .. } = self.0.script();
         let nodes: Array = scenario.nodes.iter().map(|node| JsValue::from(node.to_string())).collect();
@@ -38,32 +39,33 @@ impl Figure {
         ])
     }
 
-    /// Call it until it returns true.
+    /// Runs one slice of the simulation towards `at`. Call it repeatedly until it returns true.
     pub fn prepare(&mut self, at: f64) -> bool {
         self.0.prepare(time(at))
     }
 
-    /// The moment of the first picture, once the poster's time is prepared.
+    /// Returns the time of the initial frame. Call `prepare` for the `poster` time first.
     pub fn opening(&self) -> f64 {
         millis(self.0.opening())
     }
 
-    /// The cursor after so much playback.
+    /// Returns the cursor position after `real_ms` milliseconds of playback from `at`.
     pub fn advance(&mut self, at: f64, real_ms: f64) -> f64 {
         millis(self.0.advance(time(at), real_ms))
     }
 
-    /// SVG text. `look` is `{width, height, panels, theme, selected, still, from, to}`, all optional.
+    /// Renders the frame at `at` as SVG. `look` is
+    /// `{width, height, panels, theme, selected, still, playing, from, to}`, all optional.
     pub fn frame(&mut self, at: f64, look: &JsValue) -> Result<String, Thrown> {
         Ok(self.0.frame(time(at), &read_look(look)?))
     }
 
-    /// Call it until it returns the SVG text.
+    /// Adds one frame to an animated SVG. Call it repeatedly until it returns the document.
     pub fn animation(&mut self, from: f64, to: f64, look: &JsValue) -> Result<Option<String>, Thrown> {
         Ok(self.0.animation(time(from), time(to), &read_look(look)?)?)
     }
 
-    /// `[{id, x, y, r, up, leader, label}]`; empty without the cluster panel.
+    /// Returns the nodes as `[{id, x, y, r, up, leader, label}]`, or an empty array if the cluster panel is not shown.
     pub fn nodes(&mut self, at: f64, look: &JsValue) -> Result<Array, Thrown> {
         let details = self.0.script().details;
         let view = self.0.view(time(at));
@@ -82,7 +84,7 @@ impl Figure {
         Ok(ring::nodes(view, &layout).iter().map(node).collect())
     }
 
-    /// `[{at, kind, caption}]` in order of time: captions, and the events so far except commits.
+    /// Returns the captions and all events so far except commits, as `[{at, kind, caption}]` sorted by time.
     pub fn marks(&self) -> Array {
         let events = self.0.events().iter().filter(|event| !matches!(event.kind, EventKind::Commit(..)));
         let mut marks: Vec<_> = events.map(|event| (event.at, kind(event), event.text.as_str())).collect();
@@ -101,33 +103,33 @@ impl Figure {
         Ok(())
     }
 
-    /// The newest sentence about the run.
+    /// Returns the latest line of narration at or before `at`.
     pub fn narration(&self, at: f64) -> String {
         self.0.narration(time(at)).into()
     }
 
-    /// `[{type, at, text, node?, term?, index?, property?}]`, after `from` and up to `to`.
+    /// Returns the events after `from` and up to `to`, as `[{type, at, text, node?, term?, index?, property?}]`.
     pub fn events(&self, from: f64, to: f64) -> Array {
         self.0.events().iter().filter(|event| from < millis(event.at) && event.at <= time(to)).map(event).collect()
     }
 
-    /// Call it until it returns true.
+    /// Adds a scenario step at `at` and replays the run. Call it repeatedly until it returns true.
     pub fn command(&mut self, at: f64, step: &str) -> Result<bool, Thrown> {
         Ok(self.0.command(time(at), step)?)
     }
 
-    /// The fragment that opens this moment in the page.
+    /// Returns the URL fragment that opens this run in the web app at time `at`.
     pub fn link(&self, at: f64) -> String {
         self.0.link(time(at))
     }
 
-    /// The scenario, with the commands so far.
+    /// Returns the scenario as TOML, including the steps added by `command`.
     pub fn toml(&self) -> String {
         self.0.script().scenario.to_toml()
     }
 }
 
-/// The CSS for frames of the theme `page`.
+/// Returns the CSS that frames rendered with the `page` theme need.
 #[wasm_bindgen]
 pub fn stylesheet() -> String {
     quorumscope_figure::stylesheet()
@@ -139,7 +141,7 @@ pub fn names() -> Array {
     quorumscope_figure::names().map(JsValue::from).collect()
 }
 
-/// An error on its way to JavaScript.
+/// Wraps an error so that it can be thrown as a JavaScript exception.
 pub struct Thrown(Error);
 
 impl From<Error> for Thrown {
@@ -236,7 +238,7 @@ fn object(fields: &[(&str, JsValue)]) -> JsValue {
 
 fn with(target: JsValue, fields: &[(&str, JsValue)]) -> JsValue {
     for (key, value) in fields.iter().filter(|(_, value)| !value.is_undefined()) {
-        // A fresh object takes any property.
+        // Setting a property on a newly created object cannot fail.
         let _ = Reflect::set(&target, &(*key).into(), value);
     }
     target

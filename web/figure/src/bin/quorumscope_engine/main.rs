@@ -1,4 +1,4 @@
-//! The WebAssembly module behind `<quorum-scope>`. Natively it is empty.
+//! The WebAssembly module behind `<quorum-scope>`. On native targets this binary does nothing.
 
 #[cfg(target_family = "wasm")]
 mod js;
