@@ -1,7 +1,7 @@
-//! Is a run the same as before?
+//! Golden digests that detect changes in simulated runs.
 //!
-//! The tests of whole runs compare each run with its line in `tests/golden/`. A change of behaviour changes these
-//! lines: look at what it does, then run the tests with `BLESS=1`.
+//! The end-to-end tests compare each run with its line in `tests/golden/`. A behaviour change alters these lines:
+//! review the change, then run the tests with `BLESS=1`.
 
 use std::fs;
 use std::ops::Range;
@@ -9,17 +9,17 @@ use std::ops::Range;
 use crate::sim::Report;
 use crate::sweep::is_whole;
 
-/// The seeds of one kind. The quick tier runs the first eight.
+/// Returns the seeds to run: `0..count`, or only the first eight in the quick test tier.
 pub fn seeds(count: u64) -> Range<u64> {
     0..if is_whole() { count } else { count.min(8) }
 }
 
-/// The line of one run.
+/// Formats the golden line of one run.
 pub fn line<I, C, L>(name: &str, report: &Report<I, C, L>) -> String {
     format!("{name} {} {} {}\n", report.digest, report.events, report.ended.0)
 }
 
-/// Compares lines with `digests-<kind>.txt`. The quick tier may leave lines out.
+/// Compares `lines` with `digests-<kind>.txt`. The quick test tier may omit lines.
 #[expect(clippy::disallowed_methods, reason = "the files judge runs, and change none")]
 pub fn check(kind: &str, lines: &str) {
     let path = format!("{}/../../tests/golden/digests-{kind}.txt", env!("CARGO_MANIFEST_DIR"));

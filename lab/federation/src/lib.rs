@@ -1,13 +1,13 @@
-//! The laboratory of the federation: seeded simulations of agents and of shards, and the map that draws them.
+//! Deterministic simulations of the federation's agents and shards, and the engine that visualizes them.
 //!
-//! This crate does no I/O and reads no clock. Each layer imports only the layers before it.
+//! This crate does no I/O and reads no clock. Each layer imports only the layers listed before it.
 //!
-//! 1. [`sim`]: one simulation of many Raft groups.
-//! 2. [`agents`] and [`shards`]: its two uses, each with its scripts, clients and checker.
-//! 3. [`scenario`]: simulated runs as files.
+//! 1. [`sim`]: a simulator for many Raft groups.
+//! 2. [`agents`] and [`shards`]: two simulations built on it, each with its own scripts, clients and checker.
+//! 3. [`scenario`]: the file format for simulated runs.
 //! 4. [`map`]: the engine of `map.html`.
 
-// Tests may; other code says with `expect` why the value is there.
+// Only tests may unwrap. Other code uses `expect` to state why the value is present.
 #![warn(clippy::unwrap_used)]
 
 pub mod agents;

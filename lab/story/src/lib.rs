@@ -1,8 +1,8 @@
-//! Reads the logs of real clusters and tells who led, when, and why it changed.
+//! Reconstructs the leadership history of real clusters: which member led, when, and why the leader changed.
 //!
-//! [`Logs`] reads the logs of servers into a [`Story`], and [`watch`] reads the answers of live servers. [`import`] tells a
-//! file's format, and reads traces, histories and counterexamples too. [`journal`] checks a run of a user's own program.
-//! [`report`] writes a story as text.
+//! [`Logs`] parses server logs into a [`Story`], and [`watch`] parses the status responses of live servers. [`import`]
+//! detects a file's format and also reads traces, histories and counterexamples. [`journal`] checks a run of a user's
+//! own program. [`report`] renders a story as text.
 
 pub mod import;
 mod logs;

@@ -1,57 +1,57 @@
-//! The content of a story: lanes, their events, and the lines that prove them.
+//! The data model of an analysis: lanes, their events, and the input lines that serve as evidence.
 //!
-//! Every reader produces a [`Story`]. The report, the JSON output and the page read nothing else. A value that the
-//! input does not tell is `None`; no reader guesses one.
+//! Every reader produces a [`Story`], which is the only input of the report, the JSON output and the web UI. A value
+//! that is absent from the input is `None`; readers never guess.
 
 use serde::{Deserialize, Serialize};
 
-/// A point on the story's [`Axis`].
+/// A timestamp, in the unit given by the story's [`Axis`].
 pub type At = i64;
 
-/// The history of one cluster, as some files tell it.
+/// The history of one cluster, reconstructed from the input files.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Story {
-    /// The formats that were read, as people name them: `etcd log`, `Jepsen history`.
+    /// Display names of the input formats, such as `etcd log` or `Jepsen history`.
     pub formats: Vec<String>,
     /// The unit of every [`At`].
     pub axis: Axis,
-    /// The earliest point.
+    /// The earliest timestamp.
     pub begin: At,
-    /// The latest point.
+    /// The latest timestamp.
     pub end: At,
     /// The names of the input files.
     pub files: Vec<String>,
-    /// Members, clients and faults.
+    /// One lane per member, client and source of faults.
     pub lanes: Vec<Lane>,
-    /// Leaders, in the order of their terms.
+    /// Leaderships, ordered by term.
     pub leaders: Vec<Leadership>,
     /// Why there is no leader, if the input ends without one.
     #[serde(default)]
     pub leaderless: Option<Leaderless>,
-    /// The group that this story tells of, if the servers run several and each elects its own leader. Empty otherwise.
+    /// The name of this consensus group if the servers run several, each with its own leader. Empty otherwise.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub group: String,
     /// The stories of the other groups. Each has its own lanes, files and lines, and its latest marks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_groups: Vec<Story>,
-    /// States and operations that last, in the order of their starts.
+    /// States and operations that have a duration, ordered by start time.
     pub spans: Vec<Span>,
-    /// Events, in order.
+    /// Events, ordered by time.
     pub marks: Vec<Mark>,
-    /// Messages, in the order in which they were sent.
+    /// Messages, ordered by send time.
     pub arrows: Vec<Arrow>,
-    /// Values that change, in order: a model's variables, a member's term or lag.
+    /// Changes of variables, ordered by time: a model's state variables, or a member's term or lag.
     pub values: Vec<Value>,
     /// The lines that the members wrote to stderr, in order. Only a journal has them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stderr: Vec<Mark>,
     /// The results of checks.
     pub checks: Vec<Check>,
-    /// The facts that the input lacks, one sentence each.
+    /// Information that is missing from the input, one sentence each.
     pub missing: Vec<String>,
-    /// The input's errors, one sentence each.
+    /// Errors found in the input, one sentence each.
     pub problems: Vec<String>,
-    /// The one log or command that would settle what is open. Empty if nothing is.
+    /// Advice on the log or command that would resolve the remaining uncertainty. Empty if there is none.
     #[serde(default)]
     pub to_settle: String,
     /// The input lines that the story quotes.
@@ -62,12 +62,12 @@ pub struct Story {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Axis {
-    /// Microseconds since 1970, in UTC.
+    /// Microseconds since the Unix epoch.
     #[default]
     Wall,
     /// Microseconds since the start of the run.
     Elapsed,
-    /// Steps. The input has an order and no clock.
+    /// Logical steps, for input that is ordered but has no timestamps.
     Step,
 }
 
@@ -84,13 +84,13 @@ pub struct LineId(pub u32);
 pub struct Line {
     /// An index into [`Story::files`].
     pub file: u32,
-    /// The line's number, from 1.
+    /// The line number, starting at 1.
     pub number: u64,
-    /// Its text, cut to a bounded length.
+    /// The text, truncated to a bounded length.
     pub text: String,
 }
 
-/// A row of the picture.
+/// A row of the timeline.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lane {
     /// A short name.
@@ -101,7 +101,7 @@ pub struct Lane {
     pub id: Option<String>,
     /// The member's address.
     pub address: Option<String>,
-    /// How far its clock is ahead of the axis. The story's times are already corrected by it.
+    /// The estimated offset of this member's clock from the axis. The story's timestamps are already corrected for it.
     pub clock: Option<Offset>,
 }
 
@@ -121,102 +121,102 @@ pub enum LaneKind {
 /// An estimate of a clock's offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offset {
-    /// The estimate.
+    /// The estimated offset in microseconds; positive if the clock is ahead.
     pub ahead_us: i64,
-    /// The true offset lies within this distance of the estimate.
+    /// The error bound of the estimate, in microseconds.
     pub uncertainty_us: i64,
 }
 
-/// One leader in one term.
+/// The period during which one member led one term.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Leadership {
     /// The term.
     pub term: Option<u64>,
     /// The leader.
     pub leader: LaneId,
-    /// When it won.
+    /// The time at which the member became leader.
     pub from: At,
-    /// When it stopped leading; `None` if it leads when the input ends.
+    /// The time at which the member stopped leading; `None` if it is still leader at the end of the input.
     pub until: Option<At>,
-    /// The lines that show that it won.
+    /// Evidence that the member won the election.
     pub lines: Vec<LineId>,
-    /// Why it stopped leading.
+    /// The reason why the leadership ended.
     pub ending: Option<Ending>,
 }
 
-/// Why a leader stopped leading.
+/// The diagnosis of why a leadership ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ending {
     /// The probable cause.
     pub cause: Cause,
-    /// False if other causes fit the lines too.
+    /// False if the evidence is also consistent with other causes.
     pub sure: bool,
     /// The explanation, in one to three sentences.
     pub explanation: String,
-    /// The next thing to check.
+    /// Advice on what to check next.
     pub next: String,
-    /// The lines that prove it.
+    /// Evidence for the cause.
     pub lines: Vec<LineId>,
 }
 
-/// The answer to "Why is there no leader?". It holds for the members whose logs are in the input.
+/// The diagnosis of why the cluster has no leader. Covers only the members whose logs are in the input.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Leaderless {
-    /// The first time at which the lines show no leader. This lasts until [`Story::end`].
+    /// The start of the leaderless period, which lasts until [`Story::end`].
     pub since: At,
-    /// The answer, in one to three sentences.
+    /// The explanation, in one to three sentences.
     pub explanation: String,
-    /// Who campaigns, who refuses and why, whom each member cannot reach, and how many votes are missing.
+    /// Supporting facts: the candidates, rejected votes and their reasons, unreachable peers and missing votes.
     pub facts: Vec<Fact>,
-    /// The next thing to do.
+    /// Advice on what to do next.
     pub next: String,
 }
 
-/// One statement with its proof.
+/// A statement about one member, with its evidence.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fact {
-    /// The member that it is about.
+    /// The member that the statement is about.
     pub lane: LaneId,
     /// One or two sentences.
     pub text: String,
-    /// The lines that show it.
+    /// Evidence for the statement.
     pub lines: Vec<LineId>,
 }
 
-/// The causes that a story tells apart.
+/// The cause of a leader change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Cause {
-    /// The leader's process ended without notice.
+    /// The leader's process exited unexpectedly.
     ProcessEnded,
-    /// The leader was stopped or restarted in an orderly way.
+    /// The leader was shut down or restarted gracefully.
     Shutdown,
     /// The leader's process was paused or starved.
     Paused,
     /// The leader's disk was slow.
     SlowDisk,
-    /// The network was cut in both directions, or the direction is unknown.
+    /// The network was partitioned in both directions, or the direction is unknown.
     NetworkCut,
-    /// The network was cut in one direction.
+    /// The network was partitioned in one direction only.
     OneWayCut,
-    /// The leader handed over on request.
+    /// The leader transferred leadership on request.
     Transfer,
     /// A configuration change removed or demoted the leader.
     ConfigurationChange,
-    /// The leader's followers ended, so it lost its quorum.
+    /// The leader lost its quorum because its followers exited.
     QuorumLost,
-    /// Another member came back with a higher term.
+    /// Another member rejoined with a higher term.
     Disrupted,
-    /// A member joined or left the quorum, and this server then always elects again.
+    /// A member joined or left the quorum, which always triggers an election in this kind of server.
     QuorumChanged,
     /// A clock jumped.
     Clock,
-    /// The input does not tell.
+    /// The input does not reveal the cause.
     Unknown,
 }
 
 impl Cause {
-    /// The cause's name for people.
+    /// Returns the display name.
     pub fn name(self) -> &'static str {
         match self {
             Self::ProcessEnded => "process ended",
@@ -236,22 +236,22 @@ impl Cause {
     }
 }
 
-/// A state or an operation that lasts. Spans of one lane may overlap.
+/// A state or an operation that has a duration. Spans in one lane may overlap.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Span {
-    /// Where.
+    /// The lane that contains the span.
     pub lane: LaneId,
-    /// The start.
+    /// The start time.
     pub from: At,
-    /// The end.
+    /// The end time.
     pub until: At,
     /// The kind of span.
     pub kind: SpanKind,
-    /// The term, for a role.
+    /// The term, if the span represents a role.
     pub term: Option<u64>,
-    /// Its label: `write 3`, `sync took 3.1 s`. Empty for a role.
+    /// The label, such as `write 3` or `sync took 3.1 s`. Empty for a role.
     pub text: String,
-    /// The lines that show it.
+    /// Evidence for the span.
     pub lines: Vec<LineId>,
 }
 
@@ -259,19 +259,19 @@ pub struct Span {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SpanKind {
-    /// The member follows.
+    /// The member is a follower.
     Follower,
-    /// It asks for pre-votes.
+    /// The member is requesting pre-votes.
     PreCandidate,
-    /// It asks for votes.
+    /// The member is requesting votes.
     Candidate,
-    /// It leads.
+    /// The member is the leader.
     Leader,
-    /// Its process does not run.
+    /// The member's process is not running.
     Down,
-    /// The input does not tell its state.
+    /// The input does not reveal the member's state.
     Unknown,
-    /// A fault lasts: a pause, a slow sync, a cut. It lies over the role.
+    /// An ongoing fault, such as a pause, a slow fsync or a partition. Drawn on top of the role.
     Fault,
     /// An operation that succeeded.
     Done,
@@ -281,20 +281,20 @@ pub enum SpanKind {
     Indefinite,
 }
 
-/// An event.
+/// An instantaneous event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mark {
-    /// Where; `None` for the whole system.
+    /// The lane that contains the event; `None` if it concerns the whole system.
     pub lane: Option<LaneId>,
-    /// When.
+    /// The time of the event.
     pub at: At,
     /// The kind of mark.
     pub kind: MarkKind,
-    /// One sentence.
+    /// A one-sentence description.
     pub text: String,
-    /// How many like events this mark stands for.
+    /// The number of similar events merged into this mark.
     pub count: u32,
-    /// The lines that show it.
+    /// Evidence for the event.
     pub lines: Vec<LineId>,
 }
 
@@ -306,13 +306,13 @@ pub enum MarkKind {
     Process,
     /// An election, a vote, or a change of role.
     Election,
-    /// Contact was lost or came back.
+    /// Contact with a peer was lost or restored.
     Contact,
     /// A disk, a heartbeat or a request was slow.
     Slow,
-    /// The members changed.
+    /// The membership changed.
     Members,
-    /// A snapshot was made, sent or installed.
+    /// A snapshot was taken, sent or installed.
     Snapshot,
     /// Any other step.
     Step,
@@ -325,34 +325,35 @@ pub struct Arrow {
     pub from: LaneId,
     /// The receiver.
     pub to: LaneId,
-    /// When it was sent.
+    /// The send time.
     pub sent: At,
-    /// When it arrived; `None` if the input does not tell.
+    /// The receive time; `None` if the input does not record one.
     pub received: Option<At>,
-    /// Whether the input tells that it never arrives.
+    /// Whether the input states that the message was lost.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_lost: bool,
-    /// Its label: `vote`, `MsgApp`.
+    /// The label, such as `vote` or `MsgApp`.
     pub text: String,
-    /// The lines that show it.
+    /// Evidence for the message.
     pub lines: Vec<LineId>,
 }
 
-/// The value that a variable has from a point on.
+/// A variable's new value at a point in time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Value {
-    /// Whose; `None` for the whole system.
+    /// The lane that owns the variable; `None` for a global variable.
     pub lane: Option<LaneId>,
-    /// From when.
+    /// The time at which the variable took this value.
     pub at: At,
-    /// The variable. Raft members use `term`, `last_index`, `commit`, `match` and `lag`.
+    /// The variable's name. Raft members use `term`, `last_index`, `commit`, `match` and `lag`.
     pub name: String,
-    /// The value, as people read it.
+    /// The value, formatted for display.
     pub value: String,
 }
 
 impl Value {
-    /// The variable that says whether a member votes: `true` or `false`. A member that always votes lacks it.
+    /// The name of the variable that is `true` while a member is a voter and `false` otherwise. Absent for a member
+    /// that is always a voter.
     pub const VOTER: &str = "voter";
 }
 
@@ -361,12 +362,12 @@ impl Value {
 pub struct Check {
     /// The property: `election safety`, `linearizability`.
     pub name: String,
-    /// Whether it holds; `None` if the check ran out of its budget, or cannot judge this input.
+    /// Whether the property holds; `None` if the check exhausted its budget or does not apply to this input.
     pub holds: Option<bool>,
     /// The result, in one or two sentences.
     pub text: String,
-    /// The point at which it stops holding.
+    /// The time of the violation.
     pub at: Option<At>,
-    /// The lines that show the violation. The page outlines spans that quote one of them.
+    /// Evidence for the violation. The web UI highlights spans that quote one of these lines.
     pub lines: Vec<LineId>,
 }

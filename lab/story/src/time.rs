@@ -1,11 +1,11 @@
-//! Writes points and durations for people, and reads a point.
+//! Formatting of timestamps and durations, and parsing of timestamps.
 
 use ::time::UtcDateTime;
 
 use crate::logs::stamp;
 use crate::{At, Axis};
 
-/// A point on an axis: `2026-12-18 23:28:44.203` (UTC), `12.345 s` or `step 7`.
+/// Formats a timestamp according to its axis: `2026-12-18 23:28:44.203` (UTC), `12.345 s` or `step 7`.
 pub fn format(axis: Axis, at: At) -> String {
     match axis {
         Axis::Wall => match UtcDateTime::from_unix_timestamp(at.div_euclid(1_000_000)) {
@@ -20,20 +20,20 @@ pub fn format(axis: Axis, at: At) -> String {
     }
 }
 
-/// The time at the start of a text, as `2026-12-18 22:53:39,812` or `2026-12-18T22:53:39.812+01:00`. Without a zone it
-/// counts as UTC.
+/// Parses the timestamp at the start of `text`, such as `2026-12-18 22:53:39,812` or `2026-12-18T22:53:39.812+01:00`.
+/// Assumes UTC if there is no time zone.
 pub fn wall_time(text: &str) -> Option<At> {
     let (stamp, _) = stamp::leading(&text.replacen(',', ".", 1))?;
     [(11, "24"), (14, "60"), (17, "60")].iter().all(|&(at, limit)| &text[at..at + 2] < limit).then_some(stamp.at)
 }
 
-/// The time of day of a point on [`Axis::Wall`]: `23:28:44.203` (UTC).
+/// Formats the time of day of an [`Axis::Wall`] timestamp: `23:28:44.203` (UTC).
 pub fn of_day(at: At) -> String {
     let ms = at.rem_euclid(86_400_000_000) / 1000;
     format!("{:02}:{:02}:{:02}.{:03}", ms / 3_600_000, ms / 60_000 % 60, ms / 1000 % 60, ms % 1000)
 }
 
-/// A duration in microseconds: `250 µs`, `12 ms`, `3.1 s`, `4 min 10 s`, `2 h 5 min`, `3 d 4 h`.
+/// Formats a duration given in microseconds: `250 µs`, `12 ms`, `3.1 s`, `4 min 10 s`, `2 h 5 min`, `3 d 4 h`.
 pub fn duration(us: i64) -> String {
     let (sign, us) = (if us < 0 { "-" } else { "" }, us.unsigned_abs());
     let (tenths, s) = ((us + 50_000) / 100_000, (us + 500_000) / 1_000_000);
@@ -48,7 +48,7 @@ pub fn duration(us: i64) -> String {
     }
 }
 
-/// `1 line`, `2 lines`.
+/// Formats a count with its pluralized noun: `1 line`, `2 lines`.
 pub(crate) fn count(n: usize, noun: &str) -> String {
     format!("{n} {noun}{}", if n == 1 { "" } else { "s" })
 }

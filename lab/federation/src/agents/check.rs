@@ -1,7 +1,7 @@
-//! Does a run keep the invariants?
+//! The invariant checker for agent simulations.
 //!
-//! The checker sees applied entries, the replies of hosts, and the requests of clients. It reads no events. It runs
-//! every accepted record again on a state of its own.
+//! The checker observes applied entries, host replies and client requests, but not the nodes' own events. It
+//! re-executes every accepted record on its own copy of the state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,31 +25,31 @@ use crate::sim::Judge;
 /// The program of a simulated agent that sends no effects.
 pub(super) const PROGRAM: &str = "counter";
 
-/// A property that every run must keep.
+/// A property that must hold in every run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum Invariant {
     /// No agent runs twice under one epoch.
     #[error("an epoch belongs to one life of one node, and epochs only rise")]
     OneOwner,
-    /// An agent has one history.
+    /// Each agent has a single history.
     #[error("each record continues the state before it, and its epoch never falls")]
     OneChain,
-    /// No request is done twice.
+    /// No request is executed twice.
     #[error("a request runs at most once")]
     AtMostOnce,
-    /// No answer is taken back.
+    /// The response to every write corresponds to an accepted record.
     #[error("the answer to a write is that of an accepted record")]
     AnswerIsRecorded,
-    /// Only this safety invariant needs the bound on clock drift.
+    /// A superseded host serves no read as fresh. This is the only safety invariant that needs bounded clock drift.
     #[error("no host answers a read as fresh after another has got a later epoch")]
     OneReader,
-    /// Clients see one agent.
+    /// Each agent's history is linearizable.
     #[error("the history of each agent is linearizable")]
     Linearizable,
-    /// No placement goes beyond capacity.
+    /// No placement exceeds a node's capacity.
     #[error("each copy has a reservation, and reservations fit their node")]
     Capacity,
-    /// A zone's failure leaves a copy.
+    /// Copies are spread over zones if possible, so that one survives a zone failure.
     #[error("copies share a zone only if no other zone fits")]
     Zones,
     /// No record is lost.
@@ -58,52 +58,52 @@ pub enum Invariant {
     /// Each replica computes the same schedule.
     #[error("replicas that have applied the same entries have the same state")]
     Agreement,
-    /// No node joins by a stolen token.
+    /// Only founders and invited nodes are members; a stolen token is not enough.
     #[error("each member is a founder or was invited")]
     Invited,
-    /// No agent is lost.
+    /// No agent stays unplaced while a node has capacity for it.
     #[error("no agent waits for a node while one fits")]
     Placed,
-    /// The cluster recovers.
+    /// Liveness: the cluster recovers after the faults end.
     #[error("after the faults clients are answered, effects arrive, moves end, and the log knows which nodes live")]
     Progress,
-    /// The script's promise.
+    /// A healthy node is not suspected, if the script's `promise` says so.
     #[error("a node that lives is left in peace")]
     Steady,
-    /// The core's own checks.
+    /// No Raft node halts on an internal invariant violation.
     #[error("no Raft node stops itself")]
     RaftRuns,
-    /// An ended agent takes no room.
+    /// An agent that has ended leaves no data behind.
     #[error("the data group keeps nothing of an agent that the cluster has forgotten")]
     Dropped,
-    /// A node in quarantine changes no history.
+    /// A quarantined node cannot change any agent's history.
     #[error("the data group takes no command of a node that it knows to be in quarantine")]
     Banned,
-    /// A zone that flaps draws no agents in.
+    /// Rebalancing respects its rate limits, so a flapping zone attracts no agents.
     #[error("moves by choice keep their limits")]
     Restraint,
-    /// No leader takes back a change of the voters.
+    /// Each group has the decided voters; no leader reverts a membership change.
     #[error("outside a change of the voters, each group has the voters that the log has decided")]
     Voters,
-    /// A voter keeps its promises.
+    /// A node that has lost its disk takes no part in a group, because it may have forgotten its votes.
     #[error("a node that has lost its disk takes no part in a group")]
     LostDisk,
-    /// No effect leaves before its record is accepted.
+    /// No effect is sent before its record is accepted.
     #[error("each effect is that of an accepted record")]
     EffectIsRecorded,
-    /// No effect is lost or done twice.
+    /// No effect is lost or executed twice.
     #[error("each effect waits until it has run, and runs once and in order")]
     EffectRunsOnce,
-    /// Memory stays bounded.
+    /// Mailboxes stay within their size limit.
     #[error("a mailbox refuses effects only when it is full, and keeps its limit")]
     MailboxFits,
-    /// No node gets round the tokens of clients.
+    /// No node bypasses client authentication: every record stems from a client request or an effect.
     #[error("each record is that of a client's request or of an effect")]
     Requested,
-    /// Programs stay among the members.
+    /// Programs are sent only to members in good standing, and hosts install only programs that agents use.
     #[error("no program goes to a node in quarantine, and a host installs only the programs of agents")]
     Programs,
-    /// The script's promise.
+    /// A node whose disk hangs is declared down by the time given in the script's `promise`.
     #[error("a node whose disk hangs is declared down in time")]
     HungDisk,
 }
@@ -118,7 +118,7 @@ struct Model {
     /// The latest record that a client has seen.
     seen: Seq,
     dropped: bool,
-    /// The agent's name and program, since its first command.
+    /// The agent's name and program, known from its first command on.
     spec: Option<(String, String)>,
 }
 
@@ -148,7 +148,7 @@ pub struct Checker {
     /// The members that each group has last committed.
     pub members: [Option<Membership>; 3],
     pub mailboxes: Mailboxes,
-    /// The decisions that the world has not taken yet.
+    /// Decisions that the world has not consumed yet.
     pub decisions: Vec<Decision>,
     pub judge: Judge<Invariant>,
     /// For each group, the digest after each entry.
@@ -157,7 +157,7 @@ pub struct Checker {
     models: BTreeMap<AgentId, Model>,
     banned: BTreeSet<NodeId>,
     restraint: Restraint,
-    /// Each request, with the latest record that any client had seen when it began.
+    /// Each request, with the latest record that any client had seen when it was invoked.
     requests: BTreeMap<(ClientId, RequestNumber), (Request, Seq)>,
 }
 
@@ -201,7 +201,7 @@ impl Checker {
         digest(&self.digests)
     }
 
-    /// A replica of the cluster group has applied an entry.
+    /// Checks an entry that a replica of the cluster group has applied.
     pub fn cluster_applied(&mut self, entry: EntryRef<'_>, group: &ClusterGroup) {
         let cluster = group.state();
         if !self.is_first(Group::Cluster, cluster.index, digest(cluster)) {
@@ -236,7 +236,7 @@ impl Checker {
         self.decisions.extend_from_slice(group.decisions());
     }
 
-    /// A log has given an epoch to a process.
+    /// Records that a log has granted an epoch to a process, and checks that no other process had it.
     pub fn owns(&mut self, owner: (NodeId, ProcessId), agent: AgentId, epoch: Epoch) {
         let first = *self.owners.entry((agent, epoch)).or_insert(owner);
         self.require(first == owner, Invariant::OneOwner, || {
@@ -244,7 +244,7 @@ impl Checker {
         });
     }
 
-    /// A replica of the data group has applied an entry.
+    /// Checks an entry that a replica of the data group has applied.
     pub fn data_applied(&mut self, entry: EntryRef<'_>, applied: Option<&Applied>, group: &DataGroup) {
         let (node, digest) = (sender(entry.client), group.digest());
         let unchanged = self.digests[Group::Data as usize].last() == Some(&digest);
@@ -318,14 +318,14 @@ impl Checker {
         self.judge.check(self.mailboxes.compare(group.mail(), self.models.len() as u64));
     }
 
-    /// A replica of the programs' group has applied an entry.
+    /// Checks an entry that a replica of the programs group has applied.
     pub fn programs_applied(&mut self, entry: EntryRef<'_>, programs: &Programs) {
         if self.is_first(Group::Programs, entry.index, digest(&programs.0)) {
             self.check_members(Group::Programs, entry);
         }
     }
 
-    /// A node has made a step.
+    /// Checks after each node step that the node has a reservation for every copy that it holds.
     pub fn stepped(&mut self, id: NodeId, node: &Node) {
         for agent in node.copies() {
             let counts = self
@@ -340,13 +340,13 @@ impl Checker {
         }
     }
 
-    /// A client begins a request.
+    /// Records the invocation of a client request.
     pub fn invoked(&mut self, request: &Request) {
         let seen = self.models.entry(request.agent).or_default().seen;
         self.requests.insert((request.client, request.number), (request.clone(), seen));
     }
 
-    /// A reply leaves a host.
+    /// Checks a reply as a host sends it.
     pub fn replied(&mut self, host: (NodeId, ProcessId), asked: (ClientId, RequestNumber), reply: &Reply) {
         let (Reply::Answered { answer, seq, epoch, stale }, Some((request, _))) = (reply, self.requests.get(&asked))
         else {
@@ -376,14 +376,15 @@ impl Checker {
         }
     }
 
-    /// A voter passes on the reply of another node. A read was checked when it left its host.
+    /// Checks a reply that a voter forwards from another node. Reads were already checked when the host sent them.
     pub fn passed_on(&mut self, host: NodeId, asked: (ClientId, RequestNumber), reply: &Reply) {
         if self.requests.get(&asked).is_some_and(|(request, _)| !request.read) {
             self.replied((host, ProcessId::default()), asked, reply);
         }
     }
 
-    /// A client has its answer. The records give the order of all requests, which must agree with real time.
+    /// Checks a completed request. The records define a total order of requests, which must be consistent with real
+    /// time.
     pub fn completed(&mut self, asked: (ClientId, RequestNumber), seq: Seq) {
         let Some((request, floor)) = self.requests.get(&asked) else { return };
         let (agent, floor, in_order) = (request.agent, *floor, if request.read { seq >= *floor } else { seq > *floor });

@@ -1,10 +1,10 @@
-//! How do the simulated clients behave?
+//! Simulated clients of agents.
 //!
-//! A client has one open request. It stays with the host that answered last, so it finds a host that serves too long.
-//! After a timeout, a redirection or a stale read it sends the same request to another host.
+//! A client has at most one pending request. It sticks to the host that last responded, which exposes hosts that keep
+//! serving for too long. After a timeout, a redirect or a stale read, it retries the request at another host.
 //!
-//! A *caller* is like the client of a native node. It keeps a connection to one voter, whose process finds the host and
-//! repeats the request. The caller tries another voter only if that process ends or loses its vote.
+//! A *caller* behaves like the client of a native node. It keeps a connection to one voter, whose process finds the
+//! host and retries the request. The caller switches voters only if that process exits or stops being a voter.
 
 use bytes::Bytes;
 use quorumscope_core::types::{ClientId, Incarnation, NodeId, RequestNumber, Span, Time};
@@ -20,18 +20,18 @@ use crate::sim::{LOOPBACK, OUTSIDE};
 const TIMEOUT: Span = Span::from_millis(400);
 const AFTER_REFUSAL: Span = Span::from_millis(50);
 const THINKING: (Span, Span) = (Span::from_millis(10), Span::from_millis(250));
-/// A request that is open for longer counts as waiting. It covers one timeout and the retry.
+/// A request that is pending for longer counts as waiting. Allows for one timeout and the retry.
 const PATIENCE: Span = Span::from_millis(600);
 
-/// The service that an agent gives a client at present.
+/// The level of service that a client currently gets from an agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Service {
-    /// Its requests are answered.
+    /// The client's requests receive responses.
     Answered,
-    /// A host without a lease answers its read, and marks the answer as stale.
+    /// A host without a lease serves the client's reads and marks the responses as stale.
     Stale,
-    /// Its request has been open for more than 600 ms.
+    /// The client's request has been pending for more than 600 ms.
     Waiting,
 }
 
@@ -39,33 +39,34 @@ pub enum Service {
 pub struct Client {
     pub id: ClientId,
     pub agent: AgentId,
-    /// When its last answered request began.
+    /// The invocation time of the last completed request.
     pub served: Option<Time>,
     reads_ppm: u32,
-    /// Whether the last reply was a stale answer.
+    /// Whether the last reply was a stale read.
     stale: bool,
     number: RequestNumber,
-    /// The latest record that a reply has named.
+    /// The latest record mentioned in a reply.
     seen: Seq,
     open: Option<(Request, Time)>,
     host: NodeId,
-    /// The host that the last reply named.
+    /// The host to which the last reply redirected.
     hint: Option<NodeId>,
     timer: Time,
     is_caller: bool,
-    /// The start of the voter's process that has a caller's request.
+    /// The incarnation of the voter process that is handling a caller's request.
     connection: Option<Incarnation>,
 }
 
 impl Client {
-    /// A caller's voter, and the request that it has.
+    /// Returns a caller's voter and the request that is pending there.
     pub fn open_call(&self) -> Option<(NodeId, &Request)> {
         self.connection.and(self.open.as_ref()).map(|(request, _)| (self.host, request))
     }
 }
 
 impl World {
-    /// The service for the agent's first client that only reads, or only writes. `None` if there is no such client.
+    /// Returns the service level of the agent's first read-only client if `reads` is set, or else of its first
+    /// write-only client. `None` if there is no such client.
     pub fn service(&self, agent: AgentId, reads: bool) -> Option<Service> {
         let wanted = (agent, if reads { 1_000_000 } else { 0 });
         let client = self.clients.iter().find(|it| (it.agent, it.reads_ppm) == wanted)?;
@@ -76,7 +77,7 @@ impl World {
         })
     }
 
-    /// Adds a client that sends its first request after this time.
+    /// Adds a client that sends its first request after `wait`.
     pub fn add_client(&mut self, (agent, reads_ppm): (AgentId, u32), is_caller: bool, wait: Span) {
         let place = self.clients.len();
         let (id, number, host) =
@@ -143,7 +144,7 @@ impl World {
                 AFTER_REFUSAL
             }
             Reply::Elsewhere(holder) => {
-                // Hosts with old views may name each other, so a client sometimes ignores the hint.
+                // Hosts with stale views may redirect to each other, so a client sometimes ignores the hint.
                 client.hint = holder.filter(|_| self.sim.rng.below(4) > 0);
                 AFTER_REFUSAL
             }
@@ -157,7 +158,7 @@ impl World {
         self.set_timer(place, wait);
     }
 
-    /// A connection loses nothing, so no fault of the network meets it.
+    /// Handles a caller's timer. Its connection is reliable, so network faults do not apply.
     fn call(&mut self, place: usize) {
         let Client { id, number, host, connection, .. } = self.clients[place];
         self.set_timer(place, TIMEOUT);
@@ -180,7 +181,7 @@ impl World {
         client.open = Some(open);
     }
 
-    /// The start of a node's process, if its API takes calls.
+    /// Returns the incarnation of a node's process if its API accepts calls.
     fn voting_process(&self, node: NodeId) -> Option<Incarnation> {
         let machine = self.machines.get((node.0 as usize).checked_sub(1)?).filter(|machine| !machine.gone)?;
         machine.process.as_ref()?.votes(&Site(self, node)).then_some(machine.host.starts)
@@ -205,7 +206,7 @@ impl World {
         if self.script.regions.is_empty() { 1 } else { u64::from(ABROAD) + 1 }
     }
 
-    /// The next node that has any capacity. A client of a global agent tries the nodes of all regions.
+    /// Returns the next node with nonzero capacity. A client of a global agent tries the nodes of all regions.
     fn host_after(&self, node: NodeId) -> NodeId {
         if let Some(host) = self.border.hosts.iter().find(|host| **host > node).or(self.border.hosts.first()) {
             return *host;

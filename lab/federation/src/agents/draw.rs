@@ -1,4 +1,4 @@
-//! Scripts from seeds: heavy faults, and moves whose ends are killed.
+//! Random script generators: heavy faults, and migrations whose source or target is killed.
 
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, Span, Time};
@@ -15,7 +15,7 @@ use super::script::{Action, Invitation, Script, When};
 use crate::sim::{Dice, Disturbance, FOREVER, Nodes, Traffic};
 
 impl Dice {
-    /// A third of the actions aim at `home`, where the first agent has its data.
+    /// Generates a random action. A third of them target `home`, where the first agent has its data.
     fn action(&mut self, nodes: u32, agents: u32, home: NodeId) -> Action {
         let node = if self.one_in(3) { home } else { NodeId(self.number(1, nodes)) };
         let agent = AgentId(self.number(1, agents).into());
@@ -43,8 +43,8 @@ impl Dice {
     }
 }
 
-/// Four to seven nodes with little room, and 8 to 20 faults and commands in twelve seconds. Half of the scripts also
-/// change the voters, and a third have effects. In each script up to four disks stall.
+/// Generates a script with four to seven low-capacity nodes, and 8 to 20 faults and commands within twelve seconds.
+/// Half of the scripts also have membership changes, and a third have effects. Each has up to four disk stalls.
 #[must_use]
 pub fn heavy(seed: u64) -> Script {
     guards::add_faults(super::voters::add_changes(faults(seed)))
@@ -92,7 +92,7 @@ fn faults(seed: u64) -> Script {
         uploads: false,
         callers: Vec::new(),
         agents: specs,
-        // The first agent has a writer and a reader, which may stay with different hosts.
+        // The first agent has a writer and a reader, which may stick to different hosts.
         clients: vec![
             (AgentId(1), 0),
             (AgentId(1), 1_000_000),
@@ -110,7 +110,7 @@ fn faults(seed: u64) -> Script {
     if seed % 3 == 2 { with_effects(script) } else { script }
 }
 
-/// Turns some agents into relays. Their routes fork, return to the sender, and end at the device or at no one.
+/// Turns some agents into relays. Their routes may fork, loop back, and end at the device or at an unknown receiver.
 fn with_effects(mut script: Script) -> Script {
     let mut dice = Dice(Rng::new(script.seed, 7));
     let count = script.agents.len() as u32;
@@ -142,17 +142,17 @@ fn with_effects(mut script: Script) -> Script {
     Script { mailbox_bytes: dice.pick([256, 512, 2_048]), ..script }
 }
 
-/// Three or four regions with heavy faults of their own, and as many faults and commands in the global group.
+/// Generates a script with three or four regions, with heavy faults both within each region and in the global group.
 #[must_use]
 pub fn regions(seed: u64) -> Script {
-    // Each node of a region has room for the global agents, since a region does not hand back what it cannot place.
+    // Give every node capacity for the global agents, because a region does not return agents that it cannot place.
     let small = |agents: u32| Resources { cpu_milli: agents, memory_mib: agents };
     let mut dice = Dice(Rng::new(seed, 6));
     let (count, agents, lost) = (dice.number(3, 4), dice.number(1, 3), dice.number(1, 24));
     let region = |number: u32| {
         let mut region = super::voters::add_changes(faults(dice.0.bits()));
         region.founders.iter_mut().for_each(|(_, capacity)| *capacity = capacity.more(small(8)));
-        // A gateway knows only the first voters of its region.
+        // A gateway knows only the initial voters of its region.
         region.steps.retain(|(_, it)| !matches!(it, Action::Promote(_) | Action::Demote(_) | Action::LoseDisk(_)));
         region.steps.truncate(6);
         region = guards::add_faults(region);
@@ -169,7 +169,7 @@ pub fn regions(seed: u64) -> Script {
             Action::Migrate(agent, to, mode) => Action::Migrate(global(agent), to, mode),
             Action::Abort(agent) => Action::Abort(global(agent)),
             Action::End(agent) => Action::End(global(agent)),
-            // A new gateway would have no region. And one voter that is up must remain for the chores.
+            // A new gateway would have no region, and one voter must stay up to process the chores.
             Action::Join(_) | Action::Quarantine(NodeId(..=3)) => return None,
             action => action,
         };
@@ -192,18 +192,19 @@ pub fn regions(seed: u64) -> Script {
     })
 }
 
-/// The steps at which a move's source and its target are killed.
+/// The steps at which a migration's source and target are killed.
 pub type Kills = (Option<Step>, Option<Step>);
 
-/// Either end at each step, and both ends at each pair of steps: 48 cases.
+/// Returns all 48 cases: either node killed at each step, and both killed at each pair of steps.
 pub fn kills() -> impl Iterator<Item = Kills> {
     let choices = || core::iter::once(None).chain(Step::ALL.map(Some));
     choices().flat_map(move |source| choices().map(move |target| (source, target))).skip(1)
 }
 
-/// One move with these kills. The seed draws the mode, the exact moments, the restarts, and whether the ends vote.
+/// Generates one migration with these kills. The seed determines the mode, the exact timing, the restarts, and whether
+/// the source and target are voters.
 ///
-/// The first kill may prevent the step of the second. That kill then falls into the recovery.
+/// The first kill may prevent the step that triggers the second, which then happens during recovery instead.
 #[must_use]
 pub fn migration(seed: u64, (source, target): Kills) -> Script {
     let mut dice = Dice(Rng::new(seed, 3));

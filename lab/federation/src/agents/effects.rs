@@ -1,7 +1,8 @@
-//! How does a run send effects, and does each run once?
+//! Generates effects and checks that each is executed exactly once.
 //!
-//! Agents with the program `relay` send them along the script's routes. One device reads its mailbox at any replica, so
-//! it gets effects late and twice. The checker keeps mailboxes of its own, and compares them after each entry.
+//! Agents with the program `relay` send effects along the script's routes. One device reads its mailbox from an
+//! arbitrary replica, so it sees delayed and duplicate effects. The checker keeps its own model of the mailboxes and
+//! compares it with the real ones after each entry.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -26,28 +27,29 @@ type Checked = Result<(), (Invariant, String)>;
 #[derive(Debug, Default)]
 struct Expected {
     effects: VecDeque<Posted>,
-    /// The receivers of the first effect's own effects, if these did not fit.
+    /// The mailboxes for which the first effect is waiting, if the effects that it sends did not fit.
     waits_for: Vec<String>,
 }
 
-/// The checker's part for effects.
+/// The checker's model of the mailboxes.
 #[derive(Debug, Default)]
 pub struct Mailboxes {
-    /// The script's limit.
+    /// The script's mailbox limit, in bytes.
     pub limit: u64,
     pub coverage: Coverage,
     boxes: BTreeMap<String, Expected>,
     posted: RequestNumber,
-    /// The latest effect from before the calm.
+    /// The latest effect posted before the fault-free period.
     owed: RequestNumber,
-    /// The most that one record has sent.
+    /// The largest total size of one record's effects, in bytes.
     largest: u64,
-    /// The latest effect that the device has acted on, and those that it has yet to see.
+    /// The latest effect that the device has processed, and the effects that it has yet to see.
     device: (RequestNumber, VecDeque<Posted>),
 }
 
 impl Mailboxes {
-    /// The data group has accepted a record of this agent. If it has `refused` its effects, the record becomes a fault.
+    /// Processes a record that the data group has accepted. If its effects were `refused`, the record's result becomes
+    /// `Fault::Full`.
     pub fn accepted(
         &mut self,
         (name, from, epoch): (&str, AgentId, Epoch),
@@ -95,7 +97,7 @@ impl Mailboxes {
         self.boxes.entry(name.into()).or_default().effects.retain(|effect| effect.number > number);
     }
 
-    /// Compares the data group's mailboxes with the expected ones. Each sender may pass the limit by one record.
+    /// Compares the data group's mailboxes with the model. Each sender may exceed the limit by one record.
     pub fn compare(&self, mail: &Mail, senders: u64) -> Checked {
         for (name, mailbox) in mail.iter().filter(|(_, mailbox)| !mailbox.effects.is_empty()) {
             let known = |effect| self.boxes.get(name).is_some_and(|it| it.effects.contains(effect));
@@ -114,7 +116,8 @@ impl Mailboxes {
         Ok(())
     }
 
-    /// A mailbox that still has an effect from before the calm, although it waits for no absent receiver.
+    /// Describes a mailbox that still holds an effect from before the fault-free period, unless it is blocked by a
+    /// receiver that is not running.
     pub fn undelivered(&self, cluster: &Cluster) -> Option<String> {
         let holder = |name: &str| cluster.agents.get(&cluster.named(name)?)?.holder();
         let is_absent = |name: &str| name != DEVICE && holder(name).is_none();
@@ -126,7 +129,7 @@ impl Mailboxes {
         Some(format!("an effect does not reach {name}"))
     }
 
-    /// The device acts on each effect whose number is above all that it has seen.
+    /// Models a read by the device, which processes each effect numbered higher than all that it has seen.
     fn device_read(&mut self, effects: &VecDeque<Posted>) -> Checked {
         let (seen, unseen) = &mut self.device;
         for effect in effects {
@@ -146,7 +149,7 @@ impl Mailboxes {
         self.boxes.get(name).map_or(0, |it| it.effects.iter().map(|effect| effect_bytes(&effect.bytes)).sum())
     }
 
-    /// Whether a chain of at most so many full mailboxes leads from this one to a wanted one.
+    /// Whether a chain of at most `links` full mailboxes leads from `name` to a mailbox that satisfies `is_wanted`.
     fn waits_for(&self, name: &str, links: usize, is_wanted: &dyn Fn(&str) -> bool) -> bool {
         let next = self.boxes.get(name).into_iter().flat_map(|it| &it.waits_for);
         let mut full = next.filter(|next| links > 0 && self.bytes(next) >= 2 * self.limit);
@@ -159,7 +162,7 @@ fn require(holds: bool, invariant: Invariant, detail: impl FnOnce() -> String) -
 }
 
 impl World {
-    /// A client's write: a number. For a relay, one of its routes comes first.
+    /// Generates the payload of a write: a random number, preceded by a route if the agent is a relay.
     pub fn request_to(&mut self, agent: AgentId) -> Bytes {
         let number = (1 + self.sim.rng.below(9)).to_le_bytes();
         let routes = || self.script.routes.iter().filter(move |(relay, _)| *relay == agent);
@@ -168,7 +171,7 @@ impl World {
         [route.map_or("", |(_, route)| route).as_bytes(), &number].concat().into()
     }
 
-    /// The device reads its mailbox at any replica, and sends the leader an acknowledgement.
+    /// Lets the device read its mailbox from a random replica and send an acknowledgement to the leader.
     pub fn review_effects(&mut self) {
         if self.script.routes.is_empty() {
             return;

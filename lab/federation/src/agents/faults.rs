@@ -1,4 +1,4 @@
-//! How does the world carry out a script's steps?
+//! Executes a script's steps: faults and operator commands.
 
 use bytes::Bytes;
 use quorumscope_core::crypto::{Ed25519Signer, Hash256, Identity};
@@ -15,7 +15,7 @@ use super::script::{Action, Invitation, Script};
 use super::world::{Due, World};
 use crate::sim::{self, Drive, FOREVER, Nodes, OUTSIDE};
 
-/// The keys of a simulation are no secret.
+/// Derives a node's key from its id. Simulated keys need not be secret.
 fn signer(node: NodeId) -> Ed25519Signer {
     Ed25519Signer::new(Identity::Node(node), Hash256::of(&node.0.to_le_bytes()).0)
 }
@@ -42,7 +42,7 @@ impl World {
         let (id, timing) = (NodeId(self.machines.len() as u32 + 1), self.genesis.timing());
         let (cluster_voters, data_voters) = (self.script.cluster_voters.clone(), self.script.data_voters.clone());
         let (rules, runtime) = (self.options.rules, self.options.runtime.clone());
-        // Drift does the most harm at its bounds.
+        // Use only the extreme rates and the exact one, because drift does the most harm at its bounds.
         let rate = 1_000_000 - DRIFT_PPM + DRIFT_PPM * if self.script.drift { self.sim.rng.below(3) } else { 1 };
         let config = Config { id, cluster_voters, data_voters, application, timing, rules, runtime };
         let drive = Drive::new(self.script.sync, self.script.seed ^ u64::from(id.0) << 32);
@@ -51,7 +51,7 @@ impl World {
         self.sim.at(start, Due::Start(id));
     }
 
-    /// The operator asks for the script's agents until they exist.
+    /// Requests the script's agents if they do not all exist yet.
     pub fn spawn(&mut self) {
         let are_missing = self.cluster().born.0 % AgentId::GLOBAL.0 < self.script.agents.len() as u64;
         if are_missing && (!self.script.uploads || self.upload()) {
@@ -160,12 +160,12 @@ impl World {
         self.operate(&command(epoch.unwrap_or_default()));
     }
 
-    /// The node that leads a group in the highest term.
+    /// Returns the group's leader with the highest term.
     pub fn leader(&self, group: Group) -> Option<NodeId> {
         sim::leader(self.machines.iter().map(|machine| &machine.host), group)
     }
 
-    /// The operator knows the latest leader, and asks once.
+    /// Sends an operator command to the current leader, without retries.
     fn operate(&mut self, command: &Command) {
         if let Some(leader) = self.leader(Group::Cluster) {
             self.propose(leader, Group::Cluster, encode(command));
@@ -178,8 +178,8 @@ impl World {
         self.send(OUTSIDE, voter, Packet::Command(ask));
     }
 
-    /// A majority of the founders with empty disks would found a second federation. The operator must not format the
-    /// disk that would make that majority.
+    /// Wipes a node's disk. The node stays down if a majority of the founders would have empty disks, because they
+    /// would bootstrap a second federation.
     fn lose_disk(&mut self, node: NodeId) {
         let is_empty =
             |id: &&NodeId| **id == node || self.machines.get(id.0 as usize - 1).is_some_and(|it| it.disk > 0);

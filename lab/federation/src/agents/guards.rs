@@ -1,4 +1,4 @@
-//! The guards of a process in a simulated run: the drawn faults, and the witnesses.
+//! Random faults and witness scripts that exercise the guards of a process.
 
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, Span, Time};
@@ -13,13 +13,13 @@ use super::script::{Action, Promise, Script, When};
 use crate::sim::{Dice, FOREVER, Stall, Traffic};
 
 const LIAR: NodeId = NodeId(6);
-/// It has a certificate, and has never joined.
+/// A non-member: it has a certificate but has never joined.
 const STRANGER: NodeId = NodeId(63);
 
 type Witness = (Script, Invariant);
 
-/// Adds disks that take time, stall and hang, and a client that calls a voter. A quarter of the scripts also upload
-/// their program, and a quarter have a stranger that lies.
+/// Adds disk latency, stalls and hangs, and a client that calls a voter. A quarter of the scripts also upload their
+/// program, and a quarter have a non-member that forges packets.
 pub(super) fn add_faults(mut script: Script) -> Script {
     let mut dice = Dice(Rng::new(script.seed, 12));
     let (nodes, agent) = (script.founders.len() as u32, script.clients[0].0);
@@ -38,18 +38,18 @@ pub(super) fn add_faults(mut script: Script) -> Script {
     if dice.one_in(4) { with_upload(script) } else { script }
 }
 
-/// A member says that the host resigns, which does not hear of it.
+/// A member forges the host's resignation, and the host does not learn of it.
 pub(super) fn resignation(lie: fn(NodeId) -> Lie) -> Witness {
     (with([cut(3_000, Traffic::Views, 1_000), at(3_100, Action::Lie(LIAR, lie(SOURCE)))]), Invariant::OneReader)
 }
 
-/// The host waits for the data group, and a member answers.
+/// A member forges the data group's response while the host is waiting for it.
 pub(super) fn false_answer() -> Witness {
     (with(while_writes_wait(LIAR, Lie::Accept(SOURCE))), Invariant::AnswerIsRecorded)
 }
 
 pub(super) fn false_verdict() -> Witness {
-    // A leader takes this verdict only after two leases.
+    // A leader accepts this verdict only after two lease periods.
     let steps = [at(2_000, Action::Quarantine(LIAR)), at(6_000, Action::Lie(LIAR, Lie::Rumour(SOURCE)))];
     (Script { promise: Some(Promise::Unsuspected(SOURCE)), ..with(steps) }, Invariant::Steady)
 }
@@ -72,7 +72,8 @@ pub(super) fn false_announcement() -> Witness {
     (Script { promise: Some(Promise::Unsuspected(SOURCE)), ..with(steps) }, Invariant::Steady)
 }
 
-/// n5 and n6 replace all founders, which then die. These nodes restart, and have heard no announcement.
+/// n5 and n6 replace all founders, which then crash. The `restarting` nodes restart without having seen an
+/// announcement.
 pub(super) fn founders_gone(restarting: &[NodeId]) -> Witness {
     let promoted = [TARGET, NodeId(6)].map(|node| at(2_000, Action::Promote(node)));
     let demoted = (1..=3).map(|node| at(3_000 + 1_500 * u64::from(node), Action::Demote(NodeId(node))));
@@ -81,14 +82,14 @@ pub(super) fn founders_gone(restarting: &[NodeId]) -> Witness {
     (with(promoted.into_iter().chain(demoted).chain(dead).chain(restarted)), Invariant::Progress)
 }
 
-/// The disk of this voter of the data group hangs.
+/// The disk of `node`, a voter of the data group, hangs.
 pub(super) fn hung_disk(node: NodeId, down_at_ms: u64) -> Witness {
     let steps = [at(3_000, Action::Stall(node, Stall { delay: None, lasts: Span::from_secs(8) }))];
     let (data_voters, promise) = ([2, 3, 4].map(NodeId).into(), Some(Promise::Down(node, time(down_at_ms))));
     (Script { data_voters, promise, ..with(steps) }, Invariant::HungDisk)
 }
 
-/// Requests arrive while the host compiles.
+/// Requests arrive while the host is still compiling the program.
 pub(super) fn first_upload() -> Witness {
     (with_upload(Script { clients: vec![(AGENT, 0)], ..with([]) }), Invariant::OneChain)
 }
@@ -102,19 +103,19 @@ pub(super) fn false_program() -> Witness {
     (with([at(3_000, Action::Lie(NodeId(1), Lie::Program(SOURCE)))]), Invariant::Programs)
 }
 
-/// A node of the second region acquires the first one's agent.
+/// A node of the second region acquires the first region's agent.
 pub(super) fn foreign_epoch() -> Witness {
     (three_regions([at(3_000, Action::Lie(abroad(2, SOURCE), Lie::Acquire(GLOBAL)))]), Invariant::OneOwner)
 }
 
-/// A node of the second region replies for the first one's agent.
+/// A node of the second region replies on behalf of the first region's agent.
 pub(super) fn foreign_reply() -> Witness {
     let held = lose(3_000, &[1], VOTERS, Traffic::Data, 1_000);
     let script = three_regions([held, at(3_600, Action::Lie(abroad(2, SOURCE), Lie::Reply))]);
     (Script { callers: vec![(GLOBAL, 0)], ..script }, Invariant::AnswerIsRecorded)
 }
 
-/// The second gateway gives the first region's agent to the third as well.
+/// The second gateway also assigns the first region's agent to the third region.
 pub(super) fn foreign_list() -> Witness {
     let mut script = three_regions([]);
     script.regions[2].steps.push(at(3_000, Action::Lie(second_gateway(), Lie::Mirror(GLOBAL))));
@@ -129,7 +130,7 @@ pub(super) fn foreign_answer() -> Witness {
     (in_first_region(while_writes_wait(second_gateway(), Lie::Accept(SOURCE))), Invariant::AnswerIsRecorded)
 }
 
-/// The host's records are lost for a second, and the lie comes meanwhile.
+/// Drops the host's records for a second, and injects the forged packet in the meantime.
 fn while_writes_wait(liar: NodeId, lie: Lie) -> [(When, Action); 2] {
     [lose(3_000, &[4], VOTERS, Traffic::Data, 1_000), at(3_600, Action::Lie(liar, lie))]
 }

@@ -1,7 +1,7 @@
-//! What can a node with a certificate forge?
+//! Attacks by a Byzantine node that has a valid certificate.
 //!
-//! It cannot forge the sender, but it can send any packet. The simulation gives it full knowledge of the cluster. No
-//! fault of the network meets a lie.
+//! The node can send any packet but cannot spoof the sender. It has full knowledge of the cluster, and network faults
+//! do not apply to its packets.
 
 use core::fmt::{self, Display, Formatter};
 use std::sync::Arc;
@@ -24,35 +24,35 @@ use super::programs::upload_name;
 use super::world::{Due, World};
 use crate::sim::{LOOPBACK, Traffic};
 
-/// No run reaches this record, index or term.
+/// A record number, log index or term higher than any run reaches.
 const FAR: u64 = 1 << 30;
-/// A liar tries the numbers of so many questions.
+/// The number of request numbers that an attacker guesses.
 const GUESSES: u64 = 200;
 
 /// A forged packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lie {
-    /// It tells the cluster group that this node resigns.
+    /// Proposes this node's resignation to the cluster group.
     Resign(NodeId),
-    /// It acts as the cluster group's leader, and commits that entry itself.
+    /// Impersonates the cluster group's leader and commits this node's resignation directly.
     Lead(NodeId),
-    /// It tells this host that the data group has accepted its record.
+    /// Tells this host that the data group has accepted its record.
     Accept(NodeId),
-    /// It tells the cluster group's leader a verdict on this node.
+    /// Sends the cluster group's leader a failure verdict on this node.
     Rumour(NodeId),
-    /// It sends the holder of this agent a write that no client has made.
+    /// Sends this agent's holder a write that no client issued.
     Call(AgentId),
-    /// It answers the writes for which the voters wait.
+    /// Replies to the writes that are pending at the voters.
     Reply,
-    /// It tells this node that the liar is the only voter.
+    /// Tells this node that the attacker is the only voter.
     Announce(NodeId),
-    /// It asks for the uploaded program.
+    /// Requests the uploaded program.
     Fetch,
-    /// It sends this host a program that no agent has.
+    /// Sends this host a program that no agent uses.
     Program(NodeId),
-    /// It acquires the next epoch of this global agent.
+    /// Acquires the next epoch of this global agent.
     Acquire(AgentId),
-    /// It tells a region that it holds this global agent, in its first epoch.
+    /// Tells a region that it holds this global agent in epoch 1.
     Mirror(AgentId),
 }
 
@@ -81,7 +81,7 @@ impl World {
         }
     }
 
-    /// The packets with their receivers. `None` if the lie has no target at present.
+    /// Returns the forged packets with their receivers, or `None` if the attack currently has no target.
     fn forge(&self, liar: NodeId, lie: Lie) -> Option<Vec<(NodeId, Packet)>> {
         let (cluster, leader) = (self.cluster(), self.leader(Group::Cluster));
         let resign = |node| Some(encode(&Command::Resign(node, cluster.members.get(&node)?.process)));
@@ -138,7 +138,7 @@ impl World {
     }
 }
 
-/// A message that continues this replica's log with a committed command.
+/// Forges an AppendEntries request that extends this replica's log with a committed command.
 fn append(raft: &raft::Raft, payload: Bytes) -> Option<raft::Message> {
     let last = raft.log().get(raft.log().last_index())?;
     let (index, term) = (last.index.next(), Term(FAR));

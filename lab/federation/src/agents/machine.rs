@@ -1,7 +1,6 @@
-//! What runs on one simulated machine?
+//! A simulated machine: one [`Process`] and, on a voter, the replicas of a [`Host`].
 //!
-//! One [`Process`] and, on a voter, the replicas of a [`Host`]. This file stands for the native node's event loop, links
-//! and API. It decides nothing about a peer's packet.
+//! This module stands in for the native node's event loop, links and API. It makes no decisions about peers' packets.
 
 use std::sync::Arc;
 
@@ -26,18 +25,18 @@ use crate::sim::{Drive, Host, RaftMessage, Traffic};
 /// A packet on the network.
 #[derive(Clone, Debug, Serialize)]
 pub enum Packet {
-    /// The class is for the faults of the network.
+    /// A packet between processes. The traffic class determines which network faults apply.
     Peer(#[serde(skip)] Traffic, process::Packet),
     Raft(Group, RaftMessage),
     /// A command for the API of a voter.
     Command(Ask),
     /// A client's request for one host.
     Request(Request),
-    /// A client's request for the API of a voter.
+    /// A client's request to the API of a voter.
     Call(Request),
-    /// The client of a call closes its connection.
+    /// A caller closes its connection.
     Cancel(ClientId, RequestNumber),
-    /// A process's own question. It waits for the next turn of its replica.
+    /// A process's request to its local replica, which handles it in the next turn.
     #[serde(skip)]
     Submit(Group, protocol::Input<RaftMessage>),
 }
@@ -53,49 +52,49 @@ pub struct Outbox {
 pub struct Machine {
     config: Config,
     pub host: Host<Group>,
-    /// How many disks it has lost.
+    /// The number of disks that the machine has lost.
     pub disk: u32,
     /// The process, while it runs.
     pub process: Option<Box<Process>>,
     /// The runtime of that process.
     pub installed: Arc<Installed>,
-    /// The end of its pause, and whether its timers then run first.
+    /// The end of the current pause, and whether timers then fire before queued packets.
     pub paused: (Time, bool),
-    /// It will never be up again.
+    /// Whether the machine is permanently down.
     pub gone: bool,
-    /// The cluster refuses it for good, so a restart does not help.
+    /// Whether the cluster permanently rejects the machine, so that a restart does not help.
     pub barred: bool,
-    /// It has lost its disk, and gets no other.
+    /// Whether the machine lost its disk and gets no replacement.
     pub diskless: bool,
 }
 
 impl Machine {
     pub fn new(config: Config, rate_ppm: u32, drive: Drive) -> Self {
-        // Wall clocks begin late enough to jump back.
+        // Wall clocks start high enough to be able to jump back.
         let (host, paused) = (Host::new(config.id, Clock::of(Span(0), rate_ppm), 1 << 40, drive), (Time(0), false));
         let installed = Installed::new(config.runtime.clone());
         Self { config, host, disk: 0, process: None, installed, paused, gone: false, barred: false, diskless: false }
     }
 
-    /// Returns the settings of a new process.
+    /// Starts a new incarnation and returns the configuration of its process.
     pub fn boot(&mut self, time: Time) -> Config {
         (self.host.starts.0, self.paused) = (self.host.starts.0 + 1, (time, false));
         self.installed = Installed::new(self.config.runtime.clone());
         Config { runtime: self.installed.clone(), ..self.config.clone() }
     }
 
-    /// The host of its process.
+    /// Returns the running process's `Node`.
     pub fn node(&self) -> Option<&Node> {
         self.process.as_deref().map(Process::node)
     }
 
-    /// Ends its process. Returns whether it had one.
+    /// Kills the process. Returns whether one was running.
     pub fn crash(&mut self) -> bool {
         self.host.crash();
         self.process.take().is_some()
     }
 
-    /// Ends its process, and formats a new disk.
+    /// Kills the process and replaces the disk with an empty one.
     pub fn lose_disk(&mut self) {
         self.crash();
         self.host.stores.clear();
@@ -106,14 +105,14 @@ impl Machine {
         if group == Group::Cluster { &self.config.cluster_voters } else { &self.config.data_voters }
     }
 
-    /// The true time of its next deadline.
+    /// Returns the machine's next deadline in simulation time.
     pub fn deadline(&self) -> Option<Time> {
         let own = self.host.clock.when(self.process.as_ref()?.next_deadline());
         Some(Group::ALL.into_iter().filter_map(|group| self.host.next_wake(group)).fold(own, Time::min))
     }
 }
 
-/// A machine in its world, as its process sees it.
+/// The `Platform` that a machine presents to its process.
 pub struct Site<'a>(pub &'a World, pub NodeId);
 
 impl Site<'_> {
@@ -147,7 +146,7 @@ impl Platform for Site<'_> {
         true
     }
 
-    /// A crash and a cut of zones end a link. Other faults only lose its packets.
+    /// Only a crash or a partition closes a link. Other faults merely drop its packets.
     fn is_linked(&self, node: NodeId) -> bool {
         let runs = self.0.machines.get((node.0 as usize).wrapping_sub(1)).is_some_and(|it| it.process.is_some());
         node.0 > ABROAD || runs && !self.0.are_apart(self.1, node)
@@ -166,7 +165,7 @@ impl Platform for Site<'_> {
     }
 }
 
-/// A machine during one event. Its process is outside the world meanwhile.
+/// A machine while it handles one event. Its process is temporarily moved out of the world.
 pub struct Turn<'a> {
     pub world: &'a mut World,
     pub id: NodeId,
@@ -208,7 +207,8 @@ impl Turn<'_> {
         &mut self.world.machines[self.id.0 as usize - 1].host
     }
 
-    /// A sync may have ended during a pause. A native node also hears its disks before its process hears a packet.
+    /// Delivers completed fsyncs, which may have finished during a pause. A native node also handles these before
+    /// packets.
     fn hear_disks(&mut self) {
         let time = self.world.sim.now;
         while let Some(group) = self.host().synced(time) {
@@ -216,14 +216,14 @@ impl Turn<'_> {
         }
     }
 
-    /// `answering` is the group whose answer the input is.
+    /// Steps the process. `answering` is the responding group if the input is a response.
     fn run_process(&mut self, input: Input, answering: Option<Group>) {
         let (time, mut outputs) = (self.world.sim.now, Vec::new());
         let (now, is_question) = (self.host().now(time), matches!(input, Input::Packet(_, process::Packet::Ask(_))));
         self.process.step(now, input, &Site(self.world, self.id), &mut outputs);
         for output in outputs {
             match output {
-                // An application goes to the API.
+                // A join request goes to the API.
                 Output::Send(to, process::Packet::Ask(ask)) if self.is_application(&ask) => {
                     self.out.packets.push((to, Packet::Command(ask)));
                 }
@@ -249,7 +249,7 @@ impl Turn<'_> {
             && matches!(decode(&ask.bytes), Some(Command::Join(_)))
     }
 
-    /// Without an input the replica only hears its disk.
+    /// Steps a replica. Without an input, it only processes disk completions.
     fn run_replica(&mut self, group: Group, input: Option<protocol::Input<RaftMessage>>) {
         let (time, id, applied) = (self.world.sim.now, self.id, self.host().applied(group));
         let (outputs, broken) = self.host().step(time, group, input);

@@ -1,11 +1,11 @@
-//! A seeded simulation of a whole federation.
+//! A deterministic simulation of a whole federation.
 //!
-//! Each machine runs the [`Process`](quorumscope_federation::process::Process) of a native node, and its groups are the
-//! core's Raft. The network loses, repeats, delays and cuts. Nodes crash, pause and lie, disks stall, clocks drift and
-//! jump, and clients retry. The checker tests each [`Invariant`] as the run goes.
+//! Each machine runs the same [`Process`](quorumscope_federation::process::Process) as a native node, and its groups
+//! use the core's Raft. The network drops, duplicates, delays and partitions. Nodes crash, pause and forge packets,
+//! disks stall, clocks drift and jump, and clients retry. The checker verifies each [`Invariant`] during the run.
 //!
-//! A [`Script`] says what happens. [`draw`] makes scripts from seeds, and [`named`] has the written ones.
-//! [`run`] runs a script to its end, and a [`Player`](crate::scenario::Player) runs it in slices.
+//! A [`Script`] describes a run. [`draw`] generates scripts from seeds, and [`named`] has the hand-written ones.
+//! [`run`] runs a script to completion, and a [`Player`](crate::scenario::Player) runs it incrementally.
 
 mod check;
 mod clients;
@@ -47,14 +47,14 @@ pub(crate) use world::World;
 
 use crate::sim::{self, World as _, counters};
 
-/// How a script runs.
+/// Options for running a script.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Which guards hold.
+    /// The protocol rules that are enabled.
     pub rules: Rules,
-    /// Whether the report has a time line.
+    /// Whether the report includes a timeline.
     pub tell: bool,
-    /// It runs the programs `counter` and `relay`. The default has twins in Rust, which give the same run in less time.
+    /// The runtime for the programs `counter` and `relay`. The default uses equivalent, faster Rust implementations.
     pub runtime: Arc<dyn Runtime>,
 }
 
@@ -85,11 +85,11 @@ impl Runtime for Twins {
     }
 }
 
-/// The result of a run. It has a time line if the options ask for one.
+/// The result of a run. Includes a timeline if `Options::tell` is set.
 pub type Report = sim::Report<Invariant, Coverage, Line>;
 
 counters! {
-    /// Answers that reached their client.
+    /// Responses that reached their client.
     answers,
     /// Accepted records.
     records,
@@ -101,59 +101,59 @@ counters! {
     refutations,
     /// Suspicions that the leader confirmed.
     confirmations,
-    /// Agents that got a holder after losing one.
+    /// Agents that got a new holder after losing one.
     recoveries,
-    /// Those of them that went to a standby or a target.
+    /// Recoveries that promoted a standby or a migration target.
     promotions,
-    /// Agents that found no node.
+    /// Agents that could not be placed on any node.
     pending,
-    /// Moves that reached step 4.
+    /// Migrations that reached step 4.
     moves_done,
-    /// Aborted moves.
+    /// Aborted migrations.
     moves_aborted,
-    /// Commands that the data group refused for their epoch.
+    /// Commands that the data group rejected because of their epoch.
     fenced,
-    /// Nodes that joined by a token.
+    /// Nodes that joined with a token.
     joins,
-    /// Nodes that were put in quarantine.
+    /// Nodes that were quarantined.
     quarantines,
-    /// Faults that a step of a move set off.
+    /// Faults triggered by a migration step.
     faults_at_steps,
     /// Agents that ended and were dropped.
     ended,
     /// Nodes that left.
     left,
-    /// Hosts that gave up their agents, because they did not reach the data group.
+    /// Hosts that gave up their agents because they could not reach the data group.
     resigned,
-    /// Requests that were refused, because a session had expired.
+    /// Requests that were rejected because their session had expired.
     expired,
-    /// Moves that the scheduler began by choice.
+    /// Migrations that the scheduler started for rebalancing.
     moves_by_choice,
-    /// Nodes that got a vote in all groups.
+    /// Nodes that became voters in all groups.
     votes_gained,
-    /// Nodes that lost their vote in all groups.
+    /// Nodes that stopped being voters in all groups.
     votes_lost,
-    /// Nodes that were refused, because they had lost their disk.
+    /// Nodes that were rejected because they had lost their disk.
     disks_refused,
-    /// Global agents that a region began to run.
+    /// Global agents that a region started to run.
     adoptions,
-    /// Effects that ran at an agent.
+    /// Effects that were executed by an agent.
     effects_run,
-    /// Effects that had to wait for room in a further mailbox.
+    /// Effects that had to wait for space in a downstream mailbox.
     effects_waited,
-    /// Effects that failed, because their wait would have closed a circle.
+    /// Effects that failed because waiting would have caused a deadlock.
     effects_failed,
-    /// Requests of clients that met a full mailbox.
+    /// Client requests that encountered a full mailbox.
     mailbox_full,
-    /// Effects that the device read again.
+    /// Effects that were redelivered to the device.
     device_repeats,
-    /// Answers that a voter passed on to its client.
+    /// Responses that a voter forwarded to its client.
     calls,
     /// Programs that a host fetched.
     installs,
     /// Suspicions of a node whose disk was slow.
     slow_disk_suspicions,
-    /// Lies of a node.
+    /// Attacks by a Byzantine node.
     lies,
 }
 
@@ -199,7 +199,7 @@ impl Coverage {
     }
 }
 
-/// Runs a script until an invariant breaks or the cluster has settled after the last fault.
+/// Runs a script until an invariant is violated or the cluster has settled after the last fault.
 #[must_use]
 pub fn run(script: &Script, options: &Options) -> Report {
     if !script.regions.is_empty() {
@@ -210,7 +210,7 @@ pub fn run(script: &Script, options: &Options) -> Report {
     world.report()
 }
 
-/// Drops each step without which the script still breaks the same invariant. A script that passes stays as it is.
+/// Removes every step that is not needed to violate the same invariant. A passing script is returned unchanged.
 #[must_use]
 pub fn shrink(mut script: Script, options: &Options) -> Script {
     let run = |script: &Script| run(script, options).violation;

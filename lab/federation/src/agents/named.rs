@@ -1,7 +1,7 @@
-//! The written scripts: the examples, and the witness of each rule.
+//! Hand-written scripts: the examples, and a witness for each rule.
 //!
-//! All begin alike. n1 to n3 vote in both groups and host nothing. n4 to n6 host, one in each zone. The counter a1 runs
-//! on n4, with one client that writes and one that reads.
+//! All share the same setup. n1 to n3 are voters in both groups and host nothing. n4 to n6 are hosts, one per zone. The
+//! counter a1 runs on n4, with one writing and one reading client.
 
 use quorumscope_core::types::{NodeId, Span, Time};
 use quorumscope_federation::cluster::{Mode, Spec};
@@ -36,7 +36,7 @@ pub const EXAMPLES: [&str; 9] = [
     "split-region",
 ];
 
-/// The example of this name, or the witness of the rule of this name.
+/// Returns the example with this name, or the witness of the rule with this name.
 #[must_use]
 pub fn script(name: &str) -> Option<Script> {
     let live = at(2_000, Action::Migrate(AGENT, None, Mode::Live));
@@ -59,12 +59,12 @@ pub fn script(name: &str) -> Option<Script> {
     })
 }
 
-/// A script that passes with all rules, and the invariant that it breaks without this one.
+/// Returns a script that passes with all rules enabled, and the invariant that it violates if `rule` is disabled.
 #[must_use]
 pub fn witness(rule: Rule) -> (Script, Invariant) {
-    // The source loses the cluster group, but reaches the data group and its clients.
+    // The source loses contact with the cluster group but still reaches the data group and its clients.
     let zombie = [cut(3_000, Traffic::Control, 6_000)];
-    // The data group accepts a record, its answer is lost, and the host dies.
+    // The data group accepts a record, the response is lost, and the host crashes.
     let lost_answer = [lose(3_000, VOTERS, &[4], Traffic::Data, 1_000), at(4_000, Action::Crash(SOURCE, FOREVER))];
     match rule {
         Rule::LearnCapped => {
@@ -84,7 +84,7 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
         }
         Rule::LeaseFromSend => {
             let late = delay(3_000, VOTERS, &[4], Traffic::Views, 2_500, 6_000);
-            // A write would show the host that it is fenced.
+            // Use only a reader, because a write would show the host that it is fenced.
             let clients = vec![(AGENT, 1_000_000)];
             (Script { clients, ..with([cut(3_000, Traffic::Probes, 6_000), late]) }, Invariant::OneReader)
         }
@@ -126,7 +126,7 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
         }
         Rule::AskBeforeResign => {
             let outage = disturb(3_000, fault(VOTERS, &[1, 2, 3, 4, 5, 6], Traffic::Data, millis(8_000)));
-            // A node reaches itself through any cut, so other nodes vote in the cluster group.
+            // A node can reach itself despite any partition, so the cluster group uses different voters.
             let cluster_voters = [4, 5, 6].map(NodeId).into();
             (
                 Script { cluster_voters, promise: Some(Promise::Unsuspected(SOURCE)), ..with([outage]) },
@@ -138,7 +138,7 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
             (Script { sessions: 1, clients: vec![(AGENT, 0); 2], ..with([deaf]) }, Invariant::AtMostOnce)
         }
         Rule::BanInData => {
-            // The data group's voter has not heard of the quarantine, so its process lets the records pass.
+            // The data group's voter does not know of the quarantine, so its process lets the records through.
             let script = with([at(3_000, Action::Quarantine(SOURCE))]);
             (Script { data_voters: vec![NodeId(6)], ..script }, Invariant::Banned)
         }
@@ -191,7 +191,7 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
             (relays(&[&doubling, ""], [at(3_000, Action::Heal)]), Invariant::Progress)
         }
         Rule::WaitHasTurn => {
-            // a1 runs on the data group's only voter, so it would win each free place.
+            // a1 runs on the data group's only voter, so it would win every free mailbox slot.
             let flood = format!("relay-1 {} ", ["counter-3"; 16].join(","));
             let script = relays(&[&flood, "relay-2 counter-3 "], [at(4_000, Action::Heal)]);
             (Script { data_voters: vec![SOURCE], latency: (millis(30), millis(40)), ..script }, Invariant::Progress)
@@ -227,8 +227,8 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
     }
 }
 
-/// The source quiesces, the move is aborted, and the source serves again. Its `Quiesced` arrives during a second move,
-/// of which it has not heard.
+/// The source quiesces, the migration is aborted, and the source resumes serving. Its `Quiesced` arrives during a
+/// second migration that it does not know about.
 fn late_quiesce() -> Script {
     with([
         delay(2_900, &[4], VOTERS, Traffic::Commands, 1_500, 1_100),
@@ -239,8 +239,8 @@ fn late_quiesce() -> Script {
     ])
 }
 
-/// The host restarts, and the next holder is slow to reach the data group. The agent ends between its `Acquire` and its
-/// load, and it does not hear of that.
+/// The host restarts, and the next holder is slow to reach the data group. The agent ends between the holder's
+/// `Acquire` and its load, without the holder noticing.
 fn end_during_start() -> Script {
     let script = with([
         delay(3_000, &[4, 5], VOTERS, Traffic::Data, 250, 3_000),
@@ -248,17 +248,17 @@ fn end_during_start() -> Script {
         disturb(3_250, fault(&[4, 5], VOTERS, Traffic::Views, millis(1_500))),
         at(3_720, Action::End(AGENT)),
     ]);
-    // One of the readers comes before the writer's record is fenced.
+    // Use enough readers that one of them arrives before the writer's record is fenced.
     Script { clients: [(AGENT, 0)].into_iter().chain([(AGENT, 1_000_000); 5]).collect(), ..script }
 }
 
-/// The agent's host is down for a while. It has the agent's data, so it gets the agent back, but not at once.
+/// The agent's host is down for a while. It has the agent's data, so the agent moves back, but only after a delay.
 fn host_returns() -> Script {
     let skip = |ms, minutes: u64| at(ms, Action::Skip(Span::from_secs(60 * minutes)));
     with([at(2_000, Action::Crash(SOURCE, millis(4_000))), skip(7_000, 1), skip(8_000, 10)])
 }
 
-/// A relay with a writer for each route, and then a counter, on n4, n5 and n6. Clients fill a mailbox with two effects.
+/// One relay with a writer per route, followed by a counter, on n4, n5 and n6. Two effects from clients fill a mailbox.
 fn relays(routes: &[&str], steps: impl IntoIterator<Item = (When, Action)>) -> Script {
     let count = routes.len() as u32;
     let spec =
@@ -268,7 +268,7 @@ fn relays(routes: &[&str], steps: impl IntoIterator<Item = (When, Action)>) -> S
     Script { agents: (1..=count + 1).map(spec).collect(), clients, routes, mailbox_bytes: 512, ..with(steps) }
 }
 
-/// Three regions that begin like any other script. The global counter g1 runs in the first.
+/// Three regions, each with the common setup. The global counter g1 runs in the first.
 pub(super) fn three_regions(steps: impl IntoIterator<Item = (When, Action)>) -> Script {
     Script {
         founders: (1..=3).map(|region| (Zone(region), room(1))).collect(),
@@ -280,7 +280,7 @@ pub(super) fn three_regions(steps: impl IntoIterator<Item = (When, Action)>) -> 
     }
 }
 
-/// The global agent's host hears nothing of its region while this happens. The second region stands by.
+/// The global agent's host is isolated from its region while `action` happens. The second region has a standby.
 fn unheard(action: Action) -> Script {
     let mut script = three_regions([at(3_100, action)]);
     script.regions[0].steps = vec![disturb(3_000, fault(&[4, 5, 6], VOTERS, Traffic::Views, millis(1_800)))];
@@ -288,7 +288,7 @@ fn unheard(action: Action) -> Script {
     Script { clients: vec![(GLOBAL, 1_000_000); 4], ..script }
 }
 
-/// The common beginning, without steps.
+/// The common setup, without any steps.
 pub(crate) fn calm() -> Script {
     let voters: Vec<NodeId> = VOTERS.iter().copied().map(NodeId).collect();
     Script {
@@ -317,7 +317,7 @@ pub(crate) fn calm() -> Script {
     }
 }
 
-/// The room for so many agents.
+/// Returns the resources that this many agents need.
 #[must_use]
 pub fn room(agents: u32) -> Resources {
     Resources { cpu_milli: 500 * agents, memory_mib: 64 * agents }
@@ -335,7 +335,7 @@ pub(crate) fn agent(number: u32) -> Spec {
     }
 }
 
-/// The same as a relay.
+/// Like `agent`, but runs the relay program.
 pub(super) fn relay(number: u32) -> Spec {
     Spec { name: format!("relay-{number}"), program: RELAY.into(), ..agent(number) }
 }
@@ -368,7 +368,7 @@ pub(super) fn disturb(ms: u64, fault: Disturbance) -> (When, Action) {
     at(ms, Action::Disturb(fault))
 }
 
-/// Cuts the source from the other nodes, but not from the clients.
+/// Partitions the source from the other nodes, but not from the clients.
 pub(super) fn cut(ms: u64, traffic: Traffic, lasts_ms: u64) -> (When, Action) {
     disturb(ms, fault(&[4], OTHERS, traffic, millis(lasts_ms)))
 }

@@ -1,7 +1,7 @@
-//! How does a run upload a program?
+//! Simulated program uploads.
 //!
-//! The operator uploads the text `counter`, and the agents name its hash. A host runs it as the shipped counter, but only
-//! after it has fetched and installed it.
+//! The operator uploads the text `counter`, and the agents refer to it by hash. A host runs it as the built-in counter,
+//! but only after fetching and installing it.
 
 use core::sync::atomic::{AtomicBool, Ordering};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use super::machine::Site;
 use super::script::Script;
 use super::world::{Due, World};
 
-/// A host needs this long to compile a program.
+/// The simulated time to compile a program.
 const COMPILING: Span = Span::from_millis(300);
 
 /// The runtime of one process.
@@ -54,7 +54,7 @@ impl Runtime for Installed {
     }
 }
 
-/// The shipped program behind a name. Only a hash has 64 letters.
+/// Maps a program name to a built-in program. Only a hash is 64 characters long.
 pub(super) fn shipped(program: &str) -> &str {
     if program.len() == 64 { PROGRAM } else { program }
 }
@@ -63,14 +63,14 @@ pub(super) fn upload_name() -> String {
     program_name(PROGRAM.as_bytes())
 }
 
-/// The same script with uploaded counters. As on native nodes, all groups have the same voters.
+/// Makes the script's counters use the uploaded program. As on native nodes, all groups have the same voters.
 pub(super) fn with_upload(mut script: Script) -> Script {
     script.agents.iter_mut().filter(|spec| spec.program == PROGRAM).for_each(|spec| spec.program = upload_name());
     Script { uploads: true, data_voters: script.cluster_voters.clone(), ..script }
 }
 
 impl World {
-    /// The operator uploads the program until it is stored. Returns whether it is.
+    /// Uploads the program unless it is already stored. Returns whether it is stored.
     pub fn upload(&mut self) -> bool {
         let Some(leader) = self.leader(Group::Programs) else { return false };
         let is_stored = Site(self, leader).programs().is_some_and(|programs| !programs.0.is_empty());
@@ -89,7 +89,7 @@ impl World {
         }
     }
 
-    /// A program leaves a voter.
+    /// Checks that a voter does not send a program to a quarantined node.
     pub fn check_receiver(&self, from: NodeId, to: NodeId) {
         let site = Site(self, from);
         let is_banned = site.cluster().and_then(|it| it.roster.members().get(&to)).is_some_and(|it| it.quarantined);

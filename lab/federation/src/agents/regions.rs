@@ -1,7 +1,7 @@
-//! How do several regions run under a global group?
+//! Simulation of several regions under a global group.
 //!
-//! Each is a [`World`] with a checker of its own, and they advance in one order of time. The global world carries all
-//! packets between two levels, and has the clients and the histories of the global agents.
+//! Each region is a [`World`] with its own checker, and all advance on a shared clock. The global world carries all
+//! packets between the two levels, and owns the clients and histories of the global agents.
 
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::types::{NodeId, Time};
@@ -14,8 +14,8 @@ use super::world::{Due, PATIENCE, REVIEW, World};
 use super::{Invariant, Options, Report, Script};
 use crate::sim::{OUTSIDE, World as _};
 
-/// The global world knows node n of region r as r · 10,000 + n. A region knows gateway n as 10,000 + n. The clients of
-/// global agents have numbers above it.
+/// The id offset between levels. The global world knows node n of region r as r · 10,000 + n, and a region knows
+/// gateway n as 10,000 + n. Clients of global agents have ids above this value.
 pub(super) const ABROAD: u32 = 10_000;
 
 /// A world's knowledge of the other level.
@@ -27,7 +27,7 @@ pub struct Border {
     pub gateways: Vec<NodeId>,
     /// In the global world: the nodes of all regions, sorted.
     pub hosts: Vec<NodeId>,
-    /// The packets for the other level: the sender with its process, and the receiver.
+    /// Outgoing packets for the other level, each with its sending node and process and its receiver.
     pub leaving: Vec<((NodeId, ProcessId), NodeId, Packet)>,
 }
 
@@ -35,12 +35,12 @@ pub(super) fn abroad(level: u32, node: NodeId) -> NodeId {
     NodeId(level * ABROAD + node.0)
 }
 
-/// The gateway of a region's node. Any other node stands for itself.
+/// Returns the gateway of a region's node. Any other node maps to itself.
 pub(super) fn gateway(node: NodeId) -> NodeId {
     if node.0 >= ABROAD { NodeId(node.0 / ABROAD) } else { node }
 }
 
-/// Renames the node that a packet names as the leader or the holder.
+/// Translates the leader or holder hint in a packet to the other level's node ids.
 fn rename(mut packet: Packet, level: u32) -> Packet {
     if let Packet::Peer(
         _,
@@ -54,7 +54,7 @@ fn rename(mut packet: Packet, level: u32) -> Packet {
 }
 
 impl World {
-    /// A node's part between the levels.
+    /// Returns a node's role in the two-level hierarchy.
     pub fn level(&self, id: NodeId) -> Level {
         match (&self.border.global, self.script.regions.get((id.0 as usize).wrapping_sub(1))) {
             (Some(global), _) => Level::Region(global.clone(), self.border.gateways.clone()),
@@ -63,7 +63,7 @@ impl World {
         }
     }
 
-    /// The federation of a node, as the nodes of this world see it.
+    /// Returns the federation that a node belongs to, from this world's point of view.
     pub fn origin(&self, node: NodeId) -> Origin {
         match self.border.global {
             _ if node.0 < ABROAD => Origin::Home,
@@ -131,7 +131,7 @@ pub(super) fn run(script: &Script, options: &Options) -> Report {
     report
 }
 
-/// Runs a region up to the global world's time. The global checker learns its epochs and its replies.
+/// Runs a region up to the global world's time, and reports its epochs and replies to the global checker.
 fn advance(number: u32, region: &mut World, global: &mut World) {
     let applied = region.cluster().index;
     region.run_until(global.sim.now);
@@ -151,7 +151,8 @@ fn advance(number: u32, region: &mut World, global: &mut World) {
     }
 }
 
-/// Whether all worlds have settled. A region without a majority owes nothing, and the global group must give it up.
+/// Whether all worlds have settled. A region without a majority need not make progress, but the global group must
+/// declare it down.
 fn is_over(global: &mut World, regions: &mut [World]) -> bool {
     let calm = regions.iter().map(|region| region.sim.calm).fold(global.sim.calm, Time::max);
     (global.sim.calm, global.border.hosts) = (calm, Vec::new());

@@ -1,4 +1,4 @@
-//! Do moves by choice keep their limits? The checker keeps the times itself.
+//! Checks that rebalancing migrations respect their rate limits, using the checker's own timestamps.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ pub(super) struct Restraint {
 }
 
 impl Restraint {
-    /// Takes the states around one entry. Returns the limit that the entry has broken.
+    /// Compares the states before and after one entry. Returns the limit that the entry violated, if any.
     pub fn applied(&mut self, before: &Cluster, after: &Cluster) -> Option<String> {
         let now = after.log_time;
         for (node, member) in &after.members {

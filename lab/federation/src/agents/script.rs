@@ -1,6 +1,6 @@
-//! What happens in one simulated run?
+//! The description of one simulated run.
 //!
-//! A [`Script`] is plain data. No step needs another one, so any subset of the steps is a script too.
+//! A [`Script`] is plain data. Its steps are independent, so any subset of them is also a valid script.
 
 use quorumscope_core::types::{NodeId, Span, Time};
 use quorumscope_federation::cluster::{Mode, Spec};
@@ -11,10 +11,10 @@ use quorumscope_federation::types::{AgentId, Resources, Zone};
 use super::Lie;
 use crate::sim::{self, Disturbance, Nodes, Stall};
 
-/// One run.
+/// The configuration and steps of one run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Script {
-    /// It decides all that the script leaves open.
+    /// The seed for all random choices that the script leaves open.
     pub seed: u64,
     /// The zone and the capacity of the founders n1, n2, ….
     pub founders: Vec<(Zone, Resources)>,
@@ -24,54 +24,55 @@ pub struct Script {
     pub data_voters: Vec<NodeId>,
     /// The founders that are edge nodes.
     pub edges: Vec<NodeId>,
-    /// The topology. `None` chooses by size.
+    /// The topology. `None` selects one based on the cluster size.
     pub topology: Option<Topology>,
-    /// Each message takes between these times.
+    /// The minimum and maximum message latency.
     pub latency: (Span, Span),
-    /// So many of a million messages are lost, and as many arrive twice, until the last fault ends.
+    /// The probability of message loss, and also of duplication, in parts per million. Applies until the last fault
+    /// ends.
     pub loss_ppm: u32,
-    /// Each sync of a disk takes between these times.
+    /// The minimum and maximum duration of an fsync.
     pub sync: (Span, Span),
-    /// Whether clocks drift as far as the leases allow.
+    /// Whether clocks drift by the maximum that the leases tolerate.
     pub drift: bool,
     /// The agents a1, a2, …. They run the program `counter` or `relay`.
     pub agents: Vec<Spec>,
-    /// Whether the operator uploads the counter's program. Only then does the group that stores programs run.
+    /// Whether the operator uploads the counter's program. The programs group runs only in that case.
     pub uploads: bool,
-    /// Each client's agent, and how many of a million requests are reads. These clients choose their hosts themselves.
+    /// Each client's agent and its share of reads, in parts per million. These clients choose their hosts themselves.
     pub clients: Vec<(AgentId, u32)>,
-    /// The same for the clients that call a voter.
+    /// Like `clients`, but for clients that send their requests through a voter.
     pub callers: Vec<(AgentId, u32)>,
-    /// The nodes whose program knows only the first scheduler, until their [`Action::Upgrade`].
+    /// The nodes that support only the first scheduler version until their [`Action::Upgrade`].
     pub old: Nodes,
-    /// Whether a client without a hint looks the holder up. Otherwise it tries one host after the other.
+    /// Whether a client without a hint looks up the holder. Otherwise it tries the hosts in turn.
     pub directory: bool,
-    /// The most sessions of one agent.
+    /// The maximum number of sessions per agent.
     pub sessions: usize,
-    /// A relay, and a text that its clients put before their numbers, such as `"relay-2 counter-1,device "`.
+    /// Pairs of a relay and a route that its clients prepend to their writes, such as `"relay-2 counter-1,device "`.
     pub routes: Vec<(AgentId, String)>,
-    /// In place of [`MAILBOX_BYTES`](quorumscope_federation::data::MAILBOX_BYTES).
+    /// Overrides [`MAILBOX_BYTES`](quorumscope_federation::data::MAILBOX_BYTES).
     pub mailbox_bytes: u64,
     /// The faults and the operator's commands.
     pub steps: Vec<(When, Action)>,
-    /// This run's promise about the failure detector.
+    /// An additional assertion about the failure detector in this run.
     pub promise: Option<Promise>,
-    /// With regions this script is that of the global group. Its node n is the gateway of region n, its agents are g1,
-    /// g2, …, and its disturbances treat the nodes of a region like their gateway.
+    /// The scripts of the regions. If there are any, this script describes the global group: its node n is the gateway
+    /// of region n, its agents are g1, g2, …, and its network faults treat a region's nodes like their gateway.
     pub regions: Vec<Script>,
 }
 
-/// When an action happens. It may wait until a node first begins a step of a move.
+/// The trigger of an action: a time, or the first start of a migration step on any node.
 pub type When = sim::When<Step>;
 
-/// A promise about a node whose process runs.
+/// An assertion about how the failure detector treats a running node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Promise {
-    /// The log never calls it suspect.
+    /// The log never marks the node as suspect.
     Unsuspected(NodeId),
-    /// From this time on no node asks for an indirect probe of it.
+    /// From this time on, no node requests an indirect probe of the node.
     Undoubted(NodeId, Time),
-    /// Its disk hangs, and at this time the log says that it is down.
+    /// The node's disk hangs, and the log marks it as down at this time.
     Down(NodeId, Time),
 }
 
@@ -80,7 +81,7 @@ pub enum Promise {
 pub struct Zones(pub u32);
 
 impl Zones {
-    /// The set of these zones.
+    /// Creates a set from these zones.
     pub fn of(zones: impl IntoIterator<Item = Zone>) -> Self {
         Self(zones.into_iter().filter_map(|zone| 1_u32.checked_shl(zone.0)).fold(0, |set, bit| set | bit))
     }
@@ -91,18 +92,18 @@ impl Zones {
         self.0.checked_shr(zone.0).is_some_and(|rest| rest & 1 == 1)
     }
 
-    /// Its zones, in rising order.
+    /// Iterates over the zones in ascending order.
     pub fn iter(self) -> impl Iterator<Item = Zone> {
         (0..u32::BITS).map(Zone).filter(move |zone| self.contains(*zone))
     }
 }
 
-/// The invitation of a joining node. Only a valid one admits it.
+/// The credentials of a joining node. Only `Valid` is admitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Invitation {
     /// A token and its secret.
     Valid,
-    /// It has only seen the token, and lacks the secret.
+    /// The node has seen the token but lacks the secret.
     Stolen,
     /// The token has expired.
     Expired,
@@ -112,73 +113,73 @@ pub enum Invitation {
     Foreign,
 }
 
-/// In an [`Action`], this stands for the node that leads the cluster group when the action happens.
+/// A placeholder in an [`Action`] for the node that leads the cluster group when the action happens.
 pub const LEADER: NodeId = NodeId(u32::MAX);
 
-/// A fault, or a command of the operator.
+/// A fault or an operator command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// A node loses its memory, and starts again after this time.
+    /// A node crashes, losing its volatile state, and restarts after this duration.
     Crash(NodeId, Span),
-    /// A crashed node starts again now.
+    /// A crashed node restarts immediately.
     Restart(NodeId),
-    /// No message passes between these zones and the others, until [`Action::Heal`]. Clients reach all zones.
+    /// Partitions these zones from the others until [`Action::Heal`]. Clients still reach all zones.
     Cut(Zones),
-    /// No message passes between this node and the others, for this time or until [`Action::Heal`]. Clients reach it.
+    /// Partitions this node from the others, for this duration or until [`Action::Heal`]. Clients still reach it.
     Isolate(NodeId, Span),
-    /// Every [`Action::Cut`] and [`Action::Isolate`] ends.
+    /// Ends every [`Action::Cut`] and [`Action::Isolate`].
     Heal,
-    /// The operator starts one more counter. It gets a client that writes and one that reads.
+    /// The operator starts another counter, with one writing and one reading client.
     Start {
-        /// The number of its copies.
+        /// The number of copies.
         replicas: u8,
-        /// The zone that it prefers.
+        /// The preferred zone.
         zone: Option<Zone>,
     },
-    /// A node does not run for a time. Its messages wait.
+    /// A node is paused. Its incoming messages are queued.
     Pause {
         /// The node.
         node: NodeId,
         /// The length of the pause.
         lasts: Span,
-        /// Whether its timers then run before those messages.
+        /// Whether the node's timers fire before the queued messages when it resumes.
         timers_first: bool,
     },
     /// The network loses or delays messages.
     Disturb(Disturbance),
     /// A node's wall clock jumps by this many milliseconds.
     Jump(NodeId, i32),
-    /// The operator moves an agent, to this node or to the scheduler's choice.
+    /// The operator migrates an agent to this node, or to one chosen by the scheduler if `None`.
     Migrate(AgentId, Option<NodeId>, Mode),
-    /// The operator aborts an agent's move.
+    /// The operator aborts an agent's migration.
     Abort(AgentId),
-    /// The operator shuts a node out.
+    /// The operator quarantines a node.
     Quarantine(NodeId),
-    /// A new node asks to join with a token of the first member that may invite.
+    /// A new node requests to join with a token from the first member that is allowed to invite.
     Join(Invitation),
     /// The operator ends an agent.
     End(AgentId),
-    /// The operator takes a node out.
+    /// The operator removes a node from the cluster.
     Leave(NodeId),
-    /// A node restarts at once, with the latest program.
+    /// A node restarts immediately with the latest software version.
     Upgrade(NodeId),
-    /// All wall clocks advance by this much. It stands for a long calm time.
+    /// All wall clocks advance by this duration, which simulates a long fault-free period.
     Skip(Span),
-    /// The operator gives a node a vote.
+    /// The operator promotes a node to voter.
     Promote(NodeId),
-    /// The operator takes a node's vote.
+    /// The operator demotes a voter.
     Demote(NodeId),
-    /// A node that has been up loses its disk, and starts again with a newly formatted one. It stays off if a majority
-    /// of the founders would then have empty disks.
+    /// A node that has been up loses its disk and restarts with an empty one. It stays down if a majority of the
+    /// founders would then have empty disks.
     LoseDisk(NodeId),
     /// A node's disk is slow or hangs. Only a voter writes to its disk.
     Stall(NodeId, Stall),
-    /// A node forges packets. It may be a stranger, or a node of the other level.
+    /// A node forges packets. It may be a non-member or a node of the other level.
     Lie(NodeId, Lie),
 }
 
 impl Action {
-    /// The place of [`LEADER`], if the action has it.
+    /// Returns the action's node field if it holds the [`LEADER`] placeholder.
     pub(crate) fn leader(&mut self) -> Option<&mut NodeId> {
         match self {
             Self::Crash(node, _)

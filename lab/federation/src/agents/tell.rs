@@ -1,4 +1,4 @@
-//! How does a run read as a time line?
+//! The human-readable timeline of a run.
 
 use core::fmt::{self, Display, Formatter};
 
@@ -10,10 +10,10 @@ use super::regions::ABROAD;
 use super::script::{Action, Invitation};
 use crate::sim::{FOREVER, length};
 
-/// The words of [`Line::NoLeader`].
+/// The text of [`Line::NoLeader`].
 pub(crate) const NO_LEADER: &str = "no node leads, so the step for the leader does not happen";
 
-/// One line of a time line. A placement takes a further line for each node.
+/// One timeline entry. A placement is displayed with an additional line per node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Line {
     /// A step of the script.
@@ -22,9 +22,9 @@ pub enum Line {
     Decided(Decision),
     /// An event of a node.
     Node(NodeId, Event),
-    /// The answer to a command of the operator.
+    /// The rejection of an operator command.
     Refused(Refusal),
-    /// A step names the leader, and there is none.
+    /// A step was skipped because it targets the leader and there is none.
     NoLeader,
 }
 

@@ -1,4 +1,4 @@
-//! Whole runs: the witnesses, a small sweep, and moves whose ends are killed.
+//! End-to-end runs: the witnesses, a small seed sweep, and migrations whose source or target is killed.
 
 use quorumscope_federation::agent::Wasm;
 use quorumscope_federation::rules::Rule;
@@ -104,7 +104,7 @@ fn a_device_gets_its_effects_after_all_founders_have_lost_their_votes() {
 fn a_leader_in_quarantine_still_finds_a_dead_node() {
     use quorumscope_core::types::{NodeId, Span};
     use script::{Action, When};
-    // One of the three leads.
+    // Try each voter, because one of the three is the leader.
     for voter in [1, 2, 3].map(NodeId) {
         let steps = [
             (2, Action::Quarantine(voter)),

@@ -1,4 +1,4 @@
-//! Changes of the voters in a simulated run: the drawn steps, the written scripts, and what the checker requires.
+//! Membership changes in simulated runs: random steps, hand-written scripts, and the checker's invariant.
 
 use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::membership::Membership;
@@ -13,13 +13,14 @@ use crate::sim::{Dice, FOREVER, Traffic};
 
 const SPARE: NodeId = NodeId(6);
 
-/// In one script of four the operator replaces a voter that has lost its disk. In another the voters change at random.
+/// Adds membership changes. A quarter of the scripts replace a voter that lost its disk; another quarter change the
+/// voters at random.
 pub(super) fn add_changes(mut script: Script) -> Script {
     let mut dice = Dice(Rng::new(script.seed, 11));
     let (nodes, voters) = (script.founders.len() as u32, script.cluster_voters.len() as u32);
     let (mut actions, kind) = (Vec::new(), dice.number(1, 4));
-    // The log cannot foresee a lost disk, nor does it know that the two groups may begin with different voters. A
-    // further quarantine could cost such a run its majority.
+    // Limit quarantines, which could cost the run its majority: the log cannot foresee a lost disk and does not know
+    // that the two groups may start with different voters.
     let mut quarantines = 0..[0, usize::MAX, 1, 1][kind as usize - 1];
     script.steps.retain(|(_, action)| !matches!(action, Action::Quarantine(_)) || quarantines.next().is_some());
     match kind {
@@ -45,7 +46,7 @@ pub(super) fn add_changes(mut script: Script) -> Script {
     Script { data_voters: script.cluster_voters.clone(), ..script }
 }
 
-/// n2 loses its disk, and n6 takes its place. Then the cluster survives the loss of n1.
+/// n2 loses its disk and is replaced by n6. The cluster then survives the loss of n1.
 pub(super) fn voter_replaced() -> Script {
     with([
         at(2_000, Action::LoseDisk(NodeId(2))),
@@ -56,12 +57,12 @@ pub(super) fn voter_replaced() -> Script {
     ])
 }
 
-/// n3 is dead, and the operator takes the vote from n2.
+/// The operator demotes n2 while n3 is down.
 pub(super) fn demotion_beside_a_dead_voter() -> Script {
     with([at(2_000, Action::Crash(NodeId(3), FOREVER)), at(6_000, Action::Demote(NodeId(2)))])
 }
 
-/// n6 gets a vote. Then the voters restart, three times, and hear no announcement for a while.
+/// n6 is promoted. The voters then restart three times and miss the announcements for a while after each restart.
 pub(super) fn restarts_after_a_promotion() -> Script {
     let restart = |ms| {
         let crashes = [1, 2, 3, 6].map(|node| at(ms, Action::Crash(NodeId(node), millis(100))));
@@ -70,14 +71,14 @@ pub(super) fn restarts_after_a_promotion() -> Script {
     with([4_000, 6_000, 8_000].into_iter().flat_map(restart).chain([at(2_000, Action::Promote(SPARE))]))
 }
 
-/// n5 and n6 replace all founders. Then the host restarts, and knows only those.
+/// n5 and n6 replace all founders. The host then restarts, knowing only the founders.
 pub(super) fn all_voters_replaced() -> Script {
     let promoted = [TARGET, SPARE].map(|node| at(2_000, Action::Promote(node)));
     let demoted = (1..=3).map(|node| at(3_000 + 1_500 * u64::from(node), Action::Demote(NodeId(node))));
     with(demoted.chain(promoted).chain([at(10_000, Action::Crash(SOURCE, millis(100)))]))
 }
 
-/// n2 loses its disk, and hears a leader before its `Up` is answered.
+/// n2 loses its disk and hears from a leader before it gets a response to its `Up`.
 pub(super) fn disk_lost() -> Script {
     with([
         at(3_000, Action::LoseDisk(NodeId(2))),
@@ -86,7 +87,7 @@ pub(super) fn disk_lost() -> Script {
 }
 
 impl Checker {
-    /// A group's first replica has applied an entry. Outside a change, each group must have the decided voters.
+    /// Checks, when an entry is first applied, that each group has the decided voters unless a change is in progress.
     pub fn check_members(&mut self, group: Group, entry: EntryRef<'_>) {
         if entry.kind == EntryKind::Configuration {
             self.members[group as usize] = Membership::decode(entry.payload);

@@ -1,7 +1,7 @@
-//! How does a run of agents advance?
+//! The event loop of an agent simulation.
 //!
-//! This file passes events to the machines, and finds the end of a run. `faults` carries out the script, and `clients`
-//! has the clients.
+//! This module dispatches events to the machines and detects the end of a run. `faults` executes the script, and
+//! `clients` simulates the clients.
 
 use std::cell::{Ref, RefCell};
 use std::rc::Rc;
@@ -28,9 +28,9 @@ use super::tell::Line;
 use super::{Coverage, Options, Report};
 use crate::sim::{self, LOOPBACK, Network, OUTSIDE, Observed, Sim, Traffic};
 
-/// The cluster has this long after the last fault. It covers the deadline of a live move after a clock has jumped.
+/// The time allowed for recovery after the last fault. Covers the deadline of a live migration after a clock jump.
 pub(super) const PATIENCE: Span = Span::from_secs(90);
-/// How often the world looks whether the run is over.
+/// The interval at which the world checks whether the run is over.
 pub(super) const REVIEW: Span = Span::from_millis(250);
 
 #[derive(Clone)]
@@ -45,22 +45,22 @@ pub enum Due {
 
 pub(crate) struct World {
     pub sim: Sim<Self>,
-    /// Its `old` nodes and its agents change with the steps.
+    /// A copy of the script. Steps modify its `old` nodes and its agents.
     pub script: Script,
     pub options: Options,
     pub genesis: Genesis,
     pub machines: Vec<Machine>,
     pub clients: Vec<Client>,
     pub checker: Rc<RefCell<Checker>>,
-    /// The zones that are cut off.
+    /// The partitioned sets of zones.
     pub cuts: Vec<Zones>,
-    /// The nodes that are cut off, each with the end of its cut.
+    /// The isolated nodes, each with the time at which its isolation ends.
     pub isolated: Vec<(NodeId, Option<Time>)>,
     pub border: Border,
     pub coverage: Coverage,
-    /// The messages and bytes that each node has sent, while they are counted.
+    /// The number of messages and bytes that each node has sent, if metering is enabled.
     pub meter: Option<Vec<(u64, u64)>>,
-    /// The first state of the cluster group.
+    /// The initial state of the cluster group.
     blank: ClusterGroup,
     outbox: Outbox,
 }
@@ -155,17 +155,17 @@ impl World {
         self.machines.get_mut((node.0 as usize).checked_sub(1)?)
     }
 
-    /// The zone and the capacity of a node. A node that has joined is like the last founder.
+    /// Returns a node's zone and capacity. Nodes that join later use the last founder's values.
     pub fn site(&self, node: NodeId) -> Option<(Zone, Resources)> {
         self.script.founders.get((node.0 as usize).checked_sub(1)?).or(self.script.founders.last()).copied()
     }
 
-    /// The nodes that are cut off from all others now.
+    /// Returns the nodes that are currently isolated.
     pub fn alone(&self) -> impl Iterator<Item = NodeId> {
         self.isolated.iter().filter(|(_, end)| end.is_none_or(|end| self.sim.now < end)).map(|(node, _)| *node)
     }
 
-    /// Whether a cut lies between two nodes.
+    /// Whether a partition separates the two nodes.
     pub fn are_apart(&self, one: NodeId, other: NodeId) -> bool {
         let is_alone = one != other && self.alone().any(|node| node == one || node == other);
         let (Some((one, _)), Some((other, _))) = (self.site(one), self.site(other)) else { return false };
@@ -194,12 +194,12 @@ impl World {
         }
     }
 
-    /// The scheduler that a node's program knows.
+    /// Returns the scheduler version that a node supports.
     fn program(&self, node: NodeId) -> Version {
         if self.script.old.contains(node) { Version::FIRST } else { Version::LATEST }
     }
 
-    /// The first state of a node's replica.
+    /// Returns the initial state of a node's replica, connected to the checker.
     fn blank(&self, node: NodeId, group: Group) -> Observed {
         let checker = self.checker.clone();
         if group == Group::Cluster {
@@ -212,7 +212,7 @@ impl World {
                 checker.borrow_mut().programs_applied(entry, it)
             });
         }
-        // A chunk holds one change or key, or two changes. With the first size even a counter needs two loads.
+        // A chunk holds one change or key, or two changes. With the smaller size, even a counter needs two loads.
         let chunk = if self.script.seed.is_multiple_of(2) { 64 } else { 200 };
         let blank = DataGroup::new(self.options.rules).with_sessions(self.script.sessions).with_chunks(chunk);
         let blank = blank.with_mailboxes(self.script.mailbox_bytes);
@@ -242,7 +242,7 @@ impl World {
         machine.host.recover(now, (group, salt + 1), &config, blank, seed ^ salt);
     }
 
-    /// Passes a packet or, without one, a wake-up to a node. A node gets a replica with its group's first message.
+    /// Delivers a packet to a node, or a wake-up if `input` is `None`. A group's first message creates its replica.
     fn on_node(&mut self, id: NodeId, input: Option<(NodeId, Packet)>) {
         let now = self.sim.now;
         if let Some((_, Packet::Raft(group, _))) = input
@@ -297,7 +297,7 @@ impl World {
         self.note(Line::Decided(decision));
     }
 
-    /// A packet leaves a process.
+    /// Checks a packet as a process sends it.
     fn check_packet(&mut self, (id, process): (NodeId, ProcessId), to: NodeId, packet: &Peer) {
         match (packet, self.script.promise) {
             (Peer::Node(Message::Probe(Probe::PingFor(node))), Some(Promise::Undoubted(steady, from))) => {
@@ -330,7 +330,8 @@ impl World {
                 if let Event::Began(_, step) = event {
                     self.coverage.faults_at_steps += self.sim.trigger(step, |_| Span(0));
                 }
-                // A refused process ends. A gateway goes on, to tell its region: only a simulation lets one leave.
+                // A rejected process exits. A gateway keeps running to inform its region; only simulations remove
+                // gateways.
                 if matches!(event, Event::Refused(_)) && self.script.regions.is_empty() {
                     self.machine(id).map(Machine::crash);
                 }
@@ -366,7 +367,8 @@ impl World {
         self.sim.after(REVIEW, Due::Review);
     }
 
-    /// An endless run may keep a cut, lose a majority for good, or promote a dead node. The cluster then owes no progress.
+    /// Whether the cluster is exempt from making progress. An endless run may keep a partition, permanently lose a
+    /// majority, or promote a dead node.
     pub fn is_excused(&self) -> bool {
         let cluster = &self.cluster();
         let is_banned = |id: &NodeId| cluster.roster.members().get(id).is_some_and(|it| it.quarantined);
@@ -377,7 +379,7 @@ impl World {
         let with = |votes: &[Vote]| cluster.voters.with(votes);
         let whole = match cluster.voters.index {
             LogIndex::ZERO => has_majority(&self.script.cluster_voters) && has_majority(&self.script.data_voters),
-            // Without this rule the log is to blame if the voters that stay lack a majority.
+            // With this rule disabled, it is the log's fault if the remaining voters lack a majority.
             _ if !self.options.rules.on(Rule::KeepMajority) => has_majority(&cluster.voters.counted()),
             _ => {
                 let stages = [with(&[Vote::Held, Vote::Losing]), with(&[Vote::Held]), cluster.voters.wanted()];
@@ -387,7 +389,7 @@ impl World {
         self.sim.endless && !(whole && self.cuts.is_empty() && self.alone().next().is_none())
     }
 
-    /// The first thing that keeps the run from ending.
+    /// Returns the first reason why the run has not settled, if any.
     pub fn unsettled(&self) -> Option<String> {
         let cluster = &self.cluster();
         for (id, machine) in (1..).map(NodeId).zip(&self.machines) {
@@ -418,7 +420,7 @@ impl World {
         if let Some(what) = self.checker.borrow().mailboxes.undelivered(cluster) {
             return Some(what);
         }
-        // The checker has seen to it that no node fits a pending agent.
+        // The checker has already verified that no node has capacity for a pending agent.
         let pending = |client: &Client| {
             cluster.agents.get(&client.agent).map_or(client.agent <= cluster.born, |agent| agent.holder().is_none())
         };

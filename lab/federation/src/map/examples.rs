@@ -1,11 +1,11 @@
-//! Which scenarios come with the page?
+//! The scenarios that ship with the map page.
 
 use quorumscope_federation::rules::Rule;
 use quorumscope_federation::shard;
 
 use crate::agents::named;
 
-/// The name in a link, and the scenario, of each lesson.
+/// Each lesson's name, as used in links, and its scenario.
 pub const LESSONS: [(&str, &str); 4] = [
     ("declared-dead", include_str!("../../lessons/declared-dead.toml")),
     ("agent-moved", include_str!("../../lessons/agent-moved.toml")),
@@ -16,7 +16,7 @@ pub const LESSONS: [(&str, &str); 4] = [
 /// Three groups of sharded keys, without any step.
 pub const SHARDS: &str = "name = \"Keys in many groups\"\nseed = 1\n\n[shards]\ngroups = 3\n";
 
-/// A cluster of this size without any step. A quarter of its nodes are edge nodes.
+/// Returns a scenario without steps for a cluster of this size. A quarter of the nodes are edge nodes.
 #[must_use]
 pub fn sandbox(nodes: u32) -> String {
     let (zones, regions) = match nodes {
@@ -36,7 +36,7 @@ pub fn sandbox(nodes: u32) -> String {
     text
 }
 
-/// The rules whose witness has one cluster of counters. The map cannot show a global group or effects.
+/// Returns the rules whose witness is a single cluster of counters. The map cannot show a global group or effects.
 pub fn rules() -> impl Iterator<Item = &'static Rule> {
     Rule::ALL.iter().filter(|rule| {
         let (script, _) = named::witness(**rule);
@@ -44,7 +44,8 @@ pub fn rules() -> impl Iterator<Item = &'static Rule> {
     })
 }
 
-/// The witness of a rule, with that rule switched off. It lasts until the checker would miss the cluster's recovery.
+/// Returns a rule's witness with that rule disabled. The run is long enough for the checker to detect a failure to
+/// recover.
 #[must_use]
 pub fn witness(rule: &str) -> String {
     let table = if shard::Rule::ALL.iter().any(|it| it.name() == rule) { "[shards]" } else { "until = \"105s\"" };

@@ -1,6 +1,6 @@
-//! How did the present come about?
+//! Derives explanations from a run's timeline.
 //!
-//! A `History` folds the time line into a log, each agent's latest move or recovery, and the reasons for its place.
+//! A `History` maintains a log, each agent's latest migration or recovery, and the reasons for each agent's placement.
 
 use std::collections::BTreeMap;
 
@@ -17,23 +17,23 @@ use crate::map::millis;
 use crate::sim::FOREVER;
 
 const RECOVERY: [&str; 5] = ["suspend", "confirm", "reassign", "recover", "resume"];
-/// A procedure whose next step takes longer than this is waiting, which needs no slow motion.
+/// A procedure that makes no progress for this long counts as waiting and is not shown in slow motion.
 const HURRY_MS: u32 = 120;
-/// An explanation shows the scores of so many nodes.
+/// The maximum number of nodes whose scores an explanation shows.
 const MAX_SCORES: usize = 5;
 
-/// One sentence of the log.
+/// One entry of the displayed log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Entry {
-    /// When it happened.
+    /// The time in milliseconds.
     pub time: u32,
     /// `action`, `decision` of the cluster group, `refusal` of an action, or `event` of a node.
     pub kind: &'static str,
-    /// The sentence.
+    /// The description, as one sentence.
     pub text: String,
 }
 
-/// A move or a recovery.
+/// A migration or a recovery.
 #[derive(Clone, Debug, Serialize)]
 pub struct Procedure {
     /// The agent's number.
@@ -48,9 +48,9 @@ pub struct Procedure {
     pub steps: Vec<(String, Option<u32>)>,
     /// `done`, `aborted`, `refuted` or `lost`, once it has ended.
     pub outcome: Option<&'static str>,
-    /// The time of its latest progress.
+    /// The time of the latest progress.
     pub changed: u32,
-    /// The decisions that have led here.
+    /// The decisions that led to the current state.
     #[serde(skip)]
     story: Vec<Entry>,
     /// The record after which the new host serves.
@@ -58,25 +58,25 @@ pub struct Procedure {
     serves_after: Option<Seq>,
 }
 
-/// The reasons for an agent's place.
+/// The reasons for an agent's placement.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Why {
-    /// The decision that chose its host, or found none.
+    /// The decision that chose the agent's host, or found none.
     pub here: Option<Entry>,
-    /// How the scheduler judged the nodes when this host got its copy. `None` if the operator named the host.
+    /// The scheduler's evaluation of the nodes when this host got its copy. `None` if the operator chose the host.
     pub judgement: Option<Judgement>,
-    /// The decisions that led to its last change of host.
+    /// The decisions that led to the agent's last change of host.
     pub moved: Vec<Entry>,
 }
 
 /// The scheduler's view of all nodes at one placement.
 #[derive(Clone, Debug, Serialize)]
 pub struct Judgement {
-    /// The best nodes, each with its scores for data, zone, affinity and load, and the copies in its zone.
+    /// The best nodes, each with its data, zone, affinity and load scores and the number of copies in its zone.
     pub scores: Vec<(u32, [u32; 5])>,
-    /// The number of further nodes that fit.
+    /// The number of other eligible nodes.
     pub others: usize,
-    /// Each reason why nodes did not fit, with those nodes.
+    /// The ineligible nodes, grouped by reason.
     pub filtered: Vec<(String, Vec<u32>)>,
 }
 
@@ -125,16 +125,16 @@ impl Procedure {
     }
 }
 
-/// All that is remembered of one agent.
+/// The tracked state of one agent.
 #[derive(Debug, Default)]
 struct Track {
-    /// Its holder, or its last one while it is pending.
+    /// The current holder, or the previous one while the agent is pending.
     host: Option<NodeId>,
-    /// The decision that calls for its next move.
+    /// The decision that triggers the next migration.
     cause: Option<Entry>,
     moving: Option<Procedure>,
     recovery: Option<Procedure>,
-    /// Why each node got its latest copy.
+    /// The scheduler's reasons for each node's latest copy.
     judgements: BTreeMap<NodeId, Judgement>,
     why: Why,
 }
@@ -144,7 +144,7 @@ fn open(procedure: &mut Option<Procedure>) -> Option<&mut Procedure> {
 }
 
 impl Track {
-    /// The open recovery from the present host. It begins now if there is none.
+    /// Returns the ongoing recovery from the current host, starting one if there is none.
     fn recovery(&mut self, agent: AgentId, now: u32) -> Option<&mut Procedure> {
         let host = self.host?;
         if open(&mut self.recovery).is_none_or(|it| it.to.is_some()) {
@@ -160,7 +160,7 @@ impl Track {
         (self.why.here, self.why.judgement) = (Some(entry.clone()), self.judgements.get(&node).cloned());
     }
 
-    /// The log says something about a node's health.
+    /// Handles a decision about a node's health.
     fn on_health(&mut self, agent: AgentId, node: NodeId, decision: &Decision, entry: &Entry) {
         let is_gone = matches!(decision, Decision::Confirmed(_) | Decision::Resigned(_) | Decision::Up(..));
         // A source that dies after the fourth step has nothing left to delete.
@@ -177,7 +177,7 @@ impl Track {
         recovery.story.push(entry.clone());
         match decision {
             Decision::Refuted(_) => recovery.end("refuted", entry.time),
-            // A restart proves as much as the wait does.
+            // A restart confirms the failure just as the timeout does.
             _ if is_gone => recovery.reach("confirm", entry.time),
             _ => recovery.reach("suspend", entry.time),
         }
@@ -211,7 +211,7 @@ impl Track {
 
 #[derive(Debug, Default)]
 pub(crate) struct History {
-    /// The log leaves out the start of the cluster, except where the agents go.
+    /// Log entries up to this time are omitted as startup noise, except for agent placements.
     start: u32,
     folded: usize,
     log: Vec<Entry>,
@@ -240,7 +240,7 @@ impl History {
         self.tracks.get(&agent).map(|track| &track.why)
     }
 
-    /// Folds what has happened since the last call.
+    /// Processes everything that has happened since the last call.
     pub fn follow(&mut self, live: &World) {
         let now = millis(live.sim.now);
         for (_, line) in live.sim.lines.iter().skip(self.folded) {
@@ -333,7 +333,7 @@ impl History {
     /// Returns whether the event belongs in the log.
     fn on_event(&mut self, node: NodeId, event: &Event, now: u32) -> bool {
         match event {
-            // Each watcher has a verdict. The suspicion quotes the one that counted.
+            // Every watcher has its own verdict. The suspicion already quotes the decisive one.
             Event::Judged(_) | Event::Heard(_) => return false,
             Event::Began(agent, step) => {
                 self.moving(*agent).into_iter().for_each(|it| it.reach(&step.to_string(), now))
@@ -355,10 +355,10 @@ impl History {
     }
 }
 
-/// The scores of a placement are not part of its sentence.
+/// Converts a timeline line to a log entry, omitting a placement's scores.
 fn entry(time: u32, line: &Line) -> Entry {
     let (kind, text) = match line {
-        // A later step may restart it.
+        // Do not say "forever", because a later step may restart the node.
         Line::Did(Action::Crash(node, FOREVER)) => ("action", format!("{node} loses power")),
         Line::Did(action) => ("action", action.to_string()),
         Line::Decided(decision) => ("decision", decision.to_string().lines().take(1).collect()),

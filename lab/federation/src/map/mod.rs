@@ -1,9 +1,9 @@
-//! The engine of `map.html`: it runs a federation and describes what to draw.
+//! The engine of `map.html`: runs a federation and describes what to draw.
 //!
-//! A [`Run`] is a [`Map`] of agents, or one of [`shards`]. An action adds a step to its scenario's text, so the text
-//! always restores the run.
-//! [`scene`] describes an instant, and [`history`] says how it came about. Neither knows a pixel: the scripts
-//! `web/static/map*.js` draw. Times that leave this module are milliseconds.
+//! A [`Run`] is either a [`Map`] of agents or a run of [`shards`]. Each user action appends a step to the scenario's
+//! text, so the text always reproduces the run. [`scene`] describes one instant, and [`history`] explains how it came
+//! about. Neither deals with pixels; `web/static/map*.js` does the drawing. All times returned by this module are in
+//! milliseconds.
 
 pub mod examples;
 pub mod history;
@@ -24,32 +24,32 @@ use scene::{Frame, Layout, Setup};
 
 /// The operations that the page needs from any run.
 pub trait Run {
-    /// The present time.
+    /// Returns the current time in milliseconds.
     fn now(&self) -> u32;
 
-    /// Whether an invariant is broken or the time is up.
+    /// Whether an invariant was violated or the time limit was reached.
     fn is_over(&self) -> bool;
 
     /// Runs for one millisecond.
     fn tick(&mut self);
 
-    /// The number of entries of the log that no frame has taken.
+    /// Returns the number of log entries that no frame has consumed yet.
     fn unread(&self) -> usize;
 
-    /// Goes on with a scenario that is the present one and further steps. These must lie in the future.
+    /// Continues with `text`, which must be the current scenario plus additional steps in the future.
     ///
     /// # Errors
-    /// The text is no scenario. The run stays as it was.
+    /// Fails if `text` is not a valid scenario. The run is left unchanged.
     fn extend(&mut self, text: &str) -> Result<(), ScenarioError>;
 
-    /// Runs until this time, or until the run is over.
+    /// Runs until time `end` or until the run is over.
     fn run_until(&mut self, end: u32) {
         while self.now() < end && !self.is_over() {
             self.tick();
         }
     }
 
-    /// Runs until the log has a new entry, but no further than this time.
+    /// Runs until the log has a new entry, but not past time `end`.
     fn step(&mut self, end: u32) {
         let entries = self.unread();
         while self.unread() == entries && self.now() < end && !self.is_over() {
@@ -57,10 +57,10 @@ pub trait Run {
         }
     }
 
-    /// Carries out a step, such as `crash = "n4"`, in the next millisecond, and adds it to the run's scenario.
+    /// Executes a step, such as `crash = "n4"`, in the next millisecond, and appends it to the scenario `text`.
     ///
     /// # Errors
-    /// The scenario with this step is refused. Run and text stay as they were.
+    /// Fails if the extended scenario is invalid. The run and `text` are left unchanged.
     fn act(&mut self, text: &mut String, step: &str) -> Result<(), ScenarioError> {
         let at = self.now() + 1;
         let longer = format!("{}\n\n[[step]]\nat = \"{at}ms\"\n{step}\n", text.trim_end());
@@ -75,28 +75,28 @@ pub trait Run {
 pub struct Map {
     player: Player,
     history: History,
-    /// The layout that the last frame had.
+    /// The layout of the previous frame.
     layout: Layout,
 }
 
 impl Map {
-    /// A run at time zero.
+    /// Creates a run at time zero.
     ///
     /// # Errors
-    /// The text is no scenario.
+    /// Fails if `text` is not a valid scenario.
     pub fn new(text: &str, runtime: Arc<dyn Runtime>) -> Result<Self, ScenarioError> {
         let player = Player::new(Scenario::read(text)?, runtime);
         let history = History::new(scene::start(player.scenario()));
         Ok(Self { player, history, layout: Layout::default() })
     }
 
-    /// The facts that do not change during the run.
+    /// Returns the data that is constant during the run.
     #[must_use]
     pub fn setup(&self) -> Setup<'_> {
         Setup::of(self.player.scenario())
     }
 
-    /// The present instant. It has the layout if that has changed, and the entries of the log that are new.
+    /// Returns the current frame, with the new log entries and, if it has changed, the layout.
     pub fn frame(&mut self) -> Frame<'_> {
         let (layout, over) = (Layout::of(&self.player.live), self.is_over());
         let changed = layout != self.layout;
@@ -105,7 +105,7 @@ impl Map {
         Frame { layout: changed.then_some(&self.layout), log, over, ..Frame::of(&self.player, &self.history) }
     }
 
-    /// Why an agent is where it is, and why it last moved.
+    /// Explains an agent's current placement and its last move.
     #[must_use]
     pub fn why(&self, agent: u32) -> Option<&Why> {
         self.history.why(AgentId(agent.into()))

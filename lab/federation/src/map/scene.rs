@@ -1,4 +1,4 @@
-//! The data that the map draws. Nodes, zones and agents are named by their numbers, which count from 1.
+//! The view model that the map draws. Nodes, zones and agents are identified by numbers starting at 1.
 
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_federation::cluster::{Agent, Role};
@@ -14,16 +14,16 @@ use crate::map::history::{Entry, History, Procedure};
 use crate::map::millis;
 use crate::scenario::{Player, Scenario, Status};
 
-/// The facts that do not change during a run.
+/// The data that is constant during a run.
 #[derive(Debug, Default, Serialize)]
 pub struct Setup<'a> {
     pub(crate) name: &'a str,
     pub(crate) about: &'a str,
-    /// As text, because JavaScript's numbers have 53 bits.
+    /// A string, because JavaScript numbers have only 53 bits of precision.
     pub(crate) seed: String,
-    /// The time at which the page begins to show the run.
+    /// The time in milliseconds at which the page starts to show the run.
     pub start: u32,
-    /// Whether its frames are those of [`crate::map::shards`].
+    /// Whether the run's frames are those of [`crate::map::shards`].
     pub(crate) shards: bool,
     pub(crate) regions: Vec<Vec<u32>>,
     pub(crate) without: Vec<&'static str>,
@@ -41,18 +41,19 @@ pub(crate) struct Question<'a> {
     choices: Vec<&'a str>,
     why: &'a str,
     source: &'a str,
-    /// The verdict for each answer and then for none; in each, for every prediction and then for none.
+    /// The verdict texts, indexed by the correct answer and then by the prediction. The last index of each means
+    /// "none".
     verdicts: Vec<Vec<String>>,
 }
 
-/// The places of the nodes, and the peers that each probes. It seldom changes.
+/// The nodes' locations and probe targets, which seldom change.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Layout {
     sites: Vec<Site>,
-    /// The watcher and the watched node.
+    /// Pairs of watcher and watched node.
     links: Vec<(u32, u32)>,
     cuts: Vec<Vec<u32>>,
-    /// The nodes that are cut off from all others.
+    /// The isolated nodes.
     alone: Vec<u32>,
     topology: &'static str,
 }
@@ -65,14 +66,14 @@ struct Site {
     room: u32,
 }
 
-/// One instant.
+/// The state of a run at one instant.
 #[derive(Debug, Serialize)]
 pub struct Frame<'a> {
     pub(crate) time: u32,
-    /// The end of the scenario. The run goes on after it.
+    /// The scenario's end time. The run continues past it.
     pub(crate) end: u32,
     pub(crate) over: bool,
-    /// Whether a procedure is taking steps that are too quick to follow.
+    /// Whether a procedure is advancing too quickly to follow at normal speed.
     pub(crate) hurried: bool,
     pub(crate) layout: Option<&'a Layout>,
     /// The leaders of the cluster group and of the data group.
@@ -81,7 +82,7 @@ pub struct Frame<'a> {
     pub(crate) agents: Vec<AgentView>,
     pub(crate) procedures: Vec<&'a Procedure>,
     pub(crate) log: Vec<Entry>,
-    /// The broken invariant, and what happened.
+    /// The violated invariant and the details.
     pub(crate) violation: Option<(String, String)>,
     /// For each expectation: whether it was met, once that is known.
     pub(crate) met: Vec<Option<bool>>,
@@ -96,7 +97,7 @@ pub(crate) struct Node {
     pub power: &'static str,
     /// The watcher, and its φ in tenths.
     pub phi: Option<(u32, u16)>,
-    /// The remainder of its lease.
+    /// The remaining lease time in milliseconds.
     pub lease: u32,
 }
 
@@ -112,7 +113,7 @@ pub(crate) struct AgentView {
     reads: Option<Service>,
 }
 
-/// By this time the nodes are up and the agents serve. Nodes of a large cluster take longer.
+/// Returns a time by which the nodes are up and the agents are serving. Large clusters take longer.
 pub(crate) fn start(scenario: &Scenario) -> u32 {
     let settled = if scenario.script.founders.len() < 50 { 1_900 } else { 4_000 };
     scenario.questions.first().map_or(settled, |question| millis(question.at).min(settled))
@@ -217,8 +218,8 @@ fn watches(live: &World) -> impl Iterator<Item = (NodeId, NodeId, Phi)> {
     })
 }
 
-/// Each watcher has a φ of its own. The map shows the leader's, or else the highest of a watcher that is up and
-/// on the leader's side of each cut.
+/// Builds the nodes' view models. Each watcher has its own φ; the map shows the leader's, or else the highest among the
+/// watchers that are up and not partitioned from the leader.
 fn nodes(live: &World) -> Vec<Node> {
     let (cluster, leader) = (live.cluster(), live.leader(Group::Cluster));
     let (now, machines) = (live.sim.now, || (1..).map(NodeId).zip(&live.machines));

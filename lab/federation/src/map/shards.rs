@@ -1,4 +1,4 @@
-//! The data that the map draws for shards. A range is its first slot and the slot after its last.
+//! The view model that the map draws for shards. Slot ranges are half-open: `[start, end)`.
 
 use quorumscope_core::types::{NodeId, Span};
 use quorumscope_federation::shard::{GroupId, Range};
@@ -13,9 +13,9 @@ use crate::sim::{self, Host, Live};
 
 /// By this time the groups have their preferred leaders and some keys.
 const START: u32 = 1_900;
-/// A move whose next step takes longer than this is waiting, which needs no slow motion.
+/// A move that makes no progress for this long counts as waiting and is not shown in slow motion.
 const HURRY: Span = Span::from_millis(120);
-/// A request that has been open for this long is waiting.
+/// A request that has been pending for this long counts as waiting.
 const WAITING: Span = Span::from_millis(600);
 
 /// One run of a scenario with the table `[shards]`.
@@ -25,7 +25,7 @@ pub struct Shards {
     log: Vec<Entry>,
 }
 
-/// One instant.
+/// The state of a run at one instant.
 #[derive(Debug, Serialize)]
 pub struct Frame {
     time: u32,
@@ -34,14 +34,14 @@ pub struct Frame {
     hurried: bool,
     pub(crate) log: Vec<Entry>,
     pub(crate) violation: Option<(String, String)>,
-    /// Whether n1, n2, … have power.
+    /// Whether each of n1, n2, … is running.
     pub(crate) up: Vec<bool>,
-    /// The map: each range with its group.
+    /// The shard map: each range with its group.
     pub(crate) ranges: Vec<([u32; 2], String)>,
     pub(crate) groups: Vec<Group>,
-    /// The first move that is under way, or else the latest.
+    /// The first move in progress, or else the latest one.
     pub(crate) moving: Option<Moving>,
-    /// The number of clients, and of those that wait.
+    /// The total number of clients and the number that are waiting.
     pub(crate) clients: [usize; 2],
 }
 
@@ -50,7 +50,7 @@ pub(crate) struct Group {
     name: String,
     voters: Vec<u32>,
     leader: Option<u32>,
-    /// Each range that it has: `served`, `frozen` or `arriving`.
+    /// The group's ranges, each `served`, `frozen` or `arriving`.
     pub parts: Vec<([u32; 2], &'static str)>,
     /// Name, slot and revision.
     keys: Vec<(String, u32, u64)>,
@@ -63,7 +63,7 @@ pub(crate) struct Moving {
     to: u16,
     pub driver: u32,
     stage: &'static str,
-    /// `done` or `refused`, once the map has forgotten it.
+    /// `done` or `refused`, once the move has been removed from the shard map.
     pub outcome: Option<&'static str>,
 }
 
@@ -72,16 +72,16 @@ fn ends(range: Range) -> [u32; 2] {
 }
 
 impl Shards {
-    /// A run at time zero.
+    /// Creates a run at time zero.
     ///
     /// # Errors
-    /// The text is no such scenario.
+    /// Fails if `text` is not a valid shard scenario.
     pub fn new(text: &str) -> Result<Self, ScenarioError> {
         let scenario = ShardScenario::read(text)?;
         Ok(Self { live: Live::new(World::new(&scenario.script)), scenario, log: Vec::new() })
     }
 
-    /// The facts that do not change during the run.
+    /// Returns the data that is constant during the run.
     #[must_use]
     pub fn setup(&self) -> Setup<'_> {
         let ShardScenario { name, about, script, without, .. } = &self.scenario;
@@ -89,7 +89,7 @@ impl Shards {
         Setup { name, about, seed, start: START, without, shards: true, ..Setup::default() }
     }
 
-    /// The present instant, with the entries of the log that are new.
+    /// Returns the current frame, with the new log entries.
     pub fn frame(&mut self) -> Frame {
         let (live, script, checker) = (&self.live, &self.scenario.script, self.live.checker.borrow());
         let map = checker.group(GroupId::Global).and_then(|group| group.map());

@@ -1,4 +1,4 @@
-//! The lessons' answers, and what the page says about moves and recoveries.
+//! Tests of the lessons' answers and of the map's explanations of migrations and recoveries.
 
 use quorumscope_federation::shard;
 use quorumscope_lesson::Word;
@@ -174,7 +174,7 @@ fn each_witness_of_the_shards_breaks_its_invariant_on_the_map() {
     }
 }
 
-/// The page cannot read the text format. `BLESS=1` writes the file.
+/// The browser cannot load the WebAssembly text format, so it uses a compiled copy. `BLESS=1` regenerates the copy.
 #[test]
 #[expect(clippy::disallowed_methods, reason = "no run reads this file")]
 fn the_page_has_the_shipped_counter() {

@@ -1,8 +1,8 @@
-//! Draws a behaviour of a specification state by state. `itf` and `tlc` read the states.
+//! Converts a specification's behaviour, as parsed by `itf` or `tlc`, into a story.
 //!
-//! A specification does not say what its nodes are. They are taken to be the domain of the variable that holds roles,
-//! or else the domain that most variables share. Each node is a lane, and a function over the nodes gives each lane its
-//! own value. A record with a sender and a receiver that appears in a collection is a message.
+//! A specification does not declare its nodes, so they are inferred: the domain of the variable that holds roles, or
+//! else the domain that most variables share. Each node becomes a lane, and a function over the nodes gives each lane
+//! its own value. A record in a collection is treated as a message if it has a sender and a receiver.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,34 +16,34 @@ use super::raft_trace::{Place, role};
 use super::reader::Document;
 use super::slices::Notation::Json;
 
-/// The names of a term in specifications, without case and underscores.
+/// Common variable names for the term, in lower case and without underscores.
 const TERMS: [&str; 8] = ["term", "terms", "currentterm", "view", "currentview", "epoch", "currentepoch", "ballot"];
 
-/// Their names for the sender, the receiver and the kind of a message.
+/// Common field names for a message's sender, receiver and type.
 const SENDERS: [&str; 5] = ["from", "src", "source", "msource", "sender"];
 const RECEIVERS: [&str; 6] = ["to", "dst", "dest", "mdest", "receiver", "destination"];
 const KINDS: [&str; 3] = ["type", "kind", "mtype"];
 
-/// The name of the check that stands for the model checker's own result.
+/// The name of the check that reports the model checker's own result.
 pub(crate) const COUNTEREXAMPLE: &str = "the model's property";
 
-/// States in order, with values as ITF writes them.
+/// A sequence of states, with values in ITF encoding.
 #[derive(Default)]
 pub(crate) struct Behaviour<'a> {
     pub(crate) states: Vec<State<'a>>,
-    /// The state that follows the last one, if the behaviour is a lasso, and the text that says so.
+    /// For a lasso, the number of the state that follows the last one, and the source text that declares the loop.
     pub(crate) lasso: Option<(At, &'a str)>,
     pub(crate) damaged: Vec<&'a str>,
-    /// Whether the tool found a violation; `None` if the file does not tell.
+    /// Whether the tool found a violation; `None` if the file does not say.
     pub(crate) is_counterexample: Option<bool>,
 }
 
 pub(crate) struct State<'a> {
-    /// As its tool counts.
+    /// The state number assigned by the tool.
     pub(crate) number: At,
     pub(crate) text: &'a str,
     pub(crate) variables: Map<String, Value>,
-    /// The action that led to it, and the action's arguments.
+    /// The name and arguments of the action that led to this state.
     pub(crate) action: Option<(String, Vec<(String, String)>)>,
 }
 
@@ -72,14 +72,14 @@ pub(crate) fn draw(document: &Document, behaviour: &Behaviour<'_>) -> Result<Sto
     draft.finish()
 }
 
-/// The result of the tool that wrote the file. Neither format names the property.
+/// Returns the result of the tool that wrote the file. Neither format names the checked property.
 fn own_result(behaviour: &Behaviour<'_>, draft: &mut Draft<'_>) -> Check {
     let text = match behaviour.is_counterexample {
         Some(true) => "The file is the model checker's counterexample. Only the checker's output names the property.",
         Some(false) => "The file's status says that its tool found no violation in this run.",
         None => "The file does not say whether it is a counterexample. The output of the tool that wrote it does.",
     };
-    // A file that is cut off ends before its violation.
+    // A truncated file ends before its violation.
     let is_whole = behaviour.damaged.is_empty() && draft.story.problems.is_empty();
     let last = behaviour.states.last().filter(|_| behaviour.is_counterexample == Some(true) && is_whole);
     Check {
@@ -91,11 +91,11 @@ fn own_result(behaviour: &Behaviour<'_>, draft: &mut Draft<'_>) -> Check {
     }
 }
 
-/// The variables of a state. A record that holds functions counts as one variable for each field.
+/// Returns the variables of a state. A record that contains functions is flattened into one variable per field.
 fn variables<'a>(state: &'a State<'_>) -> Vec<(String, &'a Value)> {
     let mut variables = Vec::new();
     for (name, value) in &state.variables {
-        // Quint puts the names of modules before that of a variable.
+        // Quint prefixes variable names with the module path.
         let short = name.rsplit("::").next().unwrap_or(name);
         let is_unique = state.variables.keys().filter(|other| other.rsplit("::").next() == Some(short)).count() == 1;
         let name = if is_unique { short } else { name };
@@ -113,7 +113,7 @@ fn nodes(variables: &[(String, &Value)]) -> Vec<String> {
         let is_role = |value: &Value| role_of(value).is_some();
         is_role(value) || fields(value).is_some_and(|fields| fields.values().any(is_role))
     };
-    // For each domain: whether it has roles, whether it is surely a function's, and how many variables have it.
+    // Per domain: whether it has roles, whether it is certainly a function's domain, and how many variables use it.
     let mut domains: BTreeMap<BTreeSet<String>, (bool, bool, usize)> = BTreeMap::new();
     for (_, value) in variables {
         let entries = entries(value);
@@ -135,7 +135,7 @@ fn role_of(value: &Value) -> Option<SpanKind> {
 struct Picture<'a> {
     draft: Draft<'a>,
     nodes: BTreeMap<String, LaneId>,
-    /// Each node's present role and leadership, as indexes into the story's spans and leaders.
+    /// Each node's current role and leadership, as indexes into the story's spans and leaders.
     roles: BTreeMap<LaneId, (usize, Option<usize>)>,
     /// The messages of the last state, as indexes into the story's arrows.
     messages: BTreeMap<String, usize>,
@@ -150,7 +150,7 @@ impl Picture<'_> {
         let mut own: BTreeMap<LaneId, Vec<(String, &Value)>> = BTreeMap::new();
         for (name, value) in &variables {
             let entries = entries(value);
-            // A sequence that grows has as many items as there are nodes only by chance.
+            // A growing sequence may have as many items as there are nodes by coincidence, so keep it global.
             let was_whole = self.draft.has_value(None, name);
             if was_whole
                 || entries.is_empty()
@@ -208,7 +208,7 @@ impl Picture<'_> {
         }
     }
 
-    /// A message is sent in the state where it appears, and received in the state where it is gone.
+    /// Tracks messages: each is sent in the state in which it appears and received in the state in which it disappears.
     fn follow_messages(&mut self, at: At, line: LineId, variables: &[(String, &Value)]) {
         let mut before = std::mem::take(&mut self.messages);
         for (name, message) in variables.iter().flat_map(|(name, value)| items(value).map(move |item| (name, item))) {

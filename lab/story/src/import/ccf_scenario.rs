@@ -1,8 +1,8 @@
-//! Translates a scenario of CCF's Raft test driver into a scenario of the laboratory.
+//! Translates a scenario for CCF's Raft test driver into a Quorumscope scenario.
 //!
-//! The driver keeps messages in queues until a `dispatch` command, and clocks move only by `periodic`. So the scenario
-//! holds all messages between nodes except during a dispatch, and elections begin only by steps. Each step names its
-//! line. A command without a counterpart becomes a comment and a note; nothing stands in for it.
+//! The driver queues messages until a `dispatch` command and advances clocks only on `periodic`. The generated scenario
+//! therefore holds all inter-node messages except during a dispatch, and starts elections only through explicit steps.
+//! Each step cites its source line. A command with no equivalent is not approximated; it becomes a comment and a note.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -17,7 +17,7 @@ const ELECTION_MS: u64 = 100;
 /// How long messages flow for `dispatch_all`: more than one heartbeat.
 const FLOW_MS: u64 = 12;
 
-/// The longest run, which stays below the scenario's election timeout.
+/// The maximum run length, which is below the scenario's election timeout.
 const MAX_RUN_MS: u64 = 1_000_000;
 
 const SETTINGS: &str = r#"disk = "10us"
@@ -41,13 +41,13 @@ const DIFFERENCES: &str = "An expectation may fail where the cores differ. Our n
     votes compare the log's end and not the last signature. A new voter catches up as a learner first. \
     dispatch_single delivers all messages of its link.";
 
-/// Why the assertions after some point are left out: from there on the two cores rightly differ.
+/// Reasons for omitting the assertions after a point at which the two implementations legitimately diverge.
 const AFTER_PRE_VOTE: &str = "it depends on pre-votes, which this scenario cannot make; CCF's driver has them unless the \
     script begins with pre_vote_enabled,false";
 const AFTER_RETIREMENT: &str = "it comes after a node was removed, and our core does that without CCF's retirement";
 const AFTER_STEP_DOWN: &str = "it depends on a leader that steps down without a quorum, which needs running clocks";
 
-/// Why a command gives no step.
+/// The reason why a command produces no step.
 enum Omission {
     NoCounterpart(&'static str),
     Malformed,
@@ -55,31 +55,31 @@ enum Omission {
 
 #[derive(Default)]
 struct Script<'a> {
-    /// CCF's names of `n1`, `n2` and so on.
+    /// CCF's names for `n1`, `n2` and so on.
     nodes: Vec<&'a str>,
     first_voters: usize,
-    /// Times in milliseconds, and lines of TOML. An empty text is a hold, whose length is known only later.
+    /// Pairs of time (ms) and TOML text. Empty text is a placeholder for a hold, whose length is only known later.
     steps: Vec<(u64, String)>,
-    /// When each hold ends, by its start.
+    /// The end time of each hold, keyed by its start time.
     holds: BTreeMap<u64, u64>,
     now_ms: u64,
     /// For each node, the time that has passed on its clock since the last dispatch.
     silence_ms: BTreeMap<String, u64>,
     voters: BTreeSet<String>,
-    /// The terms whose leaders have a name.
+    /// The terms whose leader has been bound to a name.
     terms: BTreeSet<u64>,
     has_session: bool,
-    /// The node that leads by the script's assertions, until another one times out.
+    /// The leader according to the script's assertions. Cleared when another node times out.
     sole_leader: Option<String>,
     /// The node that timed out last.
     rival: Option<String>,
-    /// Whether new nodes begin without pre-vote. The driver's default was off in November 2025, and is on now.
+    /// Whether new nodes start with pre-vote disabled. The driver's default was off in November 2025 and is now on.
     lacks_pre_vote: bool,
-    /// The nodes that began with pre-vote.
+    /// The nodes that started with pre-vote enabled.
     pre_voters: BTreeSet<String>,
-    /// Those of them that have timed out. The cores differ once their requests arrive.
+    /// The `pre_voters` that have timed out. The two implementations diverge once their requests are delivered.
     asking: BTreeSet<String>,
-    /// Why assertions no longer apply.
+    /// If set, the reason why assertions no longer apply.
     differs: Option<&'static str>,
 }
 
@@ -176,14 +176,14 @@ impl<'a> Script<'a> {
                 return Err(Omission::NoCounterpart(reason(command)));
             }
             ("pre_vote_enabled", ["false"]) => self.lacks_pre_vote = true,
-            // These only print.
+            // These commands only print output.
             ("" | "state_one" | "state_all" | "summarise_log" | "summarise_logs_all" | "summarise_messages", _) => {}
             _ => return Err(Omission::NoCounterpart(reason(command))),
         }
         Ok(())
     }
 
-    /// `start_node` makes its node the leader. `nodes` makes followers without links.
+    /// Creates the initial nodes. `start_node` makes its node the leader; `nodes` creates disconnected followers.
     fn start(&mut self, leads: bool, names: &[&'a str]) {
         self.voters = names.iter().map(|name| self.create(name)).collect();
         self.first_voters = self.nodes.len();
@@ -204,13 +204,13 @@ impl<'a> Script<'a> {
         self.node(name).unwrap_or_default()
     }
 
-    /// The node's name in the laboratory, in quotes.
+    /// Returns the node's quoted name in the generated scenario.
     fn node(&self, name: &str) -> Result<String, Omission> {
         let place = self.nodes.iter().position(|known| *known == name).ok_or(Omission::Malformed)?;
         Ok(format!("\"n{}\"", place + 1))
     }
 
-    /// The selector for the leader of one of CCF's terms: the node that leads when the term is first used.
+    /// Returns a selector for the leader of a CCF term, bound to the node that leads when the term is first used.
     fn leader(&mut self, term: &str) -> Result<String, Omission> {
         if term == "latest" {
             return Ok("\"foremost\"".into());
@@ -222,7 +222,7 @@ impl<'a> Script<'a> {
         Ok(format!("\"leader-of-{term}\""))
     }
 
-    /// A client's first request needs a commit for its session, so messages flow during it.
+    /// Opens the client session once. This requires a commit, so messages are delivered in the meantime.
     fn open_session(&mut self) {
         if !std::mem::replace(&mut self.has_session, true) {
             self.flow_with("propose = { to = \"foremost\", get = \"x\" }".into());
@@ -249,7 +249,7 @@ impl<'a> Script<'a> {
         Ok(())
     }
 
-    /// A node times out when its clock has moved by the election timeout since the last dispatch.
+    /// Advances the nodes' clocks. A node times out once the election timeout has elapsed since the last dispatch.
     fn pass_time(&mut self, nodes: &[String], ms: &str) -> Result<(), Omission> {
         let ms = u64::from(ms.parse::<u32>().map_err(|_| Omission::Malformed)?);
         self.now_ms += ms;
@@ -284,7 +284,7 @@ impl<'a> Script<'a> {
         Ok(())
     }
 
-    /// In CCF the messages of a node that asks are pre-votes, and here they are requests for votes.
+    /// Records the divergence once a node in `asking` has sent requests: CCF sends pre-votes, but we send RequestVote.
     fn after_timeouts(&mut self) {
         self.differs = self.differs.or((!self.asking.is_empty()).then_some(AFTER_PRE_VOTE));
     }
@@ -292,7 +292,7 @@ impl<'a> Script<'a> {
     fn expect_role(&mut self, name: &str, role: &str) -> Result<(), Omission> {
         let node = self.node(name)?;
         if role == "candidate" && self.differs.is_none() && self.asking.contains(&node) {
-            // A candidate before any answer shows a script for a driver without pre-vote.
+            // Becoming a candidate before any response implies that the script targets a driver without pre-vote.
             self.lacks_pre_vote = true;
             self.pre_voters.clear();
             self.asking.clear();
@@ -322,7 +322,7 @@ impl<'a> Script<'a> {
         self.flow_with(String::new());
     }
 
-    /// Ends the hold, delivers what it held, and lets messages flow for a while. The step takes place during that.
+    /// Ends the hold, delivers the held messages, and lets messages flow for `FLOW_MS`. Runs `step` during that time.
     fn flow_with(&mut self, step: String) {
         self.after_timeouts();
         self.end_hold();

@@ -1,7 +1,7 @@
-//! Reads the `raft_trace` lines of CCF.
+//! Parses CCF's `raft_trace` lines.
 //!
-//! The test driver writes a counter as `h_ts`, and a real node writes a date. Each event shows the state before the
-//! function does its work, so a change appears with the member's next event.
+//! `h_ts` is a counter in the test driver and a date on a real node. Each event records the state before the traced
+//! function runs, so a change only becomes visible in the member's next event.
 
 use crate::time::wall_time;
 use crate::{Axis, SpanKind, Story};
@@ -13,9 +13,9 @@ use super::reader::Document;
 
 /// Reads the files of one cluster together, because each member may write its own.
 pub(crate) fn read(documents: &[Document]) -> Result<Story, String> {
-    // CCF may trace the arrival of a vote and not its sending.
+    // CCF may trace the receipt of a vote without tracing that it was sent.
     let traces_votes = documents.iter().any(|document| document.text.contains("send_request_vote_response"));
-    // Lines without a `msg` repeat the commands of a scenario.
+    // Lines without a `msg` echo the scenario's commands.
     let is_event = |line: &str| line.contains("\"raft_trace\"") && line.contains("\"msg\"");
     raft_trace::read(documents, is_event, |line| {
         let message = &line["msg"];

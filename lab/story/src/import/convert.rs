@@ -1,4 +1,4 @@
-//! Writes the input in another format, where that format can hold it.
+//! Converts the input to another format, if that format can represent it.
 
 use std::str::FromStr;
 
@@ -6,12 +6,12 @@ use super::format::Format;
 use super::reader::{Document, Reader};
 use super::{behaviour, ccf_scenario, itf, jepsen, own_trace, porcupine, shiviz_writer, tlc};
 
-/// A format that can be written.
+/// An output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// The JSON of a story, from everything that opens.
+    /// A story as JSON, from any input that can be opened.
     Story,
-    /// A ShiViz log, from everything with messages.
+    /// A ShiViz log, from any input that contains messages.
     ShiViz,
     /// A Jepsen history, from Porcupine's data.
     Jepsen,
@@ -27,7 +27,7 @@ impl Target {
     /// All targets.
     pub const ALL: [Self; 6] = [Self::Story, Self::ShiViz, Self::Jepsen, Self::Porcupine, Self::Itf, Self::Scenario];
 
-    /// Its name on a command line.
+    /// Returns the name used on the command line.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -53,27 +53,27 @@ impl FromStr for Target {
 /// The result of a conversion.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Converted {
-    /// The new file.
+    /// The contents of the output file.
     pub text: String,
-    /// The omissions and the input's errors, one sentence each.
+    /// Omissions and input errors, one sentence each.
     pub notes: Vec<String>,
 }
 
-/// Why nothing was written.
+/// The reason why a conversion failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConvertError {
     /// No target has this name.
     #[error("there is no format \"{0}\"; choose {all}", all = names(&Target::ALL))]
     UnknownTarget(String),
-    /// The target cannot hold the input.
+    /// The target format cannot represent the input.
     #[error("{} cannot hold this input; convert it to {}", target.name(), names(possible))]
     CannotHold {
         /// The requested target.
         target: Target,
-        /// The targets that can hold it.
+        /// The targets that can represent the input.
         possible: Vec<Target>,
     },
-    /// The input cannot be read; the sentence says why.
+    /// The input cannot be read. Contains the error message.
     #[error("{0}")]
     Input(String),
 }
@@ -82,13 +82,13 @@ fn names(targets: &[Target]) -> String {
     targets.iter().map(|target| target.name()).collect::<Vec<_>>().join(" or ")
 }
 
-/// Writes all files that were pushed to `input` as one file of another format.
+/// Converts all files that were pushed to `input` into a single file in the `target` format.
 ///
 /// # Errors
-/// If the input cannot be read, or if the target cannot hold it.
+/// Fails if the input cannot be read or if `target` cannot represent it.
 pub fn convert(mut input: Reader, target: Target) -> Result<Converted, ConvertError> {
     let document = input.only_document();
-    // The target that holds more of this format than a story does.
+    // The target that preserves more of this format than a conversion through `Story` would.
     let direct = document.and_then(|document| match document.format {
         Format::Jepsen => Some(Target::Porcupine),
         Format::Porcupine => Some(Target::Jepsen),
@@ -126,7 +126,7 @@ pub fn convert(mut input: Reader, target: Target) -> Result<Converted, ConvertEr
     Ok(Converted { text: text.map_err(ConvertError::Input)?, notes: story.problems })
 }
 
-/// Converts a document to the one target that belongs to its format.
+/// Converts a document to the dedicated target of its format.
 fn directly(document: &Document, target: Target) -> Result<Converted, String> {
     let name = &document.name;
     let (text, story, note) = match target {

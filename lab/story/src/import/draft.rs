@@ -1,4 +1,4 @@
-//! The parts that all readers of documents share: lanes by name, quoted lines, and the finishing of a story.
+//! A story builder shared by all document readers: looks up lanes by name, quotes lines and finalizes the story.
 
 use std::collections::BTreeMap;
 
@@ -9,25 +9,25 @@ use crate::{
 use super::merge::{self, MAX_AT};
 use super::reader::Document;
 
-/// No picture shows more lanes, and a vector clock grows with their number.
+/// The maximum number of lanes. More cannot be displayed, and vector clocks grow with the lane count.
 pub(crate) const MAX_LANES: usize = 1_024;
 
-/// How many bytes of a line or a value are kept. An event of a state trace has about 450.
+/// The maximum stored length of a line or a value. A state trace event takes about 450 bytes.
 const MAX_TEXT_BYTES: usize = 600;
 
-/// Lines are counted once for each block of this size. An index of all lines could be larger than its text.
+/// The block size of the line number index. An index with one entry per line could be larger than the text.
 const BLOCK_BYTES: usize = 256;
 
-/// A story that is being written from documents of one format.
+/// A story under construction from documents of one format.
 pub(crate) struct Draft<'a> {
     pub(crate) story: Story,
     documents: &'a [Document],
-    /// For each document: how many lines have ended before each of its blocks.
+    /// For each document, the number of newlines before each block.
     lines_before: Vec<Vec<usize>>,
     lanes: BTreeMap<String, LaneId>,
-    /// The present value of each variable.
+    /// The current value of each variable.
     values: BTreeMap<(Option<LaneId>, String), String>,
-    /// For each document: how many parts cannot be read, and the line of the first.
+    /// For each document, the number of unparsable parts and the line number of the first.
     unread: Vec<(u64, u64)>,
 }
 
@@ -47,7 +47,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// The lane with this name; it is new if there is none.
+    /// Returns the lane with this name, creating it if necessary.
     pub(crate) fn lane(&mut self, name: &str, kind: LaneKind) -> LaneId {
         if let Some(lane) = self.lanes.get(name) {
             return *lane;
@@ -62,7 +62,7 @@ impl<'a> Draft<'a> {
         &self.story.lanes[lane.0 as usize].name
     }
 
-    /// The file and the line where this slice of a document begins.
+    /// Returns the file index and line number at which `slice` starts. `slice` should point into a document.
     fn locate(&self, slice: &str) -> (usize, u64) {
         let holds = |document: &Document| document.text.as_bytes().as_ptr_range().contains(&slice.as_ptr());
         let Some(file) = self.documents.iter().position(holds) else { return (0, 1) };
@@ -71,7 +71,7 @@ impl<'a> Draft<'a> {
         (file, (self.lines_before[file][offset / BLOCK_BYTES] + within) as u64 + 1)
     }
 
-    /// Quotes a slice of a document. Two values on one line get two ids, so that each can be outlined alone.
+    /// Quotes a slice of a document. Two values on one line get separate ids so that each can be highlighted alone.
     pub(crate) fn quote(&mut self, slice: &str) -> LineId {
         let (file, number) = self.locate(slice);
         let text = if slice.contains('\n') {
@@ -84,7 +84,7 @@ impl<'a> Draft<'a> {
         LineId(self.story.lines.len() as u32 - 1)
     }
 
-    /// Counts a slice that cannot be read. Each file gets one sentence for all of them.
+    /// Records an unparsable slice. All such slices of a file are reported in one message.
     pub(crate) fn skip(&mut self, slice: &str) {
         let (file, number) = self.locate(slice);
         let (count, first) = &mut self.unread[file];
@@ -106,7 +106,7 @@ impl<'a> Draft<'a> {
         self.story.arrows.push(Arrow { from, to, sent, received, is_lost: false, text: cut(text), lines });
     }
 
-    /// Records a value if it differs from the variable's last one.
+    /// Records a value if it differs from the variable's previous value.
     pub(crate) fn value(&mut self, lane: Option<LaneId>, at: At, name: &str, value: String) {
         let key = (lane, name.to_owned());
         if self.values.get(&key) != Some(&value) {
@@ -119,7 +119,7 @@ impl<'a> Draft<'a> {
         self.values.contains_key(&(lane, name.to_owned()))
     }
 
-    /// Records a check that holds with the sentence `holds`, unless there is a violation.
+    /// Records the result of a check. `holds` is the text to use if there is no violation.
     pub(crate) fn check(&mut self, name: &str, holds: &str, violation: Option<Violation>) {
         let check = Check { name: name.into(), holds: Some(true), text: holds.into(), at: None, lines: Vec::new() };
         self.story.checks.push(match violation {
@@ -128,7 +128,7 @@ impl<'a> Draft<'a> {
         });
     }
 
-    /// The story, or a sentence that says why there is none.
+    /// Returns the finished story, or an error message if it is empty or has too many lanes.
     pub(crate) fn finish(self) -> Result<Story, String> {
         let mut story = self.story;
         let (files, format) = (story.files.join(", "), story.formats.concat());
@@ -162,7 +162,7 @@ impl<'a> Draft<'a> {
     }
 }
 
-/// The first point at which a property stops holding.
+/// The first violation of a property.
 pub(crate) struct Violation {
     pub(crate) at: At,
     pub(crate) text: String,
@@ -173,7 +173,7 @@ fn newlines(bytes: &[u8]) -> usize {
     bytes.iter().filter(|byte| **byte == b'\n').count()
 }
 
-/// Text of bounded length.
+/// Truncates `text` to `MAX_TEXT_BYTES`, appending an ellipsis if anything was removed.
 pub(crate) fn cut(text: &str) -> String {
     match text.floor_char_boundary(MAX_TEXT_BYTES) {
         end if end < text.len() => format!("{}…", &text[..end]),
@@ -181,12 +181,12 @@ pub(crate) fn cut(text: &str) -> String {
     }
 }
 
-/// A JSON string without its quotes, or any other value as JSON.
+/// Returns a JSON string without its quotes, or any other value as JSON text.
 pub(crate) fn plain(value: &serde_json::Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
-/// A whole number that is written as a number or as a string.
+/// Parses an integer that is encoded as a JSON number or string.
 pub(crate) fn number<N: std::str::FromStr>(value: &serde_json::Value) -> Option<N> {
     plain(value).parse().ok()
 }

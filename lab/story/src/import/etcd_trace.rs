@@ -17,7 +17,7 @@ pub(crate) fn read(documents: &[Document]) -> Result<Story, String> {
         let event = line.get("event").unwrap_or(line);
         let (name, member) = (event["name"].as_str()?, plain(event.get("nid")?));
         let term: u64 = number(&event["state"]["term"])?;
-        // A member that starts says term 0 until it has loaded its state.
+        // A starting member reports term 0 until it has loaded its state.
         if name == "InitState" {
             starting.insert(member.clone());
         } else if term > 0 || name != "ApplyConfChange" {
@@ -37,7 +37,7 @@ pub(crate) fn read(documents: &[Document]) -> Result<Story, String> {
     Ok(story)
 }
 
-/// Zap writes seconds as a float, or a date.
+/// Parses a zap timestamp, which is either fractional seconds or a date.
 fn time(ts: &Value) -> Option<At> {
     ts.as_f64().map(|seconds| (seconds * 1e6).round() as At).or_else(|| wall_time(ts.as_str()?))
 }
@@ -52,7 +52,7 @@ fn act(name: &str, event: &Value) -> Option<Act> {
     })
 }
 
-/// The message's `type` tells what it is: snapshots and heartbeats are traced under the name of appends.
+/// Parses a message. Its kind comes from `type`, because snapshots and heartbeats are traced as append events.
 fn message(message: &Value, peer: &str) -> Option<Message> {
     let name = message["type"].as_str()?;
     let kind = match name {

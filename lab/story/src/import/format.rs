@@ -1,15 +1,15 @@
-//! Tells a file's format from its first bytes. A file that has none of these formats goes to the readers of logs.
+//! Detects a file's format from its first bytes. Files in none of these formats are passed to the log readers.
 
 use crate::Story;
 
 use super::slices::Notation::{self, Edn, Json};
 use super::slices::bare;
 
-/// Parts of lines that only Jepsen writes: a call, or the name of a logger in a file or on the console.
+/// Substrings that identify Jepsen output: an invocation, or a logger name in a log file or on the console.
 const JEPSEN_SIGNS: [&str; 6] =
     ["\t:invoke\t", ":type :invoke", "] jepsen.", " - jepsen.", " jepsen.util - ", " jepsen.core - "];
 
-/// The formats that are read whole.
+/// The formats that are loaded into memory whole instead of being streamed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Format {
     Story,
@@ -28,7 +28,7 @@ pub(crate) enum Format {
 }
 
 impl Format {
-    /// The name for people.
+    /// Returns the display name.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Story => "saved story",
@@ -47,7 +47,7 @@ impl Format {
         }
     }
 
-    /// The format of a file that begins with this text.
+    /// Detects the format of a file that starts with `head`.
     pub(crate) fn of(head: &str) -> Option<Self> {
         let head = head.trim_start_matches('\u{feff}');
         Self::of_document(head).or_else(|| head.lines().find_map(Self::of_line)).or_else(|| Self::of_script(head))
@@ -82,7 +82,7 @@ impl Format {
         })
     }
 
-    /// Traces may stand between other lines of a log.
+    /// Detects the format from a single line, because trace lines may be interleaved with other log lines.
     fn of_line(line: &str) -> Option<Self> {
         let has = |text| line.contains(text);
         if has("\"nid\"") && has("\"role\"") {
@@ -119,7 +119,7 @@ pub(crate) fn has_no_log(story: &Story) -> bool {
     !story.formats.is_empty() && story.formats.iter().all(|format| drawn.contains(&format.as_str()))
 }
 
-/// Whether this is a host and its vector clock, as `n1 {"n1":1}`.
+/// Whether `line` is a host followed by its vector clock, such as `n1 {"n1":1}`.
 pub(crate) fn is_clock_line(line: &str) -> bool {
     let own = line.split_once(' ').and_then(|(host, clock)| Json.field(clock, host));
     own.is_some_and(|count| count.parse::<u64>().is_ok())

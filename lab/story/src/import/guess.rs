@@ -1,6 +1,6 @@
-//! Tells what a file seems to be that no reader takes, and the step that helps.
+//! Guesses the type of an unsupported file and suggests what to do with it.
 //!
-//! A guess is told only if the file has no line of a known log, so a wrong one never costs a story.
+//! The guess is shown only if the file contains no recognized log line, so a wrong guess never suppresses a story.
 
 use super::slices::Notation::{Edn, Json};
 
@@ -8,7 +8,7 @@ const UNPACK: &str = "unpack it, and open the files inside";
 const AS_TEXT: &str = "copy the log as text, and open that";
 const MEMBERS_LOGS: &str = "open the log of each member";
 
-/// Bytes at an offset, the kind of file, and the step.
+/// File signatures: offset, magic bytes, file type and suggested action.
 const MAGIC: &[(usize, &[u8], &str, &str)] = &[
     (0, b"PK\x03\x04", "a zip archive", UNPACK),
     (257, b"ustar", "a tar archive", UNPACK),
@@ -38,7 +38,7 @@ const ETCD_STATUS: (&str, &str) = (
 const STATUS: (&str, &str) = ("a cluster's status, which shows one moment", MEMBERS_LOGS);
 const FEDERATION: (&str, &str) = ("a scenario of a federation or of shards", "use `quorumscope federation run`");
 
-/// Texts that all occur in a file, with its kind and the step. The first row that fits counts.
+/// Substrings that must all occur in a file, with the file type and suggested action. The first matching row wins.
 const SIGNS: &[(&[&str], (&str, &str))] = &[
     (&["Created by Apalache"], APALACHE),
     (&["APALACHE version"], APALACHE),
@@ -75,7 +75,7 @@ const SIGNS: &[(&[&str], (&str, &str))] = &[
     (&["<html"], ("a web page", "download the raw log, or copy it as text")),
 ];
 
-/// The rest of a sentence that begins with the file's name.
+/// Returns the guess as a message to be prefixed with the file name.
 pub(crate) fn guess(head: &[u8]) -> Option<String> {
     let magic = MAGIC.iter().find(|(at, bytes, ..)| head.get(*at..).is_some_and(|rest| rest.starts_with(bytes)));
     let text = String::from_utf8_lossy(head);
@@ -84,7 +84,7 @@ pub(crate) fn guess(head: &[u8]) -> Option<String> {
     Some(format!("seems to be {kind}; {step}."))
 }
 
-/// Data that no log writes: one value over all lines, or EDN.
+/// Recognizes data that cannot be a log: EDN, or a single JSON value that spans all lines.
 fn by_shape(text: &str) -> Option<(&'static str, &'static str)> {
     let text = text.trim();
     if text.trim_start_matches(['[', '(']).starts_with("{:") && Edn.first(text).is_some() {

@@ -1,4 +1,4 @@
-//! The operations of clients, as Jepsen and Porcupine record them, and how they are drawn.
+//! Client operation histories, as recorded by Jepsen and Porcupine, and their conversion to spans.
 
 use crate::{At, Check, LaneId, LineId, SpanKind};
 
@@ -9,15 +9,15 @@ use super::linearizability;
 pub(crate) struct Operation {
     pub(crate) lane: LaneId,
     pub(crate) process: u64,
-    /// As people read it: `write 3`.
+    /// The display text, such as `write 3`.
     pub(crate) text: String,
     /// The register, if there are several.
     pub(crate) key: Option<String>,
-    /// `None` if it is no operation on a register.
+    /// `None` if this is not a register operation.
     pub(crate) action: Option<Action>,
     pub(crate) outcome: Outcome,
     pub(crate) call: Point,
-    /// `None` if the history ends first.
+    /// The response; `None` if the operation is still pending at the end of the history.
     pub(crate) answer: Option<Point>,
 }
 
@@ -28,7 +28,7 @@ impl Operation {
         lines
     }
 
-    /// Without an answer it lasts until `end`.
+    /// Adds the operation as a span. An operation without a response lasts until `end`.
     pub(crate) fn draw(&self, draft: &mut Draft<'_>, end: At) {
         let kind = match self.outcome {
             Outcome::Done => SpanKind::Done,
@@ -40,16 +40,16 @@ impl Operation {
     }
 }
 
-/// A call or an answer.
+/// An invocation or a response.
 #[derive(Clone, Copy)]
 pub(crate) struct Point {
-    /// Its place among all calls and answers. The check uses this and not the time.
+    /// The position among all invocations and responses. The checker uses this order, not the timestamps.
     pub(crate) order: u64,
     pub(crate) at: At,
     pub(crate) line: LineId,
 }
 
-/// The value of a register that has none. Other values are text in EDN, too.
+/// The value of an unset register. All other values are also stored as EDN text.
 pub(crate) const NIL: &str = "nil";
 
 /// An operation on a register.
@@ -57,34 +57,34 @@ pub(crate) const NIL: &str = "nil";
 pub(crate) enum Action {
     Read(String),
     Write(String),
-    /// Compare and set: from the first value to the second.
+    /// Compare-and-set: the expected value and the new value.
     Cas(String, String),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Done,
-    /// It had no effect.
+    /// The operation had no effect.
     Failed,
-    /// It may take effect at any time after its call, or never.
+    /// The operation may take effect at any time after its invocation, or never.
     Unknown,
 }
 
-/// The operations in the order of their calls, and the story with their lanes, lines and faults.
+/// The operations in invocation order, and a draft story with their lanes, lines and faults.
 pub(crate) struct History<'a> {
     pub(crate) draft: Draft<'a>,
     pub(crate) operations: Vec<Operation>,
-    /// False if a damaged part is left out. A write may be missing then, so a violation proves nothing.
+    /// False if a corrupt part was skipped. A write may then be missing, so a violation is inconclusive.
     pub(crate) is_complete: bool,
 }
 
 impl<'a> History<'a> {
-    /// The last call or answer.
+    /// Returns the time of the last invocation or response.
     pub(crate) fn end(&self) -> At {
         self.operations.iter().map(|it| it.answer.unwrap_or(it.call).at).max().unwrap_or(0)
     }
 
-    /// Draws the operations and checks them. `caller` is the format's word for what calls an operation.
+    /// Adds the operations to the draft and checks linearizability. `caller` is the format's term for a client.
     pub(crate) fn draw(mut self, caller: &str) -> Draft<'a> {
         let end = self.end();
         self.operations.iter().for_each(|operation| operation.draw(&mut self.draft, end));

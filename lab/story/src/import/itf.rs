@@ -1,7 +1,7 @@
-//! Reads and writes the Informal Trace Format of Apalache and Quint, and looks into its values.
+//! Reads and writes the Informal Trace Format (ITF) of Apalache and Quint, and provides accessors for its values.
 //!
-//! Values stay JSON. The crate `itf` is not used: it refuses a file without `#meta` and keeps no line numbers. The JSON
-//! parser refuses a nesting deeper than 128, which bounds the recursion here.
+//! Values are kept as JSON. The `itf` crate is not used because it rejects files without `#meta` and does not keep line
+//! numbers. The JSON parser rejects nesting deeper than 128 levels, which bounds the recursion here.
 
 use crate::At;
 use serde_json::{Map, Value, json};
@@ -22,7 +22,7 @@ pub(crate) fn read(document: &Document) -> Behaviour<'_> {
             continue;
         };
         let meta = variables.remove("#meta").unwrap_or_default();
-        // Quint writes the action and its random choices as variables. A choice that it did not make is `None`.
+        // Quint stores the action and its nondeterministic picks as variables. An unused pick is `None`.
         let picks = variables.remove("mbt::nondetPicks").unwrap_or_default();
         let picks = picks.as_object().into_iter().flatten().filter(|(_, pick)| pick["tag"] == "Some");
         let picks = picks.map(|(name, pick)| (name.clone(), show(&pick["value"]))).collect();
@@ -33,7 +33,7 @@ pub(crate) fn read(document: &Document) -> Behaviour<'_> {
     behaviour
 }
 
-/// Quint writes a status. Apalache tells it only by the name of the file.
+/// Whether the trace is a counterexample. Quint writes a status field; for Apalache only the file name shows it.
 fn is_counterexample(trace: &str, path: &str) -> Option<bool> {
     let meta = |key| Json.field(Json.field(trace, "#meta")?, key).map(bare);
     let name = path.rsplit(['/', '\\']).next().unwrap_or(path);
@@ -72,7 +72,7 @@ pub(crate) fn fields(value: &Value) -> Option<&Map<String, Value>> {
         .filter(|fields| !is_variant && !fields.is_empty() && !fields.keys().any(|key| key.starts_with('#')))
 }
 
-/// The arguments and results of a value that may be a function: a map, a record, or a sequence counted from 1.
+/// Returns the key-value pairs of a value that may be a function: a map, a record or a 1-based sequence.
 pub(crate) fn entries(value: &Value) -> Vec<(String, &Value)> {
     match (value["#map"].as_array(), fields(value), value.as_array()) {
         (Some(pairs), ..) => pairs.iter().map(|pair| (show(&pair[0]), &pair[1])).collect(),
@@ -89,7 +89,7 @@ pub(crate) fn items(value: &Value) -> impl Iterator<Item = &Value> {
     value.get("#set").unwrap_or(value).as_array().into_iter().flatten().chain(keys)
 }
 
-/// A value as people read it.
+/// Formats a value for display.
 pub(crate) fn show(value: &Value) -> String {
     let list = |items: &Value| items.as_array().into_iter().flatten().map(show).collect::<Vec<_>>().join(", ");
     let pairs = |sign: &str| {

@@ -1,7 +1,7 @@
 //! Reads and writes Jepsen histories.
 //!
-//! A history is a sequence of maps in EDN or JSON, with or without a vector around it, or it is Jepsen's log with one
-//! line for each call and each answer. `:info` means an unknown outcome for a client, and is normal for the nemesis.
+//! A history is either a sequence of EDN or JSON maps, optionally wrapped in a vector, or Jepsen's log with one line
+//! per invocation and completion. `:info` means an unknown outcome for a client, but is normal for the nemesis.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -16,15 +16,15 @@ use super::reader::Document;
 use super::slices::Notation::{self, Edn, Json};
 use super::slices::bare;
 
-/// The function of a transaction.
+/// The `:f` value of a transaction.
 const TRANSACTION: &str = "txn";
 
-/// A call or an answer, as slices of the file.
+/// An invocation or a completion, as slices of the file.
 #[derive(Clone, Copy)]
 struct Entry<'a> {
     text: &'a str,
     process: &'a str,
-    /// `None` for a call.
+    /// `None` for an invocation.
     outcome: Option<Outcome>,
     f: &'a str,
     key: Option<&'a str>,
@@ -33,7 +33,7 @@ struct Entry<'a> {
     wall: Option<At>,
 }
 
-/// Reads histories. A test's log and its `history.edn` hold the same operations; then the log gives the wall time.
+/// Reads histories. If a test's log and its `history.edn` contain the same operations, the log supplies the wall time.
 pub(crate) fn read(documents: &[Document], start: Option<At>) -> Vec<Result<Story, String>> {
     let mut files: Vec<_> = documents.iter().map(|document| (document, entries(&document.text))).collect();
     files.sort_by_key(|(_, (entries, _))| entries.first().map(|it| (it.elapsed.is_some(), it.wall.is_some())));
@@ -65,14 +65,14 @@ pub(crate) fn operations(document: &Document) -> History<'_> {
     history(document, &entries, &damaged)
 }
 
-/// The calls of each process. Threads write their log lines in an order of their own.
+/// Returns the invocations of all processes, sorted because threads write their log lines in no fixed order.
 fn calls<'a>(entries: &[Entry<'a>]) -> Vec<(&'a str, &'a str)> {
     let mut calls: Vec<_> = entries.iter().filter(|it| it.outcome.is_none()).map(|it| (it.process, it.f)).collect();
     calls.sort_unstable();
     calls
 }
 
-/// The entries of a file, and its parts that are damaged.
+/// Returns the entries of a file and the parts that could not be parsed.
 fn entries(text: &str) -> (Vec<Entry<'_>>, Vec<&str>) {
     let (mut entries, mut damaged) = (Vec::new(), Vec::new());
     let first = Edn.values(text).next().unwrap_or_default();
@@ -83,7 +83,7 @@ fn entries(text: &str) -> (Vec<Entry<'_>>, Vec<&str>) {
     let is_json = first.trim_start_matches(['[', '{', ' ', '\n', '\t']).starts_with('"');
     let notation = if is_json { Json } else { Edn };
     let mut rest = if is_list { &text[first.as_ptr().addr() - text.as_ptr().addr() + 1..] } else { text };
-    // A map that is cut off runs on into the next ones. Each try after that reads one line, so that time stays linear.
+    // A truncated map swallows the following maps. Parse the remainder line by line to keep the running time linear.
     while let Some((map, after)) = notation.first(rest) {
         match entry(notation, map) {
             Some(entry) => entries.push(entry),
@@ -119,7 +119,7 @@ fn entry(notation: Notation, map: &str) -> Option<Entry<'_>> {
         text: map,
         process: bare(field("process")?),
         outcome: outcome(field("type")?)?,
-        // Elle's transactions need no function.
+        // Elle's transactions may omit `:f`.
         f: field("f").map(bare).or_else(|| is_transaction(notation, field("value")?).then_some(TRANSACTION))?,
         key: field("key"),
         value: field("value").unwrap_or(NIL),
@@ -128,12 +128,12 @@ fn entry(notation: Notation, map: &str) -> Option<Entry<'_>> {
     })
 }
 
-/// Whether a value is a list of operations, as `[[:append 7 1] [:r 7 nil]]`.
+/// Whether a value is a list of operations, such as `[[:append 7 1] [:r 7 nil]]`.
 fn is_transaction(notation: Notation, value: &str) -> bool {
     notation.items(value).next().is_some_and(|first| first.starts_with('['))
 }
 
-/// Why a file gives no operation at all, if its first entry tells.
+/// Returns an error message if the file looks like a history but lacks a required key or has no invocations.
 fn refusal(name: &str, entries: &[Entry<'_>], damaged: &[&str]) -> Option<String> {
     if let Some(first) = damaged.first().filter(|_| entries.is_empty()) {
         let notation = if first.trim_start_matches(['{', ' ', '\n']).starts_with('"') { Json } else { Edn };
@@ -149,7 +149,7 @@ fn refusal(name: &str, entries: &[Entry<'_>], damaged: &[&str]) -> Option<String
     })
 }
 
-/// A line of the log: after the logger's name come process, type, function and value, or in older logs a map.
+/// Parses a log line. The logger name is followed by process, type, function and value, or by a map in older logs.
 fn logged(line: &str) -> Option<Entry<'_>> {
     let wall = wall_time(line.trim_start_matches("INFO [")).or_else(|| wall_time(line.split_once('[')?.1));
     if let Some(entry) = line.find("{:").and_then(|at| entry(Edn, Edn.first(&line[at..])?.0)) {
@@ -198,7 +198,7 @@ fn history<'a>(document: &'a Document, entries: &[Entry<'_>], damaged: &[&str]) 
     history
 }
 
-/// A client's call and its answer.
+/// A client's invocation and its completion.
 struct Pair<'a> {
     process: u64,
     call: (Entry<'a>, Point),
@@ -214,7 +214,7 @@ impl<'a> Pair<'a> {
         self.answer.and_then(|(answer, _)| answer.outcome).unwrap_or(Outcome::Unknown)
     }
 
-    /// An answer that is not `:ok` may have an error as its value.
+    /// Returns the value of an `:ok` completion, or else of the invocation. Other completions may carry an error.
     fn value(&self) -> &'a str {
         self.answer.filter(|_| self.outcome() == Outcome::Done).unwrap_or(self.call).0.value
     }
@@ -222,7 +222,7 @@ impl<'a> Pair<'a> {
     fn operation(&self, draft: &mut Draft<'_>, threads: u64, wraps: usize) -> Operation {
         let Entry { f, mut key, .. } = self.call.0;
         let is_read = matches!(f, "read" | "get" | "r");
-        // A write is what was called, whatever its answer repeats.
+        // For a write, use the invocation's value regardless of what the completion echoes.
         let mut value = if is_read { self.value() } else { self.call.0.value };
         for depth in 0..wraps {
             let (first, second) = pair(value).unwrap_or((NIL, value));
@@ -259,12 +259,12 @@ fn pair(value: &str) -> Option<(&str, &str)> {
     (items.next().is_none() && !value.starts_with('{')).then_some(pair)
 }
 
-/// A value that is no collection. Equal collections may be printed differently, so they are not compared.
+/// Returns `value` if it is a scalar. Collections are not compared because equal ones may be printed differently.
 fn atom(value: &str) -> Option<String> {
     (!value.starts_with(['[', '(', '{'])).then(|| if value == "null" { NIL } else { value }.to_owned())
 }
 
-/// How many pairs lie around the value of every call: one for `[key value]`, two for `[key [version value]]`.
+/// Returns how many pairs wrap the value of every invocation: 1 for `[key value]`, 2 for `[key [version value]]`.
 fn wraps(pairs: &[Pair<'_>]) -> usize {
     let depth = |Pair { call: (call, _), .. }: &Pair<'_>| {
         let values = std::iter::successors(Some(call.value), |value| Some(pair(value)?.1));
@@ -273,7 +273,7 @@ fn wraps(pairs: &[Pair<'_>]) -> usize {
     pairs.iter().map(|pair| if pair.call.0.f == TRANSACTION { 0 } else { depth(pair) }).min().unwrap_or(0).min(2)
 }
 
-/// The number of threads. After an unknown outcome a thread goes on as the process with this much added to its number.
+/// Infers the number of threads. After an unknown outcome, Jepsen adds this number to the thread's process id.
 fn threads(pairs: &[Pair<'_>]) -> u64 {
     let fits = |threads: &u64| {
         let mut last: BTreeMap<u64, &Pair<'_>> = BTreeMap::new();
@@ -287,7 +287,7 @@ fn threads(pairs: &[Pair<'_>]) -> u64 {
     (1..=MAX_LANES as u64).find(fits).unwrap_or(u64::MAX)
 }
 
-/// Marks each action of the nemesis, and draws a fault from the action that begins it to the one that ends it.
+/// Adds a mark for each nemesis action, and a span from the action that starts a fault to the one that ends it.
 fn draw_faults(draft: &mut Draft<'_>, entries: &[(&Entry<'_>, Point)], end: At) {
     let mut lasting: BTreeMap<&str, (At, String, LineId)> = BTreeMap::new();
     let mut called = BTreeSet::new();
@@ -295,7 +295,7 @@ fn draw_faults(draft: &mut Draft<'_>, entries: &[(&Entry<'_>, Point)], end: At) 
         let (f, lane) = (entry.f, draft.lane(entry.process, LaneKind::Faults));
         let text = if entry.value == NIL { f.to_owned() } else { format!("{f} {}", entry.value) };
         draft.mark(Some(lane), *at, MarkKind::Step, &text, *line);
-        // An action is recorded twice: when it is called and when it is done.
+        // Each action is recorded twice: on invocation and on completion.
         if called.remove(f) {
             continue;
         }
@@ -309,7 +309,7 @@ fn draw_faults(draft: &mut Draft<'_>, entries: &[(&Entry<'_>, Point)], end: At) 
             lasting.entry(f).or_insert((*at, text, *line));
         }
     }
-    // With a kill in the history, a start that ends none is no fault.
+    // If the history has kills, a bare `start` restarts nodes and is not a fault.
     let kills = entries.iter().any(|(entry, _)| entry.f.starts_with("kill"));
     for (_, (from, text, line)) in lasting.into_iter().filter(|(f, _)| !(kills && *f == "start")) {
         let lane = draft.lane(entries[0].0.process, LaneKind::Faults);
@@ -327,7 +327,7 @@ fn ends(f: &str, fault: &str) -> bool {
         || (f.starts_with("heal") || f.starts_with("stop-partition")) && fault.contains("partition")
 }
 
-/// Writes operations on registers as a history in EDN. `None` if one is of another kind.
+/// Serializes register operations as an EDN history. Returns `None` if there is any other kind of operation.
 pub(crate) fn write(history: &History<'_>) -> Option<String> {
     let mut points = Vec::new();
     for (id, operation) in history.operations.iter().enumerate() {
@@ -335,7 +335,8 @@ pub(crate) fn write(history: &History<'_>) -> Option<String> {
         points.extend(operation.answer.map(|answer| (answer, id, Some(operation.outcome))));
     }
     points.sort_by_key(|(point, ..)| point.order);
-    // A process has one call at a time, and none after an unknown outcome. Its client goes on under another number.
+    // A process has at most one pending invocation and retires after an unknown outcome; its client then takes a new
+    // id.
     let clients = history.operations.iter().map(|it| it.process).max()?.checked_add(1)?;
     let (mut busy, mut processes, mut text) = (BTreeSet::new(), BTreeMap::new(), String::new());
     for (index, (point, id, outcome)) in points.into_iter().enumerate() {

@@ -1,14 +1,14 @@
-//! Checks a history of registers with the laboratory's checker, and finds where it stops being linearizable.
+//! Checks a register history with the laboratory's linearizability checker and locates the first violation.
 //!
-//! The checker knows a store whose writes answer the value that they replace. Operations on a register become these:
+//! The checker models a store in which a write returns the previous value. Register operations are encoded as follows:
 //!
-//! * A compare-and-set that succeeded is a write that answered the expected value.
-//! * A write that succeeded is two writes. The first has no answer and writes a token that nothing else uses. The second
-//!   answers that token. So the two are adjacent in every order, and they accept any value before them.
-//! * A write of unknown outcome is a write without an answer.
-//! * A compare-and-set of unknown outcome is answered after the history, behind an unanswered write of its expected
-//!   value. So it takes effect within the history if that helps, and otherwise afterwards, where no read sees it.
-//! * An operation that failed is left out, and so is a read of unknown outcome.
+//! - A successful compare-and-set is a write that returned the expected value.
+//! - A successful write is two writes. The first has no response and writes a unique token, and the second returns that
+//!   token. The two are therefore adjacent in every linearization and accept any previous value.
+//! - A write with an unknown outcome is a write without a response.
+//! - A compare-and-set with an unknown outcome returns after the end of the history, following a pending write of its
+//!   expected value. It can thus take effect either within the history or afterwards, when no read observes it.
+//! - Failed operations and reads with an unknown outcome are omitted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,47 +21,47 @@ use quorumscope_lab::check::linearizable::{self, History, Verdict};
 use super::draft::cut;
 use super::history::{Action, NIL, Operation, Outcome};
 
-/// The name of the check.
 pub(crate) const NAME: &str = "linearizability";
 
-/// The steps of one search. The problem is NP-complete, so the search must end somewhere.
+/// The step budget of one search. The problem is NP-complete, so the search must be bounded.
 const MAX_STEPS: u64 = 100_000_000;
 
-/// The steps of one search for each of its operations, so that a file of many small registers ends soon, too.
+/// The step budget per operation, so that a file with many small registers also finishes quickly.
 const MAX_STEPS_PER_OPERATION: u64 = 200_000;
 
-/// A window begins at every so many writes and is twice as long, so that each two neighbours overlap.
+/// The stride between windows, in writes. A window is twice this long, so adjacent windows overlap.
 const WINDOW_WRITES: usize = 16;
 
-/// The steps of the search in a window. Windows are only a shortcut: the first one that needs more ends it.
+/// The step budget of one window. Windows are only an optimization and are abandoned once one exceeds this budget.
 const MAX_WINDOW_STEPS: u64 = 10_000_000;
 
-/// The possible first values of a register. A history does not name one, and tests use all three.
+/// The candidate initial values of a register. A history does not state its initial value, and tests use all three.
 const INITIAL_VALUES: [&str; 3] = [NIL, "0", "\"\""];
 
-/// How many concurrent operations a finding quotes.
+/// The maximum number of concurrent operations quoted in a finding.
 const MAX_QUOTED: usize = 8;
 
-/// The result for one register. Better results are greater.
+/// The result for one register, ordered from worst to best.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Finding {
-    /// The answers up to this one have no order. It is the first such answer, unless the budget ended the search.
+    /// The history up to the response at `order` is not linearizable. This is the first such response unless the search
+    /// exhausted its budget.
     Fails {
         order: u64,
         is_first: bool,
-        /// It fails after a write, so another initial value does not help.
+        /// The violation follows a write, so it does not depend on the initial value.
         from_any_start: bool,
     },
     Undecided,
     Holds,
 }
 
-/// `caller` is the format's word for what calls an operation.
+/// Checks the operations for linearizability. `caller` is the format's term for a client.
 pub(crate) fn check(operations: &[Operation], caller: &str) -> Check {
     check_from(operations, caller, &INITIAL_VALUES)
 }
 
-/// The same for registers whose first value is one of these.
+/// Like `check`, but tries only the given initial values.
 pub(crate) fn check_from(operations: &[Operation], caller: &str, initial_values: &[&'static str]) -> Check {
     let mut registers: BTreeMap<&Option<String>, Vec<&Operation>> = BTreeMap::new();
     for operation in operations.iter().filter(|operation| operation.outcome != Outcome::Failed) {
@@ -97,7 +97,7 @@ pub(crate) fn check_from(operations: &[Operation], caller: &str, initial_values:
     check
 }
 
-/// The value that an operation must find.
+/// Returns the value that the operation must have observed.
 fn expected(operation: &Operation) -> Option<&str> {
     match operation.action.as_ref()? {
         Action::Read(value) if operation.outcome == Outcome::Done => Some(value),
@@ -106,7 +106,7 @@ fn expected(operation: &Operation) -> Option<&str> {
     }
 }
 
-/// The place of an operation's answer, if it succeeded.
+/// Returns the position of the operation's response, if it succeeded.
 fn answered(operation: &Operation) -> Option<u64> {
     operation.answer.filter(|_| operation.outcome == Outcome::Done).map(|answer| answer.order)
 }
@@ -121,7 +121,7 @@ fn judge(register: &[&Operation], initial: &str) -> Finding {
     answers.sort_unstable();
     let Some(&last) = answers.last() else { return Finding::Holds };
     let up_to = |order: u64| &answers[..answers.partition_point(|answer| *answer <= order)];
-    // A search that fails costs far more than one that succeeds, so short windows look for a failure first.
+    // A failing search costs far more than a successful one, so look for a violation in short windows first.
     let writes =
         register.iter().copied().filter(|it| matches!(it.action, Some(Action::Write(_))) && answered(it).is_some());
     let anchors: Vec<_> = [None].into_iter().chain(writes.step_by(WINDOW_WRITES).skip(1).map(Some)).collect();
@@ -136,7 +136,7 @@ fn judge(register: &[&Operation], initial: &str) -> Finding {
         }
         break;
     }
-    // The answers before the suspect must have an order, or else an earlier one is the first to fail.
+    // The history before the suspect must be linearizable; otherwise the first violation is earlier.
     let rest = suspect.map_or(&answers[..], |(order, _)| up_to(order).split_last().map_or(&[], |(_, before)| before));
     match (rest.last().map_or(Verdict::Linearizable, |through| whole(*through)), suspect) {
         (Verdict::NotLinearizable(_), _) => {
@@ -151,8 +151,8 @@ fn judge(register: &[&Operation], initial: &str) -> Finding {
     }
 }
 
-/// Bisects answers whose last one fails: a history with an order has one without its last answer, too. Returns the
-/// earliest failure that it finds, and whether that is surely the first.
+/// Bisects `answers`, whose last element is known to fail. This is valid because every prefix of a linearizable history
+/// is linearizable. Returns the earliest failure found and whether it is certainly the first.
 fn first_failure(answers: &[u64], verdict: impl Fn(u64) -> Verdict) -> (u64, bool) {
     let (mut from, mut failing) = (0, answers.len() - 1);
     while from < failing {
@@ -166,10 +166,11 @@ fn first_failure(answers: &[u64], verdict: impl Fn(u64) -> Verdict) -> (u64, boo
     (answers[failing], from == failing)
 }
 
-/// The checker's history of one register, up to the answer at `through`. Later answers count as unknown.
+/// Encodes one register's history for the checker, up to the response at `through`. Later responses count as unknown.
 ///
-/// With an `anchor`, a write that succeeded, it is a window: operations before that write are left out, and those that
-/// overlap it may find any value. So every order of the whole gives an order of the window.
+/// If `anchor` (a successful write) is given, encodes only a window: operations before that write are omitted, and
+/// those concurrent with it may observe any value. Every linearization of the full history thus yields one of the
+/// window.
 fn encode(register: &[&Operation], initial: &str, anchor: Option<&Operation>, through: u64) -> History {
     let is_before = |it: &Operation| anchor.zip(answered(it)).is_some_and(|(anchor, end)| end < anchor.call.order);
     let overlaps = |it: &Operation| {
@@ -228,7 +229,7 @@ fn encode(register: &[&Operation], initial: &str, anchor: Option<&Operation>, th
 struct Store(History);
 
 impl Store {
-    /// Calls a write of this value, or a read.
+    /// Invokes a write of the given value, or a read if `write` is `None`.
     fn call(&mut self, id: u64, write: Option<&str>) {
         let key = String::new();
         let operation = match write {
@@ -248,7 +249,7 @@ impl Store {
     }
 }
 
-/// Names the operation whose answer fits no order, the last write before it, and the operations that overlap it.
+/// Describes the response that cannot be linearized, the last write before it, and the concurrent operations.
 fn explain(check: &mut Check, operations: &[Operation], order: u64, caller: &str) {
     let Some(culprit) = operations.iter().find(|operation| answered(operation) == Some(order)) else { return };
     let others = || operations.iter().filter(|it| it.key == culprit.key && answered(it) != Some(order));

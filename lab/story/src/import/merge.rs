@@ -1,14 +1,14 @@
-//! Puts several stories on one time line.
+//! Merges several stories into one timeline.
 //!
-//! Stories with wall times share it as they are. A story with elapsed times is moved onto it. Steps have no time, so a
-//! story of steps shares an axis with no other one.
+//! Stories with wall-clock times are merged unchanged. A story with elapsed times is shifted onto the wall-clock axis.
+//! A story measured in steps has no clock and cannot be merged with any other.
 
 use crate::{At, Axis, LaneId, LaneKind, LineId, Story};
 
-/// The largest distance of a time from 0. JavaScript holds such numbers exactly, and their differences fit an `i64`.
+/// The maximum absolute timestamp. JavaScript represents such numbers exactly, and their differences fit in an `i64`.
 pub(crate) const MAX_AT: At = (1 << 53) - 1;
 
-/// Merges the stories that can share an axis, and names the others in `problems`.
+/// Merges the stories that can share an axis and reports the others in `problems`.
 pub(crate) fn merge(stories: Vec<Story>, history_start: Option<At>) -> Story {
     let (mut stories, empty): (Vec<_>, Vec<_>) =
         stories.into_iter().partition(|story| !story.lanes.is_empty() || !story.values.is_empty());
@@ -39,7 +39,7 @@ pub(crate) fn merge(stories: Vec<Story>, history_start: Option<At>) -> Story {
     whole
 }
 
-/// Moves a story of elapsed times so that its time 0 is `start`.
+/// Converts a story from elapsed time to wall-clock time, mapping time 0 to `start`.
 pub(crate) fn place(story: &mut Story, start: At) {
     each_time(story, |at| *at = at.saturating_add(start).clamp(-MAX_AT, MAX_AT));
     story.axis = Axis::Wall;
@@ -81,7 +81,7 @@ fn absorb(whole: &mut Story, mut part: Story) {
     sort(whole);
 }
 
-/// Puts clients above faults and faults above members. Lanes of one kind are ordered by `key` of their names.
+/// Sorts lanes by kind (clients, faults, members), then by `key` applied to their names.
 pub(crate) fn order_lanes<K: Ord>(story: &mut Story, key: impl Fn(&str) -> K) {
     let mut lanes: Vec<_> = std::mem::take(&mut story.lanes).into_iter().enumerate().collect();
     lanes.sort_by_key(|(_, lane)| (lane.kind != LaneKind::Client, lane.kind != LaneKind::Faults, key(&lane.name)));
@@ -93,7 +93,7 @@ pub(crate) fn order_lanes<K: Ord>(story: &mut Story, key: impl Fn(&str) -> K) {
     each_lane(story, |lane| *lane = places[lane.0 as usize]);
 }
 
-/// Puts the lists in the order that the model promises.
+/// Sorts the story's lists into the orders documented on `Story`.
 pub(crate) fn sort(story: &mut Story) {
     if story.leaders.iter().all(|leadership| leadership.term.is_some()) {
         story.leaders.sort_by_key(|leadership| leadership.term);

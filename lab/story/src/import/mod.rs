@@ -1,10 +1,10 @@
-//! Opens logs, traces, histories and counterexamples of other systems as stories.
+//! Imports logs, traces, histories and counterexamples from other systems.
 //!
-//! [`Reader`] takes the bytes of files and gives one [`Story`](crate::Story). [`convert()`] writes them in
-//! another format, and [`what_if()`] writes a moment of a story as a scenario. The module does no I/O and builds for
-//! wasm. Of the laboratory it links only the linearizability checker and the types of a journal.
+//! [`Reader`] consumes the bytes of files and produces one [`Story`](crate::Story). [`convert()`] converts them to
+//! another format, and [`what_if()`] generates a scenario from a point in a story. This module does no I/O and builds
+//! for wasm. From the laboratory it links only the linearizability checker and the journal types.
 //!
-//! Each format has one file. `docs/formats.md` says what each one reads and checks.
+//! Each format has its own file. `docs/formats.md` describes what each one reads and checks.
 
 mod behaviour;
 mod ccf_scenario;

@@ -1,7 +1,7 @@
-//! Reads OpenTelemetry spans in OTLP/JSON: one document, or one on each line as a collector writes them.
+//! Reads OpenTelemetry spans in OTLP/JSON, either as one document or as one document per line (collector output).
 //!
-//! Each instance of a service is a lane. A span whose parent lies on another lane gets an arrow from that lane. A child
-//! may come before its parent, also in another file.
+//! Each service instance becomes a lane. A span whose parent is in another lane gets an arrow from that lane. A child
+//! may appear before its parent, even in another file.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use super::draft::{Draft, number, plain};
 use super::reader::Document;
 use super::slices::Notation::Json;
 
-/// The trace's id and the span's.
+/// The trace id and the span id.
 type Id = (String, String);
 
 pub(crate) fn read(documents: &[Document]) -> Result<Story, String> {
@@ -57,7 +57,7 @@ pub(crate) fn read(documents: &[Document]) -> Result<Story, String> {
     draft.finish()
 }
 
-/// The service, and its instance if the resource names one.
+/// Returns the service name, followed by the instance if the resource has one.
 fn lane_name(resource: &str) -> String {
     let resource: Value =
         Json.field(resource, "resource").and_then(|it| serde_json::from_str(it).ok()).unwrap_or_default();

@@ -1,6 +1,6 @@
-//! Reads the messages of a Quorumscope trace file, so that they can be written for ShiViz.
+//! Reads the messages of a Quorumscope trace file for export to ShiViz.
 //!
-//! It reads the JSON by its keys. The laboratory's own reader would link the types of every protocol.
+//! The JSON is accessed untyped, because the laboratory's typed reader would link the types of every protocol.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +32,7 @@ pub(crate) fn read(document: &Document) -> Result<Story, String> {
     draft.finish()
 }
 
-/// The innermost name of a variant in a message: `AppendEntries` in `{"Raft":{"AppendEntries":{…}}}`.
+/// Returns the innermost variant name in a message: `AppendEntries` in `{"Raft":{"AppendEntries":{…}}}`.
 fn variant(message: &Value) -> String {
     let is_variant = |name: &str| name.starts_with(char::is_uppercase);
     let mut name = "message".to_owned();

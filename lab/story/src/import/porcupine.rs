@@ -1,8 +1,8 @@
-//! Reads and writes the data that Porcupine draws: the JSON alone, or the HTML page that holds it.
+//! Reads and writes Porcupine's visualization data, either as plain JSON or embedded in its HTML page.
 //!
-//! `Start` and `End` are ranks; the times are the strings `OriginalStart` and `OriginalEnd`. An operation is only a
-//! description that the test's author chose. The usual forms for registers are understood, as `put('x', '1')`,
-//! `read() -> 1` and `cas(1, 2) -> ok`.
+//! `Start` and `End` are ranks; the timestamps are the strings `OriginalStart` and `OriginalEnd`. An operation is only
+//! a free-form description chosen by the test's author. The usual forms for registers are recognized, such as
+//! `put('x', '1')`, `read() -> 1` and `cas(1, 2) -> ok`.
 
 use std::collections::BTreeMap;
 
@@ -15,10 +15,10 @@ use super::reader::Document;
 use super::slices::Notation::Json;
 use super::slices::bare;
 
-/// Times are nanoseconds by custom. A history that ends before this one counts events instead.
+/// Timestamps are nanoseconds by convention. A history that ends before this value is assumed to count events instead.
 const MIN_NANOSECONDS: At = 1_000_000;
 
-/// Nanoseconds from here on are taken as a date: September 2001.
+/// Timestamps from this value on (September 2001) are treated as wall-clock time.
 const MIN_WALL_NANOSECONDS: At = 1_000_000_000_000_000_000;
 
 /// The distance between two ranks.
@@ -36,7 +36,7 @@ pub(crate) fn operations(document: &Document) -> History<'_> {
     let data = Json.values(data).next().unwrap_or_default();
     let mut draft = Draft::new(std::slice::from_ref(document), Axis::Step);
     let partitions: Vec<_> = Json.list(data, "Partitions").collect();
-    // The time of each rank.
+    // Maps each rank to its timestamp.
     let mut times = BTreeMap::new();
     let (mut operations, mut is_complete) = (Vec::new(), true);
     for (place, partition) in partitions.iter().enumerate() {
@@ -54,7 +54,7 @@ pub(crate) fn operations(document: &Document) -> History<'_> {
         (_, Some(MIN_NANOSECONDS..)) if is_timed => (Axis::Elapsed, times),
         _ => (Axis::Step, BTreeMap::new()),
     };
-    // Calls come before answers of the same rank: Porcupine counts such operations as concurrent.
+    // At equal rank, invocations sort before responses, because Porcupine treats such operations as concurrent.
     let mut points: Vec<_> =
         operations.iter_mut().flat_map(|it| [(Some(&mut it.call), false), (it.answer.as_mut(), true)]).collect();
     points.sort_by_key(|(point, is_answer)| (point.as_ref().map(|point| point.at), *is_answer));
@@ -71,7 +71,7 @@ pub(crate) fn operations(document: &Document) -> History<'_> {
     History { draft, operations, is_complete }
 }
 
-/// An operation with its ranks in the place of times.
+/// Parses an operation. Its `at` fields hold ranks, which the caller converts to timestamps.
 fn operation(
     draft: &mut Draft<'_>,
     times: &mut BTreeMap<At, At>,
@@ -98,7 +98,7 @@ fn operation(
     })
 }
 
-/// The point of a rank. A rank without a time lies in proportion between its neighbours.
+/// Converts a rank to a timestamp, interpolating linearly if the rank has none of its own.
 fn time(times: &BTreeMap<At, At>, rank: At) -> At {
     let nanoseconds = match (times.range(..=rank).next_back(), times.range(rank..).next()) {
         (Some((low, early)), Some((high, late))) if low < high => {
@@ -111,7 +111,7 @@ fn time(times: &BTreeMap<At, At>, rank: At) -> At {
     nanoseconds / 1_000
 }
 
-/// The key, action and outcome in a description such as `get('x') -> '1'`.
+/// Parses the key, action and outcome from a description such as `get('x') -> '1'`.
 fn describe(description: &str) -> Option<(Option<String>, Action, Outcome)> {
     let (name, rest) = description.split_once('(')?;
     let (arguments, result) = split_outside_quotes(rest, ')')?;
@@ -153,7 +153,7 @@ fn split_outside_quotes(text: &str, separator: char) -> Option<(&str, &str)> {
     })
 }
 
-/// A value in EDN. `None` for text that may be more than one value, as `(3, true)`.
+/// Converts a value to EDN. Returns `None` for text that may be a compound value, such as `(3, true)`.
 fn value(text: &str) -> Option<String> {
     let text = text.trim();
     let quoted = ['\'', '"'].into_iter().find_map(|quote| text.strip_prefix(quote)?.strip_suffix(quote));
@@ -187,7 +187,7 @@ fn annotate(draft: &mut Draft<'_>, times: &BTreeMap<At, At>, text: &str) {
     }
 }
 
-/// Porcupine knows the test's model. It has found an order if a linearization of each partition is complete.
+/// Returns Porcupine's own verdict under the test's model: linearizable if every partition has a full linearization.
 fn own_result(partitions: &[&str]) -> Option<Check> {
     let (mut ordered, mut all) = (0, 0);
     for partition in partitions {
@@ -200,7 +200,7 @@ fn own_result(partitions: &[&str]) -> Option<Check> {
     (ordered > 0).then_some(Check { name, holds, text, at: None, lines: Vec::new() })
 }
 
-/// Writes the operations without those that failed. One of unknown outcome lasts beyond the end of the history.
+/// Serializes all operations except failed ones. An operation with an unknown outcome extends past the history's end.
 pub(crate) fn write(history: &History<'_>) -> String {
     let last = history.operations.iter().map(|it| it.answer.unwrap_or(it.call).order).max().unwrap_or(0);
     let (end, unit) = (history.end(), if history.draft.story.axis == Axis::Step { 1 } else { 1_000 });

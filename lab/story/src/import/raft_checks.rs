@@ -1,7 +1,8 @@
-//! Checks the safety properties that a trace of Raft can show.
+//! Checks the Raft safety properties that are observable in a trace.
 //!
-//! A trace tells what a member did in memory, not what it stored. So a restart may take back a term or a vote, unless
-//! another member has received a message that depends on it. The commit index need not be stored at all.
+//! A trace records a member's in-memory state, not what it persisted. A restart may therefore roll back a term or a
+//! vote, unless another member has received a message that depends on it. The commit index need not be persisted at
+//! all.
 
 use std::collections::BTreeMap;
 
@@ -41,11 +42,11 @@ pub(crate) struct Checks {
     commit_beyond_log: Option<Violation>,
 }
 
-/// The promises that a member may not take back.
+/// The state that a member must not roll back.
 #[derive(Default)]
 struct Promises {
     term: Option<(u64, LineId)>,
-    /// The highest term in which another member has heard from it.
+    /// The highest term in which a message from this member was delivered.
     heard_term: Option<(u64, LineId)>,
     commit: Option<(u64, LineId)>,
     votes: BTreeMap<u64, Vote>,
@@ -93,7 +94,7 @@ impl Checks {
         }
     }
 
-    /// A message has arrived that its sender made at `sent` in `term`.
+    /// Records the delivery of a message that was sent at `sent` in `term`.
     pub(crate) fn on_delivery(&mut self, sent: Place, term: Option<u64>, kind: MessageKind) {
         let promises = self.members.entry(sent.lane).or_default();
         promises.heard_term = promises.heard_term.max(term.map(|term| (term, sent.line)));
@@ -113,7 +114,7 @@ impl Checks {
     }
 }
 
-/// Keeps the first violation: the event at `place` contradicts the line `earlier`.
+/// Records that the event at `place` contradicts the line `earlier`, unless a violation is already recorded.
 fn note(violation: &mut Option<Violation>, earlier: LineId, place: Place, text: String) {
     let mut lines = vec![earlier, place.line];
     lines.dedup();

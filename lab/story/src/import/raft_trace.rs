@@ -1,6 +1,6 @@
-//! Turns the events of a Raft implementation into roles, leaders and arrows.
+//! Converts the trace events of a Raft implementation into roles, leaderships and arrows.
 //!
-//! `etcd_trace` and `ccf_trace` read the events; `raft_checks` judges them.
+//! `etcd_trace` and `ccf_trace` parse the events, and `raft_checks` checks them.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use super::reader::Document;
 pub(crate) struct Event {
     pub(crate) member: String,
     pub(crate) role: SpanKind,
-    /// `None` if the trace writes a term that is not the member's.
+    /// `None` if the traced term is not the member's actual term.
     pub(crate) term: Option<u64>,
     pub(crate) last_index: u64,
     pub(crate) commit: u64,
@@ -25,9 +25,9 @@ pub(crate) enum Act {
     Start,
     Send(Message),
     Receive(Message),
-    /// It received the first message and answered with the second, whose sending is not traced.
+    /// The member received the first message and responded with the second, whose sending is not traced.
     Answer(Message, Message),
-    /// Its voters are these from now on.
+    /// The member's voter set changed to this list.
     Voters(String),
     Other,
 }
@@ -36,23 +36,23 @@ pub(crate) struct Message {
     /// The receiver of a message that is sent, or the sender of one that is received.
     pub(crate) peer: String,
     pub(crate) name: String,
-    /// Distinguishes it from other messages with this name. It is the same at both ends.
+    /// Distinguishes this message from others with the same name. Identical at the sender and the receiver.
     pub(crate) content: String,
     pub(crate) kind: MessageKind,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MessageKind {
-    /// It grants a vote in this term.
+    /// A vote granted in this term.
     Vote(u64),
     Snapshot,
     Other,
 }
 
-/// An event, and its point on an axis if its line tells one.
+/// An event and its timestamp, if the line has one.
 pub(crate) type Timed = (Event, Option<(Axis, At)>);
 
-/// An event's place in the story.
+/// An event's lane, time and source line.
 #[derive(Clone, Copy)]
 pub(crate) struct Place {
     pub(crate) lane: LaneId,
@@ -60,7 +60,7 @@ pub(crate) struct Place {
     pub(crate) line: LineId,
 }
 
-/// Reads all lines that are events. `read` gives `None` for a damaged one.
+/// Reads all lines for which `is_event` is true. `read` returns `None` for a corrupt line.
 pub(crate) fn read(
     documents: &[Document],
     is_event: fn(&str) -> bool,
@@ -101,24 +101,24 @@ pub(crate) fn read(
 struct Trace<'a> {
     draft: Draft<'a>,
     members: BTreeMap<LaneId, Member>,
-    /// By sender, receiver, name and content.
+    /// Keyed by sender, receiver, message name and content.
     links: BTreeMap<(LaneId, LaneId, String, String), Link>,
     checks: Checks,
 }
 
 struct Member {
-    /// Its present role: an index into the story's spans.
+    /// The current role, as an index into the story's spans.
     span: usize,
-    /// An index into the story's leaders, while it leads.
+    /// An index into the story's leaders while the member is leader.
     leadership: Option<usize>,
     last: Place,
     voters: String,
 }
 
-/// Messages that cannot be told apart.
+/// A group of indistinguishable messages.
 #[derive(Default)]
 struct Link {
-    /// Those that have not arrived, with the sender's term.
+    /// Messages that have not been delivered, each with the sender's term.
     open: Vec<(Place, Option<u64>)>,
     delivered: Vec<Place>,
     received: Vec<Place>,
@@ -155,7 +155,7 @@ impl Trace<'_> {
         }
     }
 
-    /// A member that starts again was down since its last event, as far as the trace tells.
+    /// Handles a start event. A restarting member is assumed to have been down since its last event.
     fn on_start(&mut self, place: Place) {
         let name = self.draft.name(place.lane).to_owned();
         let Some(member) = self.members.remove(&place.lane) else {
@@ -230,7 +230,7 @@ impl Trace<'_> {
         }
     }
 
-    /// Of equal messages the latest one arrives: the earlier ones may be lost.
+    /// Matches a received message with the latest identical send, because earlier ones may have been lost.
     fn on_receive(&mut self, place: Place, message: &Message) {
         let from = self.draft.lane(&message.peer, LaneKind::Member);
         if from == place.lane {
@@ -248,7 +248,7 @@ impl Trace<'_> {
         self.end_replaced_leaders();
         let mut without_sender = 0;
         for ((from, to, name, _), mut link) in self.links {
-            // Equal messages that both arrive do not overtake each other.
+            // Assume that identical messages are delivered in the order in which they were sent.
             link.delivered.sort_by_key(|sent| sent.at);
             for (sent, received) in link.delivered.iter().zip(link.received) {
                 self.draft.arrow((from, sent.at), (to, Some(received.at)), &name, vec![sent.line, received.line]);
@@ -266,7 +266,7 @@ impl Trace<'_> {
         self.draft.finish()
     }
 
-    /// A leader that never learns of its successor leads until the successor wins.
+    /// Ends the leadership of each leader that never learns of its successor, at the time when the successor wins.
     fn end_replaced_leaders(&mut self) {
         for member in self.members.values() {
             let (Some(place), leaders) = (member.leadership, &self.draft.story.leaders) else { continue };
@@ -285,7 +285,7 @@ fn unknown(explanation: String, lines: Vec<LineId>) -> Ending {
     Ending { cause: Cause::Unknown, sure: false, explanation, next, lines }
 }
 
-/// The role that a word names, as `StateLeader`, `PreVoteCandidate` or `follower`.
+/// Parses a role name such as `StateLeader`, `PreVoteCandidate` or `follower`.
 pub(crate) fn role(word: &str) -> Option<SpanKind> {
     let word = word.to_lowercase().replace(['_', '-'], "");
     match word.trim_start_matches("state").trim_start_matches("role").trim_end_matches("state") {

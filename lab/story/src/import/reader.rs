@@ -1,7 +1,7 @@
-//! Takes the bytes of files in chunks and gives one story.
+//! Consumes files in chunks and produces one story.
 //!
-//! Gzip is inflated as a stream, and server logs are streamed to their readers. Every other format is held whole until
-//! the end, because its parts refer to each other.
+//! Gzip is decompressed incrementally, and server logs are streamed to their readers. All other formats are buffered
+//! until the end, because their parts refer to each other.
 
 use std::io::Write as _;
 
@@ -12,27 +12,26 @@ use super::format::Format;
 use super::guess::guess;
 use super::{behaviour, ccf_trace, etcd_trace, itf, jepsen, journal, merge, otlp, porcupine, saved, shiviz, tlc};
 
-/// How much text of traces, histories and saved stories is held, over all files. A story takes a few times the memory
-/// of its text, and a page in a browser has about 2 GiB. Server logs are streamed and have no bound.
+/// The total buffer limit for traces, histories and saved stories. A story needs several times as much memory as its
+/// text, and a browser tab has about 2 GiB. Server logs are streamed and have no limit.
 pub const MAX_HELD_BYTES: usize = 128 << 20;
 
-/// How much of a file decides its format. A trace may begin after other lines of a log.
+/// The length of the prefix used for format detection. A trace may be preceded by other log lines.
 const HEAD_BYTES: usize = 64 << 10;
 
-/// How much gzip is inflated at once. It grows to at most 1,032 times this size.
+/// The number of compressed bytes inflated at a time. They expand by a factor of at most 1,032.
 const GZIP_STEP_BYTES: usize = 4 << 10;
 
-/// A file that inflates to more than this many times its size is a gzip bomb. Real logs shrink to a tenth or a
-/// hundredth.
+/// A file with a higher compression ratio is treated as a gzip bomb. Real logs compress by a factor of 10 to 100.
 const MAX_GZIP_RATIO: u64 = 500;
 
-/// The ratio counts only after this many bytes, because a small file does no harm.
+/// `MAX_GZIP_RATIO` applies only beyond this many inflated bytes, because a small file is harmless.
 const HARMLESS_BYTES: u64 = 16 << 20;
 
 /// Reads files of any known format into one story.
 ///
-/// Call [`begin_file`](Self::begin_file) and then [`push`](Self::push) for each file. Bad input is never an error: it
-/// becomes a sentence in [`Story::problems`], and the rest is read.
+/// Call [`begin_file`](Self::begin_file) and then [`push`](Self::push) for each file. Invalid input never causes a
+/// failure: it is reported in [`Story::problems`], and the rest is still read.
 #[derive(Default)]
 pub struct Reader {
     name: String,
@@ -45,17 +44,17 @@ pub struct Reader {
     problems: Vec<String>,
 }
 
-/// A file that is held whole.
+/// A file that is buffered in memory.
 pub(crate) struct Document {
     pub(crate) name: String,
     pub(crate) format: Format,
     pub(crate) text: String,
 }
 
-/// How the present file is packed.
+/// The compression of the current file.
 #[derive(Default)]
 enum Packing {
-    /// No byte has come. A gzip file is told by its first byte: no text begins with it.
+    /// No bytes have been read yet. Gzip is detected by its first byte, which never starts a text file.
     #[default]
     Unknown,
     Plain,
@@ -69,7 +68,7 @@ enum Packing {
 /// The destination of the current file's text.
 #[derive(Default)]
 enum Content {
-    /// No file has begun.
+    /// No file is open.
     #[default]
     Closed,
     Head(Vec<u8>),
@@ -79,14 +78,14 @@ enum Content {
 }
 
 impl Reader {
-    /// Ends the present file and begins another one. The name appears in the story; it does not decide the format.
+    /// Ends the current file and starts a new one. `name` appears in the story but does not determine the format.
     pub fn begin_file(&mut self, name: &str) {
         self.end_file();
         name.clone_into(&mut self.name);
         self.content = Content::Head(Vec::new());
     }
 
-    /// Takes the next bytes of the present file, plain or gzip, in chunks of any size.
+    /// Consumes the next bytes of the current file, plain or gzip, in chunks of any size.
     pub fn push(&mut self, bytes: &[u8]) {
         if matches!(self.content, Content::Closed) {
             self.begin_file("input");
@@ -103,7 +102,8 @@ impl Reader {
         }
     }
 
-    /// Says when a history's time 0 was, in microseconds since 1970. This places it on the time line of server logs.
+    /// Sets the wall-clock time of a history's time 0, in microseconds since the Unix epoch, to align it with server
+    /// logs.
     pub fn start_history_at(&mut self, at: At) {
         self.history_start = Some(at);
     }
@@ -113,7 +113,7 @@ impl Reader {
     pub fn finish(mut self) -> Story {
         self.end_file();
         let mut stories: Vec<Story> = self.logs.map(Logs::finish).into_iter().collect();
-        // Saved stories come last, because they yield to the other files.
+        // Saved stories sort last, because other files take precedence over them.
         self.documents.sort_by_key(|document| (document.format == Format::Story, document.format));
         for alike in self.documents.chunk_by(|one, other| one.format == other.format) {
             for (place, mut result) in read(alike, self.history_start).into_iter().enumerate() {
@@ -131,13 +131,13 @@ impl Reader {
         story
     }
 
-    /// The document, if the input is exactly one.
+    /// Returns the document if the input consists of exactly one.
     pub(crate) fn only_document(&mut self) -> Option<&Document> {
         self.end_file();
         self.documents.first().filter(|_| self.documents.len() == 1 && self.logs.is_none())
     }
 
-    /// The errors in the files' bytes, whatever their format.
+    /// Returns the format-independent errors found in the files, such as corrupt gzip.
     pub(crate) fn problems(&self) -> &[String] {
         &self.problems
     }
@@ -160,7 +160,7 @@ impl Reader {
         }
     }
 
-    /// Keeps what was read of the present file and ignores its rest.
+    /// Keeps what has been read of the current file and ignores the rest.
     fn stop(&mut self, why: &str) {
         self.problems.push(format!("{} {why}.", self.name));
         self.packing = Packing::Plain;
@@ -191,7 +191,7 @@ impl Reader {
         }
     }
 
-    /// Decides the format from the head.
+    /// Detects the format from the buffered head of the file.
     fn choose(&mut self) {
         let Content::Head(head) = &mut self.content else { return };
         let head = std::mem::take(head);
@@ -210,7 +210,7 @@ impl Reader {
         if let Packing::Gzip { mut decoder, .. } = std::mem::take(&mut self.packing) {
             let result = decoder.try_finish();
             let text = decoder.get_ref();
-            // The half line before a cut would get a sentence of its own.
+            // Drop the partial line before the truncation, which would otherwise be reported as a separate problem.
             let last_line_end = text.iter().rposition(|byte| *byte == b'\n').filter(|_| result.is_err());
             self.take(last_line_end.map_or(&text[..], |end| &text[..=end]));
             if result.is_err() && !matches!(self.content, Content::Refused) {
@@ -223,7 +223,7 @@ impl Reader {
 
     fn end_content(&mut self) {
         if matches!(&self.content, Content::Head(head) if head.is_empty()) && matches!(self.packing, Packing::Plain) {
-            // Damaged gzip gave no text, and that has been said.
+            // Corrupt gzip produced no text, and the error has already been reported.
             self.content = Content::Closed;
         }
         self.choose();
@@ -239,7 +239,7 @@ impl Reader {
     }
 }
 
-/// Reads documents of one format. An error is a sentence for people.
+/// Reads documents of one format. Errors are user-facing messages.
 fn read(documents: &[Document], history_start: Option<At>) -> Vec<Result<Story, String>> {
     let each = |read: fn(&Document) -> Result<Story, String>| documents.iter().map(read).collect();
     let elsewhere = |command: &str| {

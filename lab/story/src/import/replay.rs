@@ -1,11 +1,11 @@
-//! Turns the cause that ended a leadership into steps of a scenario, so that the laboratory plays it again.
+//! Translates the cause of a leader change into scenario steps, so that the simulator can replay it.
 
 use crate::{At, Cause, LaneId, Leadership, Story};
 
-/// The fault comes when the leader has long won its election.
+/// The time of the injected fault, well after the initial election.
 const FAULT_AT: &str = "1s";
 
-/// A pause lasts this long: several of the laboratory's election timeouts.
+/// The duration of a pause: several simulated election timeouts.
 const STALL: &str = "2s";
 const STALL_ENDS_AT: &str = "3s";
 
@@ -18,7 +18,7 @@ pub(super) struct Change<'a> {
 }
 
 impl<'a> Change<'a> {
-    /// The leadership that ends at `at`, or that has ended and has no successor yet.
+    /// Returns the leadership that ends at `at`, or that has ended and has no successor yet.
     pub(super) fn at(story: &'a Story, at: At) -> Option<Self> {
         let place = story.leaders.iter().rposition(|led| led.until.is_some_and(|until| until <= at))?;
         let (old, next) = (&story.leaders[place], story.leaders.get(place + 1));
@@ -26,12 +26,12 @@ impl<'a> Change<'a> {
         Some(Self { old, next, cause: ending.cause, sure: ending.sure })
     }
 
-    /// The cause's name for people.
+    /// Returns the display name of the cause.
     pub(super) fn cause(&self) -> String {
         format!("{}{}", self.cause.name(), if self.sure || self.cause == Cause::Unknown { "" } else { ", not sure" })
     }
 
-    /// The steps, and a sentence about them. `None` if no step does what the cause did.
+    /// Returns the TOML steps and a sentence that describes them, or `None` if no step can reproduce the cause.
     pub(super) fn steps(&self, node: impl Fn(LaneId) -> Option<String>, nodes: usize) -> Option<(String, String)> {
         let old = node(self.old.leader)?;
         let step = |at: &str, action: String| format!("\n[[step]]\nat = \"{at}\"\n{action}\n");
@@ -40,7 +40,7 @@ impl<'a> Change<'a> {
         let (steps, deed) = match self.cause {
             Cause::ProcessEnded | Cause::Shutdown => (fault(format!("crash = \"{old}\"")), format!("{old} crashes")),
             Cause::Paused => (pause(), format!("{old} pauses for {STALL}")),
-            // Our leader sends heartbeats while it syncs, so a slow disk alone would change nothing.
+            // The simulated leader keeps sending heartbeats during fsync, so a slow disk alone would have no effect.
             Cause::SlowDisk => (pause(), format!("{old} pauses for {STALL}, in place of a sync that blocks it")),
             _ if nodes < 2 => return None,
             Cause::NetworkCut => {

@@ -1,6 +1,6 @@
 //! Reads a story that was saved as JSON.
 //!
-//! The report and the page index with a story's ids and subtract its times, so both are checked here.
+//! The report and the web UI use a story's ids as indexes and subtract its timestamps, so both are validated here.
 
 use std::collections::BTreeSet;
 
@@ -41,7 +41,7 @@ fn check(story: &mut Story) -> Result<(), &'static str> {
     story.other_groups.iter_mut().try_for_each(check)
 }
 
-/// Refuses a saved story that shares a member with another story. Together they would show members and terms twice.
+/// Rejects a saved story that shares a member with another story, because merging would duplicate members and terms.
 pub(crate) fn apart(name: &str, story: Story, others: &[Story]) -> Result<Story, String> {
     fn members(story: &Story) -> impl Iterator<Item = &Lane> {
         story.lanes.iter().filter(|lane| lane.kind == LaneKind::Member)

@@ -1,8 +1,8 @@
-//! Reads ShiViz logs: events with a host and a vector clock, found by the file's own regular expression.
+//! Reads ShiViz logs: events with a host and a vector clock, matched by the file's own regular expression.
 //!
-//! Line 1 is the expression, and line 2 separates executions. A file without these lines is read with ShiViz's default
-//! expression or with GoVector's. Vector clocks give an order and no time, so an event's step is the length of the
-//! longest chain of events before it.
+//! Line 1 is the expression, and line 2 is the execution delimiter. A file without these lines is parsed with ShiViz's
+//! or GoVector's default expression. Vector clocks define an order but no time, so an event's step is the length of the
+//! longest causal chain that leads to it.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,13 @@ use super::draft::{Draft, MAX_LANES, Violation, cut};
 use super::format::is_clock_line;
 use super::reader::Document;
 
-/// The expression of a file that gives none.
+/// The default expression for a file that specifies none.
 const EVENT_FIRST: &str = r"(?<event>.*)\n(?<host>\S*) (?<clock>{.*})";
 
 /// The expression of GoVector's files, and of those that we write.
 pub(crate) const CLOCK_FIRST: &str = r"(?<host>\S*) (?<clock>{.*})\n(?<event>.*)";
 
-/// The size of a compiled expression. The time of a search grows with it; real expressions need a few KiB.
+/// The size limit of a compiled expression, which bounds the search time. Real expressions need a few KiB.
 const MAX_REGEX_BYTES: usize = 64 << 10;
 
 struct Event<'a> {
@@ -31,7 +31,7 @@ struct Event<'a> {
 }
 
 impl Event<'_> {
-    /// How many events of this host it knows of.
+    /// Returns the vector clock's entry for `host`.
     fn count(&self, host: &str) -> u64 {
         self.clock.get(host).copied().unwrap_or(0)
     }
@@ -57,14 +57,14 @@ pub(crate) fn read(documents: &[Document]) -> Result<Story, String> {
             }
         }
     }
-    // An event knows of more events than each one before it.
+    // Sorting by the sum of the clock entries gives a causal order.
     events.sort_by_cached_key(|event| event.clock.values().map(|count| u128::from(*count)).sum::<u128>());
     let violation = draw(&mut draft, &events);
     draft.check("vector clocks", "The clocks agree with each other.", violation);
     draft.finish()
 }
 
-/// The expression for events, and the text of the first execution.
+/// Returns the event expression and the text of the first execution.
 fn execution<'a>(draft: &mut Draft<'_>, document: &'a Document) -> Result<(Regex, &'a str), String> {
     let Document { name, text, .. } = document;
     let compile = |expression: &str| {
@@ -74,7 +74,7 @@ fn execution<'a>(draft: &mut Draft<'_>, document: &'a Document) -> Result<(Regex
     };
     let mut lines = text.splitn(3, '\n');
     let [first, delimiter, body] = [(); 3].map(|()| lines.next().unwrap_or_default());
-    // ShiViz anchors a file's expression at both ends, but its own examples have stray signs around their events.
+    // ShiViz anchors the expression at both ends, but its own examples have stray characters around their events.
     let expression = match first.trim() {
         "" if !is_clock_line(delimiter) && !body.lines().next().is_some_and(is_clock_line) => compile(EVENT_FIRST)?,
         _ if first.contains("(?<clock>") => compile(&format!("(?:{first})[ \t]*$"))?,
@@ -94,7 +94,7 @@ fn execution<'a>(draft: &mut Draft<'_>, document: &'a Document) -> Result<(Regex
     Ok((expression, first))
 }
 
-/// Rewrites an expression of JavaScript, in which some signs are literal that are special in Rust's dialect.
+/// Translates a JavaScript regular expression to Rust syntax, in which some of its literal characters are special.
 fn translate(expression: &str) -> String {
     let (mut result, mut in_class, mut rest) = (String::new(), false, expression.chars());
     while let Some(sign) = rest.next() {
@@ -125,7 +125,8 @@ fn is_count(text: &str) -> bool {
     text.starts_with(|sign: char| sign.is_ascii_digit()) && after.starts_with('}')
 }
 
-/// The highest own count of each host. A clock that knows of a later event is no violation: the log may be incomplete.
+/// Returns each host's highest own clock entry. A reference to a later event is not a violation, because the log may be
+/// incomplete.
 fn last_counts<'a>(draft: &mut Draft<'_>, events: &[Event<'a>]) -> BTreeMap<&'a str, u64> {
     let mut lasts = BTreeMap::new();
     for event in events {
@@ -140,7 +141,7 @@ fn last_counts<'a>(draft: &mut Draft<'_>, events: &[Event<'a>]) -> BTreeMap<&'a 
     lasts
 }
 
-/// Draws events that are in causal order. Returns the first one whose clock contradicts the others.
+/// Adds `events`, which must be in causal order. Returns the first event whose clock contradicts the others.
 fn draw(draft: &mut Draft<'_>, events: &[Event<'_>]) -> Option<Violation> {
     let mut drawn: BTreeMap<(&str, u64), (&Event<'_>, At)> = BTreeMap::new();
     let mut latest: BTreeMap<&str, (&Event<'_>, At)> = BTreeMap::new();
@@ -170,7 +171,7 @@ fn draw(draft: &mut Draft<'_>, events: &[Event<'_>]) -> Option<Violation> {
             cause.map(|(cause, _)| format!("An event of {host} knows less than an earlier one of {}.", cause.host))
         };
         violation = violation.or(fault.map(|text| Violation { at, text, lines: vec![event.line] }));
-        // News that came by way of another host is no message of its own.
+        // A dependency learned transitively through another host is not a direct message.
         let is_relayed = |cause: &Event<'_>| {
             causes
                 .iter()

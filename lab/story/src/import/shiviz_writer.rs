@@ -1,7 +1,7 @@
-//! Writes a story with arrows as a ShiViz log.
+//! Exports a story with arrows as a ShiViz log.
 //!
-//! Each lane is a host. What happens on a lane at one point is one event, and the vector clocks follow the arrows.
-//! ShiViz draws an arrow only if it brings news to its receiver, and it cannot draw a message that never arrives.
+//! Each lane becomes a host. Everything that happens in one lane at one time is a single event, and the vector clocks
+//! follow the arrows. ShiViz draws an arrow only if it advances the receiver's clock, and cannot draw lost messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -11,7 +11,8 @@ use crate::{At, Lane, LaneId, Story};
 
 use super::shiviz::CLOCK_FIRST;
 
-/// Each event repeats its whole clock, so the log can be far larger than the story. ShiViz draws much less than this.
+/// The output size limit, well above what ShiViz can display. Each event repeats its whole clock, so the log can be far
+/// larger than the story.
 const MAX_WRITTEN_BYTES: usize = 256 << 20;
 
 type Clock<'a> = BTreeMap<&'a str, u64>;
@@ -25,7 +26,7 @@ struct Event<'a> {
 }
 
 pub(crate) fn write(story: &Story) -> Result<String, String> {
-    // A message that takes no time arrives in a second round, after all sending at that point.
+    // A message with zero latency is received in a second round, after all sends at that time.
     let mut events: BTreeMap<(At, bool, LaneId), Event<'_>> = BTreeMap::new();
     for (mark, lane) in story.marks.iter().filter_map(|mark| Some((mark, mark.lane?))) {
         events.entry((mark.at, false, lane)).or_default().marks.push(&mark.text);
@@ -59,7 +60,7 @@ pub(crate) fn write(story: &Story) -> Result<String, String> {
             texts.extend(receives.map(|arrow| format!("receive {} from {}", arrow.text, host(arrow.from))));
             texts.extend(sends.map(|arrow| format!("send {} to {}", arrow.text, host(arrow.to))));
         }
-        // JavaScript ends a line at U+2028 and U+2029, too.
+        // JavaScript also treats U+2028 and U+2029 as line terminators.
         let text = texts.join("; ").replace(['\n', '\r', '\u{2028}', '\u{2029}'], " ");
         let _ = writeln!(log, "{} {}\n{text}", host(lane), serde_json::to_string(clock).unwrap_or_default());
         if log.len() > MAX_WRITTEN_BYTES {
@@ -69,7 +70,7 @@ pub(crate) fn write(story: &Story) -> Result<String, String> {
     Ok(log)
 }
 
-/// A name for each lane that is unique and has no white space.
+/// Returns a unique host name without whitespace for each lane.
 fn hosts(story: &Story) -> Vec<String> {
     let mut taken = BTreeSet::new();
     let host = |(place, lane): (usize, &Lane)| {

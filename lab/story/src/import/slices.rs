@@ -1,9 +1,9 @@
-//! Cuts JSON and EDN text into its values without parsing them.
+//! Splits JSON and EDN text into values without parsing them.
 //!
-//! A slice still knows its place in the file, so a finding can name its line. The scanner counts brackets and does not
-//! recurse, so any depth of nesting is safe. It accepts text that is cut off: the last value is then incomplete.
+//! Each slice points into the original file, so a finding can cite its line number. The scanner counts brackets instead
+//! of recursing, so any nesting depth is safe. Truncated text is accepted; its last value is then incomplete.
 
-/// The two notations. In JSON a colon separates; in EDN it begins a keyword, and a semicolon begins a comment.
+/// The input syntax. In JSON a colon is a separator. In EDN it starts a keyword, and a semicolon starts a comment.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Notation {
     Json,
@@ -11,7 +11,7 @@ pub(crate) enum Notation {
 }
 
 impl Notation {
-    /// The values of this text, one after the other.
+    /// Iterates over the top-level values in `text`.
     pub(crate) fn values(self, mut text: &str) -> impl Iterator<Item = &str> {
         std::iter::from_fn(move || {
             let (value, rest) = self.first(text)?;
@@ -25,7 +25,7 @@ impl Notation {
         self.values(value.strip_prefix(['[', '(', '{']).unwrap_or_default())
     }
 
-    /// The keys and values of an object or map. Keys lose their quotes or their colon.
+    /// Iterates over the entries of an object or map. Keys are stripped of their quotes or leading colon.
     pub(crate) fn fields(self, value: &str) -> impl Iterator<Item = (&str, &str)> {
         let mut items = self.values(value.strip_prefix('{').unwrap_or_default());
         std::iter::from_fn(move || Some((bare(items.next()?), items.next()?)))
@@ -41,14 +41,14 @@ impl Notation {
         self.items(self.field(value, key).unwrap_or_default())
     }
 
-    /// Whether this object or map is complete. One that is cut off has no closing brace, or that brace belongs to its
+    /// Whether an object or map is complete. If it is truncated, it has no closing brace or the brace belongs to its
     /// last item.
     pub(crate) fn is_closed(self, map: &str) -> bool {
         let end = |text: &str| text.as_bytes().as_ptr_range().end;
         map.ends_with('}') && self.items(map).last().is_none_or(|last| end(last) != end(map))
     }
 
-    /// The first value and the text after it. `None` at the end and at a closing bracket.
+    /// Returns the first value and the remaining text, or `None` at the end of the text or at a closing bracket.
     pub(crate) fn first(self, text: &str) -> Option<(&str, &str)> {
         let bytes = text.as_bytes();
         let (mut at, mut start, mut depth) = (0, 0, 0_usize);
@@ -60,14 +60,14 @@ impl Notation {
             match byte {
                 b';' if self == Self::Edn => at += bytes[at..].iter().take_while(|byte| **byte != b'\n').count(),
                 _ if self.separates(byte) => {}
-                // A tag such as `#jepsen.history.Op` is left out, and a set counts as the map that it looks like.
+                // Skip tags such as `#jepsen.history.Op`. A set `#{…}` is thereby scanned like a map.
                 b'#' if self == Self::Edn && bytes.get(at) != Some(&b'#') => at += self.word(&bytes[at..]),
                 b'[' | b'(' | b'{' => depth += 1,
                 _ => {
                     match byte {
                         b']' | b')' | b'}' => depth = depth.checked_sub(1)?,
                         b'"' => at += string(&bytes[at..]),
-                        // An EDN character: `\"` and `\[` open nothing.
+                        // An EDN character literal: `\"` and `\[` do not open a string or a vector.
                         b'\\' if at < bytes.len() => at += 1 + self.word(&bytes[at + 1..]),
                         _ => at += self.word(&bytes[at..]),
                     }

@@ -1,7 +1,7 @@
 //! Reads the counterexamples that TLC writes with `-dumpTrace json`.
 //!
 //! TLC's JSON loses types. A set, a sequence and a function over 1..n are all arrays. A record and any other function
-//! are objects, and a model value is a string. An object whose keys are all numbers is surely a function.
+//! are objects, and a model value is a string. An object whose keys are all numbers is certainly a function.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ pub(crate) fn read(text: &str) -> Behaviour<'_> {
     for text in Json.list(trace, "state") {
         state(text).map_or_else(|| behaviour.damaged.push(text), |state| drop(states.insert(state.number, state)));
     }
-    // An action is the state before it, its name, and the state after it. So a file that is cut off still has states.
+    // Each action includes its source and target states, so states can be recovered from a truncated file.
     for text in Json.list(trace, "action") {
         let mut parts = Json.items(text);
         let (before, action, after) = (parts.next().and_then(state), parts.next(), parts.next().and_then(state));

@@ -1,8 +1,9 @@
-//! Writes a moment of a story as a scenario of the laboratory.
+//! Generates a simulator scenario from a point in a story.
 //!
-//! The scenario begins with the voters, terms and log lengths of that moment. A run cannot begin with a leader, so the
-//! leader's timer runs out first and it stands for the next term. At a change of leader, `replay` adds its cause. The
-//! scenario's description says what differs from the story. This module writes text and does not link the simulator.
+//! The scenario starts with the voters, terms and log lengths at that point. A run cannot start with a leader, so the
+//! leader's election timer fires first and it campaigns for the next term. At a leader change, `replay` adds steps for
+//! the cause. The scenario's description lists the differences from the story. This module only generates text and does
+//! not link the simulator.
 
 use std::fmt::Write as _;
 
@@ -15,16 +16,16 @@ use super::replay::Change;
 /// The laboratory names its nodes `n1` to `n99`.
 pub(crate) const MAX_NODES: usize = 99;
 
-/// The longest log that is written. The laboratory accepts 1,000 entries, but a picture of so many shows nothing.
+/// The maximum generated log length. The simulator accepts 1,000 entries, but that many cannot be displayed legibly.
 const MAX_ENTRIES: u64 = 100;
 
-/// Why a story gives no scenario.
+/// The reason why no scenario can be generated from a story.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WhatIfError {
     /// No member has a role or a term.
     #[error("the story has no members with roles or terms; open the logs or the trace of a Raft cluster")]
     NoMembers,
-    /// The laboratory has fewer nodes.
+    /// The story has more members than the simulator supports.
     #[error("the story has {0} members and the laboratory at most {MAX_NODES}; open the files of fewer members")]
     TooManyMembers(usize),
 }
@@ -36,15 +37,15 @@ struct Member<'a> {
     votes: bool,
     term: Option<u64>,
     length: Option<u64>,
-    /// How much of the leader's log it has, as a leader last reported.
+    /// The member's matchIndex, as last reported by a leader.
     matched: Option<u64>,
     role: Option<SpanKind>,
 }
 
-/// The TOML of a scenario that begins as the story stands at `at`.
+/// Returns the TOML of a scenario that starts from the story's state at time `at`.
 ///
 /// # Errors
-/// If the story tells of no Raft members, or of more than the laboratory has.
+/// Fails if the story has no Raft members, or more than the simulator supports.
 pub fn what_if(story: &Story, at: At) -> Result<String, WhatIfError> {
     let cursor = at.min(story.end).max(story.begin);
     let change = Change::at(story, cursor);
@@ -67,15 +68,15 @@ pub fn what_if(story: &Story, at: At) -> Result<String, WhatIfError> {
     Ok(write(story, &start, members, absent.into_iter().chain([fault]).collect(), ""))
 }
 
-/// The moment that a scenario begins with.
+/// The starting point of a scenario.
 struct Start<'a> {
     at: At,
     leading: Option<&'a Leadership>,
-    /// Whether the scenario plays the end of that leadership again.
+    /// Whether the scenario replays the end of the leadership in `leading`.
     replays: bool,
 }
 
-/// The voters of a moment, and a sentence about the other members. The `leader` counts as a voter.
+/// Returns the voters at time `at`, and a sentence that lists the other members. `leader` always counts as a voter.
 fn members(story: &Story, at: At, leader: Option<LaneId>) -> Result<(Vec<Member<'_>>, Option<String>), WhatIfError> {
     let lanes = (0..).map(LaneId).zip(&story.lanes).filter(|(_, lane)| lane.kind == LaneKind::Member);
     let (mut members, mut absent) = (Vec::new(), Vec::new());
@@ -93,7 +94,7 @@ fn members(story: &Story, at: At, leader: Option<LaneId>) -> Result<(Vec<Member<
     Ok((members, (!absent.is_empty()).then_some(sentence)))
 }
 
-/// `differences` are sentences for the description, and `steps` follow the first election.
+/// Generates the TOML. `differences` are added to the description, and `steps` run after the first election.
 fn write(
     story: &Story,
     start: &Start<'_>,
@@ -102,14 +103,15 @@ fn write(
     steps: &str,
 ) -> String {
     let leads = |member: &Member<'_>| start.leading.is_some_and(|it| it.leader == member.lane);
-    // Only a leader keeps match indexes current. It reports 0 for a member that has not answered it yet.
+    // Only a leader keeps matchIndex up to date. It reports 0 for a member that has not responded yet.
     if let Some(whole) = members.iter().find(|it| leads(it)).and_then(|it| it.matched).filter(|index| *index > 0) {
         for member in &mut members {
             member.length = member.matched.filter(|index| *index > 0).map(|index| index.min(whole));
         }
     }
     if start.replays {
-        // The fault has begun by now. Its traces would keep the leader from winning.
+        // The fault has already begun. Undo its effects, which would prevent the leader from winning the first
+        // election.
         let term = members.iter().find(|it| leads(it)).and_then(|it| it.term);
         let has_few = 2 * members.iter().filter(|it| leads(it) || !it.is_down()).count() <= members.len();
         for member in &mut members {
@@ -157,12 +159,12 @@ impl Member<'_> {
     }
 }
 
-/// `None` for a member that joins later.
+/// Returns the member's state at time `at`, or `None` if it joins later.
 fn member<'a>(story: &Story, lane: LaneId, name: &'a str, at: At) -> Option<Member<'a>> {
     let is_state =
         |span: &&Span| !matches!(span.kind, SpanKind::Fault | SpanKind::Done | SpanKind::Failed | SpanKind::Indefinite);
     let states = || story.spans.iter().filter(|span| span.lane == lane).filter(is_state);
-    // Founding members start one after the other, but before the first leader wins.
+    // The initial members start at different times, but all before the first leader is elected.
     let founded = story.leaders.iter().map(|leadership| leadership.from).min().unwrap_or(At::MAX);
     if states().next().is_some_and(|first| first.from > at.max(founded)) {
         return None;
@@ -178,7 +180,7 @@ fn member<'a>(story: &Story, lane: LaneId, name: &'a str, at: At) -> Option<Memb
         lane,
         name,
         votes: value(Value::VOTER) != Some("false"),
-        // A number of TOML has 63 bits, and the run needs terms above this one.
+        // TOML integers have 63 bits, and the run needs headroom for higher terms.
         term: term.filter(|term| *term < 1 << 53),
         length: number("last_index").filter(|_| has_current_indexes(story)),
         matched: number("match"),
@@ -186,8 +188,8 @@ fn member<'a>(story: &Story, lane: LaneId, name: &'a str, at: At) -> Option<Memb
     })
 }
 
-/// A state trace tells the last index with every event. The log of a server tells it only at a start, an election or a
-/// snapshot, and the index grows unseen between them. Histories add no members.
+/// Whether `last_index` is always up to date. A state trace records it with every event, whereas a server log records
+/// it only at a start, an election or a snapshot. Histories contribute no members.
 fn has_current_indexes(story: &Story) -> bool {
     let formats = [Format::EtcdTrace, Format::CcfTrace, Format::Jepsen, Format::Porcupine].map(Format::name);
     story.formats.iter().all(|format| formats.contains(&format.as_str()))
@@ -223,7 +225,7 @@ fn write_logs(toml: &mut String, members: &[Member<'_>]) -> bool {
     true
 }
 
-/// A string of TOML.
+/// Quotes `text` as a TOML string.
 pub(crate) fn quoted(text: &str) -> String {
     serde_json::Value::from(text.replace(char::is_control, " ")).to_string()
 }

@@ -1,4 +1,4 @@
-//! Says what to look at after each cause, and what would settle the whole story.
+//! Troubleshooting advice: what to check for each cause, and what would resolve the story's remaining uncertainty.
 
 use super::cause::Finding;
 use super::cluster::Cluster;
@@ -11,10 +11,10 @@ use super::system::System;
 use crate::time::of_day;
 use crate::{Cause, Story};
 
-/// The last failed connections that are checked for a later success.
+/// The number of most recent connection failures that are checked for a later success.
 const MAX_BROKEN: usize = 32;
 
-/// Advises the reader on the next thing to check.
+/// Returns advice on what to check next.
 pub(super) fn advice(scene: &Scene, found: &Finding, system: &System) -> String {
     let (name, disk) = (scene.name, &system.disk);
     let suspect = found.suspect.map_or("that member", |who| scene.cluster.name(who));
@@ -67,7 +67,7 @@ pub(super) fn advice(scene: &Scene, found: &Finding, system: &System) -> String 
     rest.unwrap_or_default() + &first.unwrap_or_default() + &advice
 }
 
-/// The one log that would make this finding sure, if there is one.
+/// Returns a request for the log that would confirm this finding, if there is one.
 pub(super) fn wanted(scene: &Scene, found: &Finding) -> Option<String> {
     let (cluster, at) = (scene.cluster, of_day(scene.onset));
     let covers = |who: &Who| {
@@ -85,7 +85,8 @@ pub(super) fn wanted(scene: &Scene, found: &Finding) -> Option<String> {
     Some(format!("Add the log of {name}, from a minute before {at} to a minute after it."))
 }
 
-/// The one log or command that would settle what is open. The latest unsure cause has left its own in the story.
+/// Returns the log or command that would resolve the remaining uncertainty. `story.to_settle` already holds the request
+/// of the latest unconfirmed cause.
 pub(super) fn to_settle(cluster: &Cluster, leaders: &[Led], story: &Story) -> String {
     let (system, last) = (System::of(cluster), leaders.last());
     let is_unlogged = |who: &Who| cluster.members[*who].log.is_none();

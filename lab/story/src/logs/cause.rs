@@ -1,8 +1,8 @@
-//! Explains why a leader stopped leading.
+//! Diagnoses why a leadership ended.
 //!
-//! Each rule looks for the traces of one cause; the first that finds them decides. Lines that state a cause come
-//! before lines that only fit one. A finding is sure only if the logs also rule out the causes that look alike.
-//! `docs/logs.md` describes the rules for their users.
+//! Each rule looks for evidence of one cause, and the first match wins. Rules based on lines that state a cause run
+//! before those based on circumstantial evidence. A finding is `sure` only if the logs also rule out similar causes.
+//! `docs/logs.md` describes the rules for users.
 
 use super::event::{Event, Failure, MAX_FOLD, What, Who};
 use super::hints;
@@ -12,23 +12,23 @@ use super::stamp::SECOND;
 use crate::time::{count, duration, of_day};
 use crate::{At, Cause};
 
-/// A server that is told to stop leaves within this time: systemd kills it after 90 s.
+/// The maximum duration of a graceful shutdown: systemd kills the process after 90 s.
 const STOPPING: i64 = 90 * SECOND;
-/// A process that is back this soon was not first paused or cut off and then killed by a health check.
+/// A process that restarts within this time cannot have been paused or partitioned and then killed by a health check.
 const QUICK_RESTART: i64 = 5 * SECOND;
 
-/// A cause with its proof.
+/// A cause with its evidence.
 pub(super) struct Finding<'a> {
     pub cause: Cause,
     pub sure: bool,
-    /// One or two sentences.
+    /// The explanation, in one or two sentences.
     pub story: String,
     pub lines: Vec<&'a Event>,
-    /// The time that the fault is known to have lasted, and what to call it.
+    /// The start, end and label of the period during which the fault is known to have lasted.
     pub fault: Option<(At, At, String)>,
-    /// The member to look at, if it is not the leader.
+    /// The member to investigate, if not the leader.
     pub suspect: Option<Who>,
-    /// A slow sync just before the change, which the cause does not rest on.
+    /// A slow fsync just before the leader change, even if the diagnosis does not depend on it.
     pub sync: Option<&'a Event>,
 }
 
@@ -41,7 +41,7 @@ pub(super) fn finding<'a>(
     Finding { cause, sure, story, lines: lines.into_iter().flatten().collect(), fault: None, suspect: None, sync: None }
 }
 
-/// `lease` is the shortest silence that any leader has logged.
+/// Diagnoses the end of a leadership. `lease` is the shortest loss of contact that any leader has logged.
 pub(super) fn explain<'a>(scene: &Scene<'a>, lease: Option<i64>) -> Finding<'a> {
     let own = scene.cluster.reader.server.map(|server| super::servers::explain(server, scene));
     let found = own
@@ -76,18 +76,18 @@ pub(super) fn explain<'a>(scene: &Scene<'a>, lease: Option<i64>) -> Finding<'a> 
     found
 }
 
-/// The leader was told to stop, or was removed. Consul and Nomad remove themselves when they leave.
+/// Rule: the leader was shut down or removed. Consul and Nomad servers remove themselves when they leave.
 fn ordered<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let (name, leader) = (scene.name, scene.leader);
     let stop = scene.own_before().filter(|e| e.what == What::Stopping && e.at > scene.lost - STOPPING).last();
-    // The others cannot find a process gone before it is told to stop, whatever its clock says.
+    // The stop signal must precede the closed connection that the peers saw, whatever the leader's clock says.
     let stop = stop.or(scene.closed().and(scene.led.own_end).filter(|end| end.what == What::Stopping));
     let removal = scene.events().take_while(|event| event.at <= scene.lost + SLACK).find(|event| match event.what {
         What::Removed => event.peer == Some(leader),
         What::RemovedSelf => event.me == leader,
         What::Configured | What::Voters if scene.cluster.members[leader].anonymous => false,
         What::Configured => event.me == leader && !event.voters.is_empty() && !event.voters.contains(&leader),
-        // A member that catches up applies old lists.
+        // A member that is catching up applies old configurations.
         What::Voters if scene.led.own_end.is_some_and(|end| end.what == What::Started) => false,
         What::Voters => event.me == leader && !event.voters.contains(&leader),
         _ => false,
@@ -107,7 +107,7 @@ fn ordered<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     Some(finding(Cause::ConfigurationChange, true, story, [stop, removal]))
 }
 
-/// Vault sets up a new cluster in one term, and leads it in the next.
+/// Rule: Vault initializes a new cluster in one term, then restarts Raft and leads the next term.
 fn initialised<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let end = scene.led.own_end.filter(|end| end.what == What::Started)?;
     let line = scene.own_before().find(|e| e.what == What::Initialised && end.at - e.at < QUICK_RESTART)?;
@@ -127,17 +127,17 @@ fn transfer<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let begun = scene.own_before().find(|event| event.what == What::TransferBegun && near(event));
     let closed = scene.failures_to(Failure::Closed).find(|event| (at..at + BEFORE).contains(&event.at));
     let story = format!("{name} handed its leadership to {to} at {}.", of_day(at));
-    // A leader that has logged neither the handover nor its new role has no log of that time.
+    // If the leader logged neither the transfer nor its new role, its log does not cover that time.
     let ended = scene.led.own_end.is_some_and(|end| end.what != What::Started);
     let logged = scene.has_log() && (handed.is_some() || (ended && !scene.cluster.reader.logs_handovers));
-    // A log that shows no reason for a process that is gone at once was filtered.
+    // If the process exited immediately and its log shows no reason, the log was filtered.
     let unexplained = closed.is_some_and(|closed| closed.at < at + 2 * SECOND)
         && !scene.own_after().any(|event| event.what == What::Stopping && event.at < at + BEFORE);
     if closed.is_some() && (!logged || unexplained) {
         let story = format!("{story} Its connections then closed, so it was probably being stopped.");
         return Some(finding(Cause::Shutdown, false, story, [taken, closed]));
     }
-    // etcd also hands over when it is stopped. A log of only the Raft library's lines does not show the signal.
+    // etcd also transfers leadership on shutdown. A log with only the Raft library's lines does not show the signal.
     let whole = scene.led.line.what == What::Won || scene.has_log_for(BEFORE) || !scene.cluster.reader.logs_handovers;
     let sure = logged && whole && (begun.is_some() || handed.is_none());
     let doubt = if sure {
@@ -148,7 +148,8 @@ fn transfer<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     Some(finding(Cause::Transfer, sure, story + doubt, [begun, handed, taken]))
 }
 
-/// A pause during a sync is logged as a slow sync too. A leader with a slow disk still writes other lines.
+/// Rule: slow disk. A pause during fsync is also logged as a slow fsync, but only a running leader logs other lines
+/// meanwhile.
 fn slow_disk<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let syncs = || scene.own_before().chain(scene.own_after()).filter(|event| event.what == What::SlowSync);
     let sync = syncs().filter(|sync| scene.covers(sync)).max_by_key(|sync| sync.took)?;
@@ -167,7 +168,7 @@ fn slow_disk<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
 
 fn process_ended<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let (name, first) = (scene.name, scene.own_after().next());
-    // If members are mixed, the leader's later lines and its stop may be left out.
+    // In a mixed file, the leader's later lines, including its shutdown, may have been dropped.
     let dropped = scene.cluster.mixed && !scene.cluster.reader.logs_handovers;
     if dropped || first.is_some_and(|event| event.what != What::Started) {
         return None;
@@ -178,7 +179,7 @@ fn process_ended<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let closed = scene.failures_to(Failure::Closed).find(|event| event.at <= by && event.last >= alive - SLACK);
     let back = first.map(|back| format!(" It started again at {}.", of_day(back.at))).unwrap_or_default();
     let ran_on = first.is_none() && scene.cluster.members[scene.leader].log.is_some_and(|(_, last)| last > by);
-    // A process that is killed does not close its pipelines first.
+    // A killed process does not close its replication pipelines first.
     if let Some(last) = last.filter(|last| last.what == What::StopsSending && last.at > scene.onset - BEFORE)
         && !ran_on
         && closed.or(first).is_some()
@@ -215,8 +216,9 @@ fn process_ended<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     Some(Finding { fault, ..finding(Cause::ProcessEnded, sure, story, [closed, first]) })
 }
 
-/// A log that just ends may have been collected before its writer stopped. The others can tell that it was not stopped:
-/// it handed nothing over to the winner. If they reach it again, its log surely lacks lines.
+/// Whether the peers' logs rule out a graceful shutdown, given that the leader's log may have been collected too early.
+/// A shutdown would have transferred leadership to the winner. If a peer reconnects later, the log is certainly
+/// incomplete.
 fn rules_out_stop(scene: &Scene, closed: &Event) -> bool {
     let mut later = scene.cluster.since(closed.me, closed.at).take(MAX_READ);
     scene.cluster.reader.logs_handovers
@@ -224,7 +226,7 @@ fn rules_out_stop(scene: &Scene, closed: &Event) -> bool {
         && !later.any(|event| event.what == What::Reached && event.peer == Some(scene.leader))
 }
 
-/// The leader says how long it stalled. A heartbeat also waits for a disk or for a lock, but then other lines go on.
+/// Rule: the leader logged a stall. A heartbeat can also be delayed by the disk or a lock, but then logging continues.
 fn stalled<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let (name, woke) = (scene.name, scene.own_after().next()?);
     let stall =
@@ -242,16 +244,16 @@ fn stalled<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     Some(Finding { fault, ..finding(Cause::Paused, silent && !synced, story, [Some(stall), scene.led.own_end]) })
 }
 
-/// A leader that runs notices soon that it is cut off. One that notices nothing did not run.
+/// Rule: a running leader soon notices a partition, so one that noticed nothing was paused.
 fn silent<'a>(scene: &Scene<'a>, lease: Option<i64>) -> Option<Finding<'a>> {
-    // If members are mixed, the lines that break the silence may be left out.
+    // In a mixed file, the lines that would disprove the silence may have been dropped.
     if scene.cluster.mixed {
         return None;
     }
     let (name, reader) = (scene.name, scene.cluster.reader);
     let end = scene.led.own_end.filter(|end| !matches!(end.what, What::Started | What::Stopping))?;
     let woke = scene.own_after().next()?;
-    // A quiet log may begin with the waking. These two lines show that its writer still led.
+    // A quiet log may start when the process resumes. These two events show that the member was still leader.
     let quiet = end.at <= woke.latest() + SECOND
         && (scene.has_log() || matches!(end.what, What::SteppedDown | What::HigherTerm));
     let own = scene.cluster.before(scene.leader, end.at).take(MAX_READ).take_while(|e| e.at >= end.at - BEFORE);
@@ -261,12 +263,12 @@ fn silent<'a>(scene: &Scene<'a>, lease: Option<i64>) -> Option<Finding<'a>> {
         |event: &&Event| event.what == What::Silent && event.peer == Some(scene.leader) && event.at > scene.lost;
     let expired = scene.failures_from(Failure::TimedOut).find(|event| event.at <= woke.latest() + SECOND);
     let witnessed = scene.events().find(unheard).or(expired);
-    // A clock that is ahead makes a prompt reaction look late too.
+    // A clock that is ahead also makes a prompt reaction look late.
     let clock = scene.cluster.members[scene.leader].lane.clock;
     let proven = witnessed.is_some() || clock.is_some_and(|clock| (1..late / 2).contains(&clock.uncertainty_us));
     let replaced =
         quiet && proven && late > reader.steps_down_within_us && scene.next.is_some_and(|next| next.from < woke.at);
-    // The leader's own measure of the silence needs no other clock.
+    // The leader measures the silence itself, so clock skew does not matter.
     let overslept = reader.logs_silence && silence.zip(lease).is_none_or(|(event, lease)| event.took > lease * 3 / 2);
     // An excerpt may begin between the two lines.
     let overslept = overslept && (silence.is_some() || scene.has_log_for(SLACK) || late > reader.steps_down_within_us);
@@ -285,7 +287,7 @@ fn silent<'a>(scene: &Scene<'a>, lease: Option<i64>) -> Option<Finding<'a>> {
     Some(Finding { fault, ..finding(Cause::Paused, sure, story, [silence, Some(end), witnessed]) })
 }
 
-/// The leader stepped down because of its followers: they had ended, or their disks stalled.
+/// Rule: the leader stepped down because its followers had exited or their disks had stalled.
 fn quorum_lost<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let (end, cluster) = (scene.stepped_down()?, scene.cluster);
     let listed = cluster.before(scene.leader, end.at).take(MAX_READ).find(|event| !event.voters.is_empty());
@@ -301,7 +303,7 @@ fn quorum_lost<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
             .since(who, end.at - SECOND)
             .next()
             .is_some_and(|e| e.what != What::Started && e.at < end.at + BEFORE);
-        // A member that joins or restarts refuses connections for a moment.
+        // A member that is joining or restarting briefly refuses connections.
         let reached = |since: At| {
             let mut later =
                 cluster.before(scene.leader, end.at).take(MAX_READ).take_while(|e| e.at >= since - MAX_FOLD);
@@ -331,7 +333,7 @@ fn quorum_lost<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
         .then(|| finding(Cause::SlowDisk, false, story, lines))
 }
 
-/// The leader heard the others, and they did not hear it.
+/// Rule: one-way partition in which the leader receives messages but its own are lost.
 fn unheard<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     scene.missed.and(scene.next.filter(|next| next.leader != scene.leader))?;
     let campaigns =
@@ -349,10 +351,10 @@ fn unheard<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     sure.then(|| finding(Cause::OneWayCut, true, story, [Some(heard), Some(timeout)]))
 }
 
-/// The leader ran and did not hear the others.
+/// Rule: the leader was running but received no messages from its peers.
 fn cut_off<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let (end, name) = (scene.stepped_down()?, scene.name);
-    // hashicorp/raft's followers log no new leader. They name it when they miss it, or refuse a vote because of it.
+    // hashicorp/raft followers do not log a new leader. They name it only when it times out or when rejecting a vote.
     let rejoins = |e: &Event| {
         let named = e.leader.is_some_and(|leader| leader != scene.leader) || e.what == What::Announced;
         named || (matches!(e.what, What::Follows | What::Won | What::Started | What::GotVote) && e.peer != Some(e.me))
@@ -366,7 +368,7 @@ fn cut_off<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
         campaigns.iter().map_while(|&campaign| scene.answer(campaign, |who| who != scene.leader)).collect();
     let (own, theirs) = (scene.failures_from(Failure::TimedOut).next(), scene.failures_to(Failure::TimedOut).next());
     let stepped = format!("{name} ran, heard no quorum, and stepped down at {}.", of_day(end.at));
-    // After a short cut the others hear one or two campaigns too, before the connections recover.
+    // After a short partition, the peers also receive one or two vote requests before the connections recover.
     if heard.len() >= 3
         || (!heard.is_empty() && own.is_some() && theirs.is_none() && scene.cluster.reader.followers_name_leaders)
     {
@@ -379,10 +381,10 @@ fn cut_off<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
             [Some(end), campaigns.first().copied(), heard.first().copied(), own],
         ));
     }
-    // Followers that stall together also leave the leader alone, but then no other leader rules while it is alone.
+    // Followers that stall together also isolate the leader, but then no other leader is elected in the meantime.
     let rival = scene.next.filter(|next| next.leader != scene.leader && next.from - end.at < STOPPING);
     let apart = rival.and_then(|next| {
-        // A silence that begins later, and a campaign after the next leader's end, belong to the next fault.
+        // A silence that starts later, or a campaign after the next leadership has ended, belongs to the next fault.
         let unheard = |e: &&Event| {
             e.what == What::Silent
                 && e.me == next.leader
@@ -391,14 +393,14 @@ fn cut_off<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
         };
         let campaign =
             alone().find(|event| event.what.is_campaign() && event.at > next.from + SLACK && event.at < later);
-        // A request of hashicorp/raft times out after 10 s, when the cut may be over.
+        // A hashicorp/raft request times out after 10 s, by which time the partition may have healed.
         let back = since_end().find(|event| rejoins(event)).map_or(later, |event| event.at.min(later));
         let timeout =
             || scene.failures_to(Failure::TimedOut).find(|event| (next.from + SECOND..back).contains(&event.at));
         let timeout = || timeout().filter(|_| scene.cluster.reader.followers_name_leaders);
         campaign.or_else(|| scene.events().find(unheard)).or_else(timeout).filter(|_| next.won)
     });
-    // The signs of a one-way cut come late. A log that ends during the cut may lack them.
+    // Evidence of a one-way partition appears late, so a log that ends during the partition may lack it.
     let ends_early = scene.cluster.members[scene.leader].log.is_some_and(|(_, last)| last < end.at + BEFORE)
         && since_end().all(|event| !rejoins(event))
         && !heard.is_empty();
@@ -417,7 +419,7 @@ fn cut_off<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     Some(finding(cause, apart.is_some() && !ends_early, stepped + doubt, [Some(end), apart, own, theirs]))
 }
 
-/// One member had raised its term alone. The leader must step down when it learns of that term.
+/// Rule: an isolated member increased its term, which forces the leader to step down when it sees that term.
 fn disrupted<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let end = scene.led.own_end.filter(|end| end.what == What::HigherTerm)?;
     let other = end.peer?;
@@ -429,7 +431,7 @@ fn disrupted<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let alone = earlier.take_while(|event| !matches!(event.what, What::Follows | What::Won));
     let campaigns: Vec<&Event> =
         alone.filter(|event| event.what == What::Candidate && event.term > scene.led.term).collect();
-    // Without that member's log, an election that it won fairly looks the same.
+    // Without that member's log, this is indistinguishable from a regular election that it won.
     if campaigns.is_empty() && (end.term.is_none() || scene.next.is_none()) {
         return None;
     }

@@ -1,8 +1,8 @@
-//! Lines up the members' clocks.
+//! Estimates and corrects clock skew between members.
 //!
-//! A message arrives after it was sent. Each message whose two ends are in the logs therefore bounds the difference of
-//! two clocks from one side, and its answer from the other. Shortest paths combine these bounds. A clock is corrected
-//! only if the bounds exclude that it is right.
+//! A message is received after it is sent. Each message that is logged at both ends therefore bounds the offset between
+//! two clocks in one direction, and its response bounds it in the other. All-pairs shortest paths combine these bounds.
+//! A clock is corrected only if the bounds exclude an offset of zero.
 
 use std::collections::BTreeMap;
 
@@ -12,17 +12,17 @@ use super::stamp::{MS, SECOND, nearest_zone};
 use crate::time::duration;
 use crate::{Offset, Story};
 
-/// No message bounds this difference. Two of these add up without overflow.
+/// The bound for an unconstrained offset. The sum of two does not overflow.
 const UNBOUNDED: i64 = i64::MAX / 4;
-/// Clocks drift. Each of these allowances is tried until the bounds of all elections fit together.
+/// Allowances for clock drift, tried in order until the bounds from all elections are consistent.
 const DRIFTS: [i64; 4] = [0, 10 * MS, 100 * MS, SECOND];
-/// Delays in two elections that agree this closely are a clock's offset, and not chance.
+/// Delays in two elections that match this closely indicate a clock offset rather than a coincidence.
 const AGREEMENT: i64 = 50 * MS;
 
-/// A message: the sender, the receiver, its term, and the most that the receiver's clock can be ahead.
+/// A message: sender, receiver, term, and an upper bound on how far the receiver's clock is ahead.
 type Pair = (Who, Who, u64, i64);
 
-/// The refusals and campaigns of each member that are compared. Their product is the work for two members.
+/// The maximum number of vote rejections and of campaigns compared per member. The work per pair is their product.
 const MAX_MATCHED: usize = 100;
 
 pub(super) fn align(cluster: &mut Cluster, story: &mut Story) {
@@ -69,8 +69,9 @@ pub(super) fn align(cluster: &mut Cluster, story: &mut Story) {
     cluster.sort();
 }
 
-/// hashicorp/raft logs a refusal without its term. Refusals belong to campaigns if one delay fits far more of them
-/// than any other. Each such delay comes as two pairs, since it was seen more than once.
+/// Matches vote rejections to campaigns, because hashicorp/raft logs a rejection without its term. They match if one
+/// delay fits far more of them than any other. Each such delay is returned as two pairs, since it was observed
+/// repeatedly.
 fn refusals(cluster: &Cluster) -> Vec<Pair> {
     let (mut heard, mut asked) = (BTreeMap::<_, Vec<i64>>::new(), BTreeMap::<_, Vec<i64>>::new());
     for event in cluster.events.iter().filter(|event| !event.coarse && !cluster.reader.followers_name_leaders) {
@@ -79,7 +80,7 @@ fn refusals(cluster: &Cluster) -> Vec<Pair> {
             (What::PreCandidate | What::Candidate, _) => asked.entry(event.me).or_default(),
             _ => continue,
         };
-        // An election follows its pre-vote at once.
+        // An election immediately follows its pre-vote, so count the two once.
         if times.len() < MAX_MATCHED && times.last().is_none_or(|last| event.at - last > 2 * AGREEMENT) {
             times.push(event.at);
         }
@@ -93,15 +94,15 @@ fn refusals(cluster: &Cluster) -> Vec<Pair> {
         let (best, delay) = delays.iter().enumerate().map(fits).max()?;
         let (rival, _) =
             delays.iter().enumerate().map(fits).filter(|(_, other)| (other - delay).abs() > AGREEMENT).max()?;
-        // Two equal delays among many are chance.
+        // Among many delays, two equal ones may be a coincidence.
         let needed = if delays.len() > MAX_MATCHED { 2 * rival + 1 } else { 2 * rival };
         (best >= needed).then_some([0, 1].map(|term| (from, to, term, delay + MS)))
     };
     heard.into_iter().filter_map(matched).flatten().collect()
 }
 
-/// The messages of elections. Their terms pair them, so the pairs hold however wrong the clocks are. A `late` pair is
-/// a victory and a follower that misses that leader: a true bound, and a poor estimate.
+/// Returns the election messages, matched by term so that the result is independent of clock skew. If `late` is set,
+/// pairs an election win with a follower's later timeout on that leader, which is a valid bound but a poor estimate.
 fn pairs(events: &[Event], late: bool) -> Vec<Pair> {
     let mut sent = BTreeMap::new();
     for event in events {
@@ -118,13 +119,14 @@ fn pairs(events: &[Event], late: bool) -> Vec<Pair> {
             _ => return None,
         };
         let sending = sent.get(&(what, from, to, Some(term)))?;
-        // Times are cut to milliseconds.
+        // Timestamps are truncated to milliseconds.
         (from != event.me).then_some((from, event.me, term, event.latest() + MS - sending.at))
     };
     events.iter().filter_map(pair).collect()
 }
 
-/// For each two members, the most that the second's clock is ahead of the first's. `None` if the bounds contradict.
+/// For each pair of members, computes how far the second clock can be ahead of the first (Floyd–Warshall). Returns
+/// `None` if the bounds are inconsistent.
 fn bounds(pairs: &[Pair], members: usize, drift: i64) -> Option<Vec<Vec<i64>>> {
     let mut most = vec![vec![UNBOUNDED; members]; members];
     for &(from, to, _, delay) in pairs {
@@ -143,7 +145,7 @@ fn bounds(pairs: &[Pair], members: usize, drift: i64) -> Option<Vec<Vec<i64>>> {
     Some(most)
 }
 
-/// The member whose clock becomes the axis: one with a time zone, that agrees with the most others.
+/// Chooses the reference clock: preferably one with a time zone that agrees with the most other clocks.
 fn base(cluster: &Cluster, logged: &[Who], most: &[Vec<i64>]) -> Who {
     let rank = |&who: &Who| {
         let others = || {
@@ -156,7 +158,8 @@ fn base(cluster: &Cluster, logged: &[Who], most: &[Vec<i64>]) -> Who {
     logged.iter().copied().rev().max_by_key(rank).unwrap_or(0)
 }
 
-/// An offset between two bounds. A message is mostly fast, so one bound is an estimate too, if it is no chance delay.
+/// Estimates an offset within `low..=high`. Most messages are fast, so a one-sided bound also serves as an estimate
+/// unless it may be a random delay.
 fn estimate(who: Who, low: i64, high: i64, pairs: &[Pair]) -> Option<i64> {
     let (bound, side) = match (low > -UNBOUNDED, high < UNBOUNDED) {
         (true, true) => {
@@ -175,7 +178,7 @@ fn estimate(who: Who, low: i64, high: i64, pairs: &[Pair]) -> Option<i64> {
         (if side > 0 { to } else { from }) == who && (delay - bound * side).abs() < AGREEMENT
     };
     let terms = || pairs.iter().filter(is_close).map(|&(_, _, term, _)| term);
-    // Whole seconds make every bound up to a second too wide.
+    // Timestamps with one-second resolution widen every bound by up to a second.
     let repeated = bound.abs() > SECOND + AGREEMENT && terms().min() != terms().max();
     (repeated || bound * side < 0).then_some(bound)
 }

@@ -1,4 +1,4 @@
-//! Joins the sources of one cluster: one member for each lane, one list of events without duplicates.
+//! Joins the sources of one cluster into one lane per member and a single deduplicated list of events.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,26 +10,26 @@ use super::writers::{self, UNIQUE_ID, resolve};
 use super::{hearsay, mixed};
 use crate::{At, Lane, Story};
 
-/// The name of a member that no line names.
+/// The placeholder name of a member that no line identifies.
 pub(super) const WRITER: &str = "the writer";
-/// A thread may write a line or two late. More lines behind the time show a clock that was set back.
+/// The number of backdated lines that indicates a clock jump. A thread may write one or two lines late.
 const MIN_BEHIND: u64 = 3;
 
 /// The members and their events. Every [`Who`] in it is an index into `members`.
 pub(super) struct Cluster {
     pub reader: &'static Reader,
     pub members: Vec<Member>,
-    /// In the order of time.
+    /// Sorted by time.
     pub events: Vec<Event>,
-    /// The collectors' names for the writers, which may name the program.
+    /// The log collectors' tags, which may identify the product.
     pub tags: BTreeSet<String>,
-    /// Some log has lines of the level info.
+    /// Whether any log has lines at level INFO.
     pub verbose: bool,
     /// The file of each source.
     pub files: Vec<usize>,
-    /// Some clock is corrected by an estimate that may be seconds off.
+    /// Whether any clock was corrected by an estimate that may be off by seconds.
     pub rough_clocks: bool,
-    /// A file mixes members, so lines that bear on the causes are left out.
+    /// Whether a file interleaves several members, so that lines relevant to the diagnosis were dropped.
     pub mixed: bool,
     /// The evidence up to this time was dropped.
     pub thinned: Option<At>,
@@ -38,18 +38,18 @@ pub(super) struct Cluster {
 #[derive(Default)]
 pub(super) struct Member {
     pub lane: Lane,
-    /// The times of its first and last line, if it has a log.
+    /// The timestamps of the member's first and last line, if it has a log.
     pub log: Option<(At, At)>,
-    /// No line tells its id or address. Lists of members never hold it, and it may have a second lane.
+    /// Whether the member's id and address are unknown. If so, it matches no member list and may have a second lane.
     pub anonymous: bool,
-    /// Its lines have no time zone.
+    /// Whether the member's timestamps lack a time zone.
     pub zoneless: bool,
-    /// Its events, as indexes.
+    /// Indexes into `Cluster::events`.
     pub events: Vec<usize>,
 }
 
 impl Cluster {
-    /// Puts the events in order, and lists each member's.
+    /// Sorts the events by time and rebuilds each member's event index.
     pub fn sort(&mut self) {
         self.events.sort_by_key(|event| event.at);
         self.members.iter_mut().for_each(|member| member.events.clear());
@@ -62,7 +62,7 @@ impl Cluster {
         &self.members[who].lane.name
     }
 
-    /// `a`, `a and b`, `a, b and c`.
+    /// Formats the members' names as `a`, `a and b` or `a, b and c`.
     pub fn names(&self, members: impl IntoIterator<Item = Who>) -> String {
         let names: Vec<&str> = BTreeSet::from_iter(members).into_iter().map(|who| self.name(who)).collect();
         match names.split_last() {
@@ -71,23 +71,24 @@ impl Cluster {
         }
     }
 
-    /// A member's events from a time on.
+    /// Returns a member's events at or after `at`.
     pub fn since(&self, who: Who, at: At) -> impl DoubleEndedIterator<Item = &Event> + Clone {
         let own = &self.members[who].events;
         own[own.partition_point(|&n| self.events[n].at < at)..].iter().map(|&n| &self.events[n])
     }
 
-    /// A member's events up to a time, the latest first.
+    /// Returns a member's events at or before `at`, latest first.
     pub fn before(&self, who: Who, at: At) -> impl Iterator<Item = &Event> + Clone {
         let own = &self.members[who].events;
         own[..own.partition_point(|&n| self.events[n].at <= at)].iter().rev().map(|&n| &self.events[n])
     }
 }
 
-/// Hands out lanes.
+/// Assigns lanes to members.
 struct Roster<'a> {
     names: &'a Names,
-    /// A member by its id or address; one that no line names, by the first source of its family.
+    /// The key of each lane: `Ok` with an id or address, or for an anonymous member `Err` with its family's first
+    /// source.
     keys: Vec<Result<Who, usize>>,
     full: bool,
 }
@@ -108,7 +109,7 @@ impl Roster<'_> {
     }
 }
 
-/// The largest cluster in the input, if there is one. Says what is left out.
+/// Assembles the largest cluster in the input, if any. Reports omitted input in `story.problems`.
 pub(super) fn assemble(mut gathered: Gathered, story: &mut Story) -> Option<Cluster> {
     let (ours, others) = writers::split(&gathered);
     let Some(&first) = ours.first() else {
@@ -170,7 +171,7 @@ fn to_lanes(event: &mut Event, writer: Option<Who>, roster: &mut Roster) -> Opti
     Some(())
 }
 
-/// A member's id and address, and its name if a line tells it.
+/// Builds a member from its id, address and name, as far as the logs reveal them.
 fn describe(key: Result<Who, usize>, names: &Names) -> Member {
     let Ok(who) = key else { return Member { anonymous: true, ..Member::default() } };
     let text = |who: Who| names.texts[who].clone();
@@ -185,7 +186,7 @@ fn describe(key: Result<Who, usize>, names: &Names) -> Member {
     Member { lane: Lane { name, id: id.map(text), address: address.map(text), ..Lane::default() }, ..Member::default() }
 }
 
-/// Notes the time that each member's log covers.
+/// Records the period that each member's log covers.
 fn cover(
     members: &mut [Member],
     events: &[Event],
@@ -203,7 +204,7 @@ fn cover(
     }
 }
 
-/// Names the members that no line names: by their host, pod or file, or else by the start of their id.
+/// Names the unnamed members after their host, pod or file, or else after a prefix of their id.
 fn label(members: &mut [Member], gathered: &Gathered, lanes: &BTreeMap<usize, Who>, story: &mut Story) {
     let (mut hints, mut tagged) = (BTreeMap::new(), BTreeSet::new());
     for (&n, &lane) in lanes {
@@ -218,7 +219,7 @@ fn label(members: &mut [Member], gathered: &Gathered, lanes: &BTreeMap<usize, Wh
         tagged.extend(pod.map(|_| lane));
     }
     let hosts: Vec<Option<String>> = members.iter().map(|member| host(member.lane.address.as_deref()?)).collect();
-    // `etcd-server-e1` and `etcd-server-e2` are `e1` and `e2`, but `etcd-0` stays.
+    // Shorten `etcd-server-e1` and `etcd-server-e2` to `e1` and `e2`, but keep `etcd-0`.
     let stems: Vec<_> = hints.values().map(|hint| hint.rsplit_once(['-', '_'])).collect();
     let shared = |stem: &Option<(&str, &str)>| {
         stem.zip(stems[0]).is_some_and(|(a, b)| a.0 == b.0 && a.1.starts_with(char::is_alphabetic))
@@ -231,9 +232,9 @@ fn label(members: &mut [Member], gathered: &Gathered, lanes: &BTreeMap<usize, Wh
         let hint = hints.get(&n).copied().filter(|hint| hints.values().filter(|other| *other == hint).count() == 1);
         let short = lane.id.as_deref().map(|id| &id[..id.floor_char_boundary(8)]);
         let host = hosts[n].as_deref().filter(|_| hosts.iter().filter(|other| **other == hosts[n]).count() == 1);
-        // People know etcd's ids, which have 16 digits, and no longer ones.
+        // Operators recognize etcd's 16-digit ids. For longer ids, prefer the address.
         let address = lane.address.as_deref().filter(|_| lane.id.as_ref().is_none_or(|id| id.len() > 16));
-        // One file is named after the incident, and one of several after its member.
+        // A single file is usually named after the incident; with several files, each is named after its member.
         let (tag, file) = (hint.filter(|_| tagged.contains(&n)), hint.filter(|_| story.files.len() > 1));
         let choices = [Some(lane.name.as_str()), tag, host, address, file, short, lane.address.as_deref()];
         let (label, id) = (Some(lane.name.as_str()), lane.id.as_deref());
@@ -243,7 +244,7 @@ fn label(members: &mut [Member], gathered: &Gathered, lanes: &BTreeMap<usize, Wh
             None => [None, None],
         };
         let name = own.into_iter().chain(choices).flatten().find(|name| !name.is_empty()).unwrap_or(WRITER);
-        // A member that replaces another often takes its name.
+        // A replacement member often reuses the old member's name.
         let name = if taken.contains(name) { format!("{name} ({})", n + 1) } else { name.to_owned() };
         if lane.id.is_none() && lane.address.is_none() {
             let file = lanes.iter().find(|&(_, &lane)| lane == n).map(|(&source, _)| gathered.sources[source].file);
@@ -259,13 +260,13 @@ fn label(members: &mut [Member], gathered: &Gathered, lanes: &BTreeMap<usize, Wh
     }
 }
 
-/// `db-0` of `db-0.example.test:8201`.
+/// Returns the first label of a host name: `db-0` for `db-0.example.test:8201`.
 fn host(address: &str) -> Option<String> {
     let host = address.split(['.', ':']).next()?;
     (host.starts_with(char::is_alphabetic) && host != "localhost" && !address.contains("::")).then(|| host.to_owned())
 }
 
-/// Counts once what two sources of one member both tell. A jump back into such lines is no clock's.
+/// Removes events that appear in two sources of one member. A backward jump caused by such overlap is not a clock jump.
 fn drop_duplicates(cluster: &mut Cluster, sources: &[Source], lanes: &BTreeMap<usize, Who>, story: &mut Story) {
     let (mut seen, mut twice, mut overlapping) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
     cluster.events.retain(|event| {
@@ -275,7 +276,7 @@ fn drop_duplicates(cluster: &mut Cluster, sources: &[Source], lanes: &BTreeMap<u
             *first = (event.source, event.last);
             return true;
         }
-        // Lines of whole seconds on both sides of a rotation look alike.
+        // With one-second resolution, distinct lines on either side of a log rotation look identical.
         if sources[event.source].first >= sources[first.0].last && sources[event.source].last > event.latest() {
             return true;
         }

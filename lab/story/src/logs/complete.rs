@@ -1,11 +1,11 @@
-//! Fills in what a line leaves to the lines around it, and drops what a member only repeats at its start.
+//! Infers missing event fields from neighbouring lines, and drops events that a member merely replays at startup.
 
 use super::cluster::Cluster;
 use super::event::{Event, What};
 use super::scene::MAX_READ;
 use super::stamp::SECOND;
 
-/// How long a start may repeat old changes of members, if no line marks the end of that.
+/// The assumed duration of the startup replay of old membership changes, if no line marks its end.
 const REPLAY: i64 = 5 * SECOND;
 
 pub(super) fn complete(cluster: &mut Cluster) {
@@ -17,26 +17,26 @@ pub(super) fn complete(cluster: &mut Cluster) {
         kept_terms(&mut cluster.events, &member.events);
         replays(&mut cluster.events, &member.events);
     }
-    // If timeouts are left out, every election looks like a handover.
+    // In a mixed file, timeouts may have been dropped, which makes every election look like a leadership transfer.
     added.retain(|event| !cluster.mixed || event.what != What::TakesOver);
-    // The member that handed over stops sending its log at that time.
+    // The member that transferred leadership stops replicating at that time.
     for taken in &mut added {
         let soon = &cluster.events[cluster.events.partition_point(|event| event.at < taken.at - SECOND)..];
         let soon = soon.iter().take(MAX_READ).take_while(|event| event.at < taken.at + SECOND);
         taken.peer =
             soon.filter(|event| event.what == What::StopsSending).map(|event| event.me).find(|&who| who != taken.me);
     }
-    // A log that begins with the campaign may only lack the timeout.
+    // If a log starts with the campaign, the timeout may simply be missing.
     added.retain(|taken| {
         taken.peer.is_some() || cluster.members[taken.me].log.is_some_and(|(begin, _)| begin < taken.at)
     });
-    // A stable sort keeps each before the line that it stands for.
+    // The stable sort keeps each added event before the line that implies it.
     cluster.events.splice(0..0, added);
     cluster.events.retain(|event| event.what != What::Names);
     cluster.sort();
 }
 
-/// A campaign without a pre-vote raises the term each time.
+/// Whether the cluster uses pre-vote. Without pre-vote, every campaign increments the term.
 fn uses_pre_vote(cluster: &Cluster) -> bool {
     let repeats = |who: usize| {
         let terms = cluster.since(who, i64::MIN).filter(|event| event.what == What::Campaign).map(|event| event.term);
@@ -45,9 +45,9 @@ fn uses_pre_vote(cluster: &Cluster) -> bool {
     cluster.events.iter().any(|event| event.what == What::PreVoteWon) || (0..cluster.members.len()).any(repeats)
 }
 
-/// Tells pre-votes, elections and handovers apart, and gives a victory its term.
+/// Classifies campaigns as pre-votes, elections or leadership transfers, and assigns a term to each election win.
 ///
-/// hashicorp/raft logs no handover. Its only sign is a campaign that no timeout precedes.
+/// hashicorp/raft does not log a transfer. The only evidence is a campaign without a preceding timeout.
 fn campaigns(events: &mut [Event], own: &[usize], pre_vote: bool, added: &mut Vec<Event>) {
     let (mut timeout, mut term, mut stands) = (None, None, false);
     for &n in own {
@@ -56,7 +56,7 @@ fn campaigns(events: &mut [Event], own: &[usize], pre_vote: bool, added: &mut Ve
             What::TimedOut => timeout = Some(n),
             What::Campaign => {
                 let was = events[n].term.and_then(|term| term.checked_sub(1));
-                // A candidate that stands again was not told to; its timeout was filtered out.
+                // A repeated campaign is not a transfer; its timeout line was filtered out.
                 let handed = timeout.is_none() && !stands;
                 stands = true;
                 if let Some(timeout) = timeout.take() {
@@ -79,7 +79,7 @@ fn campaigns(events: &mut [Event], own: &[usize], pre_vote: bool, added: &mut Ve
     }
 }
 
-/// Gives the line of a lost leader that leader's term: the writer's own before the step that lost it.
+/// Sets `was` on each `LostLeader` event to the lost leader's term, which is the member's term before the loss.
 fn lost_terms(events: &mut [Event], own: &[usize]) {
     let (mut was, mut stepped_down) = (None, false);
     for &n in own {
@@ -87,7 +87,7 @@ fn lost_terms(events: &mut [Event], own: &[usize]) {
         match event.what {
             What::TimedOut | What::HigherTerm | What::TakesOver => was = event.was,
             What::LostLeader => {
-                // Only a leader that steps down by itself keeps its term.
+                // Only a leader that steps down on its own keeps its term.
                 let kept = std::mem::take(&mut stepped_down) && event.leader == Some(event.me);
                 event.was = was.take().or(event.term.filter(|_| kept));
             }
@@ -98,7 +98,7 @@ fn lost_terms(events: &mut [Event], own: &[usize]) {
     }
 }
 
-/// A leader that steps down by itself keeps its term, which its next line tells.
+/// Sets `was` on each `SteppedDown` event from the next line, because stepping down does not change the term.
 fn kept_terms(events: &mut [Event], own: &[usize]) {
     for (&n, &next) in own.iter().zip(own.iter().skip(1)) {
         let at_once = events[next].at - events[n].at <= SECOND;
@@ -108,7 +108,7 @@ fn kept_terms(events: &mut [Event], own: &[usize]) {
     }
 }
 
-/// Drops the changes of members that a start repeats. The last list of voters stays.
+/// Drops the membership changes that are replayed at startup, but keeps the last voter list.
 fn replays(events: &mut [Event], own: &[usize]) {
     let marked = own.iter().any(|&n| events[n].what == What::Replayed);
     let (mut until, mut voters) = (None, None::<usize>);
@@ -119,7 +119,7 @@ fn replays(events: &mut [Event], own: &[usize]) {
             What::Started => {
                 until = Some(if marked { i64::MAX } else { at + REPLAY });
                 voters = None;
-                // etcd's Raft library writes its voters and its role just before it tells of its start.
+                // etcd's Raft library logs its voters and its role just before its startup line.
                 for &before in own[position.saturating_sub(2)..position].iter().rev() {
                     let part = matches!(events[before].what, What::Follower | What::Voters | What::Names);
                     if part && events[n].term.is_some() && at - events[before].at <= SECOND {

@@ -1,25 +1,25 @@
-//! Reads the words that tell sentences of one meaning apart: why a vote was refused, who sends as a leader.
+//! Extracts details that distinguish lines of the same event type, such as the reason for rejecting a vote.
 
 use super::event::What;
 
-/// A line's addition to its meaning.
+/// Additional information about an event.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Detail {
     #[default]
     Plain,
-    /// The line is about a message that the writer sent as a leader. It may have stopped leading since.
+    /// The line concerns a message that this member sent as leader. It may have stepped down since.
     AsLeader,
     /// The peer sent the message as a leader.
     FromLeader,
-    /// The writer granted a pre-vote.
+    /// This member granted a pre-vote.
     Granted,
-    /// It gave no vote, because it has a leader.
+    /// The vote was rejected because this member has a leader.
     HasLeader,
-    /// It gave no vote, because the candidate's log is behind its own.
+    /// The vote was rejected because the candidate's log is behind.
     LogBehind,
-    /// It gave no vote, because it had given it.
+    /// The vote was rejected because this member has already voted.
     VoteGiven,
-    /// It gave no vote, because the candidate is not among its voters.
+    /// The vote was rejected because the candidate is not a voter in this member's configuration.
     Stranger,
 }
 
@@ -30,7 +30,7 @@ impl Detail {
             What::Unreachable if has(&["eartbeat to", "ppendEntries"]) => Self::AsLeader,
             What::Reached if message.starts_with("pipelining") => Self::AsLeader,
             What::HigherTerm if has(&["MsgAppResp", "MsgHeartbeatResp", "has newer term"]) => Self::AsLeader,
-            // A member also answers a stale leader with MsgAppResp, in a term of its own.
+            // MsgAppResp does not count here: any member sends it, with its own term, in response to a stale leader.
             What::LowerTerm if has(&["MsgHeartbeatResp"]) => Self::AsLeader,
             What::HigherTerm | What::LowerTerm if has(&["MsgApp ", "MsgHeartbeat ", "MsgSnap "]) => Self::FromLeader,
             What::Heard if has(&["cast MsgPreVote"]) => Self::Granted,
@@ -42,7 +42,7 @@ impl Detail {
         }
     }
 
-    /// MongoDB's candidate logs the reason of each refusal.
+    /// Parses the reason for a rejected vote, which MongoDB logs on the candidate.
     pub fn of_refusal(line: &str) -> Self {
         let reasons =
             [("staler", Self::LogBehind), ("healthy primary", Self::HasLeader), ("already voted", Self::VoteGiven)];
@@ -50,7 +50,8 @@ impl Detail {
     }
 }
 
-/// etcd-io/raft writes the end of the voter's log, and then that of the candidate's (Raft paper, §5.4.1).
+/// Whether the candidate's log is less up to date than the voter's (Raft paper, §5.4.1). etcd-io/raft logs the voter's
+/// last entry first, then the candidate's.
 pub(super) fn is_behind(message: &str) -> Option<bool> {
     let mut ends = message.split("[logterm: ").skip(1).map(|end| {
         let (term, rest) = end.split_once(", index: ")?;

@@ -1,4 +1,4 @@
-//! Writes the story of a cluster: leaders with their endings, marks, arrows, values, checks, and what is missing.
+//! Builds a cluster's story: leaderships and their endings, marks, arrows, values, checks, and missing information.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,18 +18,18 @@ use crate::{
     Value,
 };
 
-/// The marks of a story, about one for each pixel of a wide screen and lane. Folds widen until the marks fit.
+/// The maximum number of marks, about one per pixel and lane on a wide screen. The merge window widens until they fit.
 const MAX_MARKS: usize = 5000;
-/// The ends that are explained, the latest first. Each takes a search and a kilobyte of text.
+/// The maximum number of leader changes diagnosed, latest first. Each costs a search and about a kilobyte of text.
 const MAX_ENDINGS: usize = 2000;
-/// Like marks within these times are one mark.
+/// The successive window widths within which similar marks are merged.
 const FOLDS: [i64; 6] = [10 * SECOND, 60 * SECOND, 600 * SECOND, 3600 * SECOND, 86_400 * SECOND, i64::MAX];
 
 pub(super) fn lane(who: Who) -> LaneId {
     LaneId(who as u32)
 }
 
-/// The lines that the story quotes, each once.
+/// The deduplicated lines that the story quotes.
 pub(super) struct Quotes<'a> {
     files: &'a [usize],
     ids: BTreeMap<(usize, u64, Box<str>), LineId>,
@@ -37,7 +37,7 @@ pub(super) struct Quotes<'a> {
 }
 
 impl Quotes<'_> {
-    /// The lines of some events, in the order of time.
+    /// Quotes the lines of `events` in chronological order.
     pub fn all<'e>(&mut self, events: impl IntoIterator<Item = &'e Event>) -> Vec<LineId> {
         let mut events: Vec<&Event> = events.into_iter().collect();
         events.sort_by_key(|event| (event.at, event.source, event.number));
@@ -91,7 +91,7 @@ fn fault(who: Who, from: At, until: At, text: String, lines: Vec<LineId>) -> Spa
     Span { lane: lane(who), from: from.min(until), until, kind: SpanKind::Fault, term: None, text, lines }
 }
 
-/// Writes the leaders. Returns the times at which leaders were found dead.
+/// Adds the leaderships to the story. Returns the times at which leaders were found to have exited.
 fn leaderships(cluster: &Cluster, leaders: &[Led], quotes: &mut Quotes, story: &mut Story) -> Vec<(Who, At)> {
     let lease = cluster.events.iter().filter(|event| event.what == What::Silent).map(|event| event.took).min();
     let (mut deaths, skipped) = (Vec::new(), leaders.len().saturating_sub(MAX_ENDINGS));
@@ -133,7 +133,7 @@ fn leaderships(cluster: &Cluster, leaders: &[Led], quotes: &mut Quotes, story: &
     deaths
 }
 
-/// The mark and the sentence of an event, if the picture shows it.
+/// Returns the mark kind and text for an event, or `None` if the timeline does not show it.
 fn sentence(cluster: &Cluster, event: &Event) -> Option<(MarkKind, String)> {
     let (me, took) = (cluster.name(event.me), duration(event.took));
     let peer = event.peer.map_or("another member", |peer| cluster.name(peer));
@@ -207,7 +207,7 @@ fn sentence(cluster: &Cluster, event: &Event) -> Option<(MarkKind, String)> {
     })
 }
 
-/// The events that are news: a stop and a change of members once, and contact only after it was lost.
+/// Returns the events worth a mark: each shutdown and membership change once, and a connection only after a failure.
 fn news(cluster: &Cluster) -> Vec<&Event> {
     let (mut lost, mut changes, mut voters) = (BTreeSet::new(), BTreeSet::new(), None);
     let mut stopping = BTreeSet::new();
@@ -235,7 +235,7 @@ fn news(cluster: &Cluster) -> Vec<&Event> {
 
 fn marks(cluster: &Cluster, quotes: &mut Quotes) -> Vec<Mark> {
     let news = news(cluster);
-    // Each fold: its first time, its worst event, and its count.
+    // Each group of merged events: its first timestamp, its slowest event and its count.
     let mut folds: Vec<(At, &Event, u32)> = Vec::new();
     for width in FOLDS {
         let mut open = BTreeMap::<_, usize>::new();
@@ -268,7 +268,7 @@ fn marks(cluster: &Cluster, quotes: &mut Quotes) -> Vec<Mark> {
     folds.into_iter().filter_map(mark).collect()
 }
 
-/// An arrow for each vote. If only the candidate tells it, it starts when the candidate asked.
+/// Returns one arrow per vote. If only the candidate logged the vote, the arrow starts when it began campaigning.
 fn votes(cluster: &Cluster, quotes: &mut Quotes) -> Vec<Arrow> {
     let (mut votes, mut stood) = (BTreeMap::<_, [Option<&Event>; 2]>::new(), BTreeMap::new());
     for event in &cluster.events {
@@ -325,7 +325,8 @@ fn values(cluster: &Cluster) -> Vec<Value> {
     values
 }
 
-/// At most one leader in a term (Raft paper, Figure 3). Two leaders at one time, in two terms, are no violation.
+/// Checks that each term has at most one leader (Raft paper, Figure 3). Concurrent leaders of different terms are
+/// allowed.
 fn election_safety(cluster: &Cluster, leaders: &[Led], quotes: &mut Quotes) -> Option<Check> {
     let terms = leaders.iter().filter(|led| led.term.is_some()).count();
     let mut check = Check {
@@ -352,7 +353,7 @@ fn election_safety(cluster: &Cluster, leaders: &[Led], quotes: &mut Quotes) -> O
 fn missing(cluster: &Cluster, leaders: &[Led], story: &mut Story) {
     let members = |test: &dyn Fn(Who) -> bool| cluster.names((0..cluster.members.len()).filter(|&who| test(who)));
     let has = |what: What| cluster.events.iter().any(|event| event.what == what);
-    // Servers write a step-down as a warning.
+    // Servers log a step-down at level WARN.
     let is_info =
         |event: &Event| (event.what.sets_role() && event.what != What::SteppedDown) || event.what == What::Follows;
     let unlogged = members(&|who| cluster.members[who].log.is_none());
@@ -398,7 +399,7 @@ fn missing(cluster: &Cluster, leaders: &[Led], story: &mut Story) {
     }
 }
 
-/// Names keep their case at the start of a sentence. [`WRITER`] is no name.
+/// Capitalizes the placeholder [`WRITER`] at the start of a sentence. Real names keep their case.
 pub(crate) fn capitalize(text: &mut String) {
     let starts = text.match_indices(WRITER).map(|(at, _)| at).filter(|&at| at == 0 || text[..at].ends_with(". "));
     for at in starts.collect::<Vec<_>>() {

@@ -1,6 +1,7 @@
-//! etcd 3.4 to 3.6: zap's JSON and console lines, and the text that 3.4 writes by default.
+//! Log patterns for etcd 3.4 to 3.6: zap's JSON and console formats, and the default text format of 3.4.
 //!
-//! The Raft library's sentences are the same in all. The server's have one wording with fields and one without.
+//! The Raft library's messages are the same in all formats. The server's messages have one wording with structured
+//! fields and one without.
 
 use std::borrow::Cow;
 
@@ -15,7 +16,7 @@ pub(super) const READER: Reader = Reader {
     sentences: SENTENCES,
     member,
     members,
-    // The leader counts its quorum once in each election timeout, which is 1 s.
+    // The leader checks its quorum once per election timeout, which is 1 s.
     steps_down_within_us: 1200 * MS,
     logs_silence: false,
     shortest_stall_us: 500 * MS,
@@ -37,7 +38,7 @@ const SENTENCES: &[Sentence] = &[
     // The Raft library.
     (What::Started, "newRaft <me> [peers: <_>, term: <term>, commit: <commit>, <_>lastindex: <index>, <_>", &[]),
     (What::Follower, "<me> became follower at term <term>", &[]),
-    // This line also comes with a mere pre-vote, and has the old term.
+    // This line is also logged for a pre-vote, and contains the old term.
     (What::TimedOut, "<me> is starting a new election at term <was>", &[]),
     (What::PreCandidate, "<me> became pre-candidate at term <was>", &[]),
     (What::Candidate, "<me> became candidate at term <term>", &[]),
@@ -67,7 +68,7 @@ const SENTENCES: &[Sentence] = &[
     (What::TakesOver, "<me> [term <was>] received MsgTimeoutNow from <peer> and starts<_>", &[]),
     (What::Follows, "raft.node: <me> elected leader <leader> at term <term>", &[]),
     (What::Follows, "raft.node: <me> changed leader from <peer> to <leader> at term <term>", &[]),
-    // The term in this line is the writer's, and not the lost leader's.
+    // The term in this line is this member's, not the lost leader's.
     (What::LostLeader, "raft.node: <me> lost leader <leader> at term <term>", &[]),
     (What::Voters, "<me> switched to configuration voters=(<voters>)<_>", &[]),
     (What::SnapshotInstalled, "<me> [commit: <_>, lastindex: <_>] restored snapshot [index: <index>, <_>", &[]),
@@ -80,7 +81,7 @@ const SENTENCES: &[Sentence] = &[
     (What::Replayed, "published local member to cluster through raft",
         &[ME, CLUSTER, ("local-member-attributes", "{Name:<my_name> <_>")]),
     (What::Stopping, "received signal; shutting down", &[]),
-    // An etcd that is embedded in another program, such as k3s, logs no signal.
+    // An embedded etcd, as in k3s, does not log the signal.
     (What::Stopping, "closing etcd server", &[]),
     (What::TransferBegun, "leadership transfer starting", &[ME]),
     (What::Announced, "leadership transfer finished", &[ME, ("new-leader-member-id", "<leader>")]),
@@ -135,7 +136,7 @@ const SENTENCES: &[Sentence] = &[
     (What::SnapshotSent, "start to send database snapshot [index: <index>, to <peer>, <_>", &[]),
 ];
 
-/// An id in hex, or the first of a list of URLs. The id 0 means none.
+/// Parses a hexadecimal id, or the first URL of a list. The id 0 means no member.
 fn member(text: &str) -> Member<'_> {
     if text != "0" && text.len() <= 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Member { id: Cow::Borrowed(text), ..Member::default() };
@@ -144,7 +145,7 @@ fn member(text: &str) -> Member<'_> {
     Member { address: address.unwrap_or_default().into(), ..Member::default() }
 }
 
-/// Ids in decimal, as in `voters=(…)`, or `name=URL` pairs.
+/// Parses decimal ids, as in `voters=(…)`, or `name=URL` pairs.
 fn members(text: &str) -> Vec<Member<'_>> {
     let items = text.split([' ', ',']).filter_map(|item| match item.split_once('=') {
         Some((name, url)) => Some(Member { name, ..member(url) }),

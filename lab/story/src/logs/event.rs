@@ -1,148 +1,149 @@
-//! The meanings of log lines. They are the same for every server, and all code after the tables reads only them.
+//! Server-independent events. The pattern tables map log lines to events, and all later stages use only events.
 
 use super::detail::Detail;
 use super::servers::Sign;
 use super::stamp::SECOND;
 use crate::At;
 
-/// The meaning of a sentence. The comments name the holes that it fills besides `me`, the writer.
+/// The type of an event. "The member" is `me`, the writer of the line. Each variant names the other fields that it
+/// sets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum What {
-    /// The line only tells who is who.
+    /// The line only associates ids, addresses and names.
     Names,
-    /// `peer` has joined the gossip. After a start, the first to join is the writer.
+    /// `peer` joined the gossip pool. The first to join after a start is the member itself.
     Joined,
-    /// The process has started; `term`, `index` and `commit` are what it found on its disk.
+    /// The process started. `term`, `index` and `commit` are the values loaded from disk.
     Started,
-    /// It has applied its old log. Changes of members before this line are old ones.
+    /// The member finished replaying its log. Membership changes before this line are old.
     Replayed,
-    /// It has set up a new cluster, and starts its Raft library again.
+    /// The member initialized a new cluster and is restarting its Raft library.
     Initialised,
-    /// It was told to stop.
+    /// The member was asked to shut down.
     Stopping,
-    /// It has become a follower in `term`.
+    /// The member became a follower in `term`.
     Follower,
-    /// It follows `leader` in `term`.
+    /// The member follows `leader` in `term`.
     Follows,
-    /// Its election timer has run out, in term `was`. It had followed `leader`.
+    /// The member's election timer expired in term `was`, while it was following `leader`.
     TimedOut,
-    /// It no longer follows `leader`.
+    /// The member no longer follows `leader`.
     LostLeader,
-    /// It asks for pre-votes or for votes in `term`; the lines around it tell which.
+    /// The member requests pre-votes or votes in `term`. The surrounding lines determine which.
     Campaign,
-    /// It asks for pre-votes.
+    /// The member requests pre-votes.
     PreCandidate,
-    /// It asks for votes in `term`.
+    /// The member requests votes in `term`.
     Candidate,
-    /// It has won a pre-vote, and asks for votes in `term`.
+    /// The member won a pre-vote and requests votes in `term`.
     PreVoteWon,
-    /// It has asked `peer` for its vote in `term`; its log ends at `index`.
+    /// The member requested a vote from `peer` in `term`. Its last log index is `index`.
     Asked,
-    /// It has voted for `peer` in `term`.
+    /// The member voted for `peer` in `term`.
     Voted,
-    /// It has the vote of `peer` in `term`.
+    /// The member received a vote from `peer` in `term`.
     GotVote,
-    /// It has the pre-vote of `peer`.
+    /// The member received a pre-vote from `peer`.
     GotPreVote,
-    /// `peer` has refused its vote or its pre-vote.
+    /// `peer` rejected the member's vote or pre-vote request.
     Refused,
-    /// Its campaign has failed with `got` of the `needed` votes.
+    /// The member's campaign failed with `got` of the `needed` votes.
     Tally,
-    /// It does not stand for election, because it is no voter.
+    /// The member does not campaign because it is not a voter.
     NoVoter,
-    /// A request has failed, because it knows no leader.
+    /// A request failed because the member knows no leader.
     NoLeader,
-    /// The application has learnt of a new `leader`, and knows no term. Consul knows only its name.
+    /// The application learned of a new `leader`, without a term. Consul logs only the leader's name.
     Announced,
-    /// The application has noticed that it no longer leads.
+    /// The application noticed that it lost leadership.
     Resigned,
-    /// In term `was`, it has ignored a message of the lower `term` from `peer`.
+    /// In term `was`, the member ignored a message from `peer` with the lower `term`.
     LowerTerm,
-    /// It has rejected a connection or a request because of `error`.
+    /// The member rejected a connection or a request because of `error`.
     Rejected,
-    /// It has answered or ignored the request of `peer` without a vote: a refusal, a pre-vote. It follows `leader`.
+    /// The member rejected or ignored a vote request from `peer`, or granted only a pre-vote. It follows `leader`.
     Heard,
-    /// It leads `term`.
+    /// The member became leader of `term`.
     Won,
-    /// It leads. The line only tells who wrote the victory before it.
+    /// The member is leader. This line only identifies the writer of the preceding `Won` line.
     Leads,
-    /// In term `was`, it has learnt of the higher `term` from `peer`.
+    /// In term `was`, the member learned of the higher `term` from `peer`.
     HigherTerm,
-    /// It has stopped leading, since it does not hear a quorum.
+    /// The member stepped down because it lost contact with a quorum.
     SteppedDown,
-    /// It hands its leadership of term `was` to `peer`.
+    /// The member is transferring its leadership of term `was` to `peer`.
     HandsOver,
-    /// The server has asked its Raft library to hand over. A signal before that would be in the log too.
+    /// The server asked its Raft library to transfer leadership. A preceding shutdown signal would also be in the log.
     TransferBegun,
-    /// In term `was`, `peer` has told it to take over.
+    /// In term `was`, `peer` told the member to take over leadership.
     TakesOver,
-    /// It leads, and has not heard `peer` for `took`.
+    /// The member is leader and has not heard from `peer` for `took`.
     Silent,
-    /// Its connection to `peer` has failed with `error`.
+    /// The member's connection to `peer` failed with `error`.
     Unreachable,
-    /// It has stopped sending its log to `peer`. Only a leader does, mostly as its term ends.
+    /// The member stopped replicating to `peer`. Only a leader logs this, usually when its term ends.
     StopsSending,
-    /// It has reached `peer`.
+    /// The member connected to `peer`.
     Reached,
-    /// A sync of its log `took` long.
+    /// A slow fsync of the log, lasting `took`.
     SlowSync,
-    /// It leads, and has sent a heartbeat `took` too late.
+    /// The member is leader and sent a heartbeat late by `took`.
     LateHeartbeat,
-    /// A request `took` long.
+    /// A slow request, lasting `took`.
     SlowRequest,
-    /// Its clock and that of `peer` differ by `took`.
+    /// The clocks of the member and `peer` differ by `took`.
     Drift,
-    /// The time of its lines has jumped back by `took`. No table has this meaning.
+    /// The member's timestamps jumped back by `took`. Generated by `gather`, not by a pattern table.
     ClockJump,
-    /// The `voters` that it applies. It writes the old ones again at each start.
+    /// The member applied the configuration `voters`. Old configurations are logged again at every start.
     Voters,
-    /// It leads, and has made `voters` the voters.
+    /// The member is leader and changed the configuration to `voters`.
     Configured,
-    /// It has applied the addition of `peer`. It writes the old ones again at each start.
+    /// The member applied the addition of `peer`. Old additions are logged again at every start.
     Added,
-    /// It has applied the removal of `peer`. It writes the old ones again at each start.
+    /// The member applied the removal of `peer`. Old removals are logged again at every start.
     Removed,
-    /// It has learnt of its own removal.
+    /// The member learned that it was removed.
     RemovedSelf,
-    /// It has saved a snapshot at `index`.
+    /// The member saved a snapshot at `index`.
     SnapshotSaved,
-    /// It sends a snapshot to `peer`.
+    /// The member is sending a snapshot to `peer`.
     SnapshotSent,
-    /// It has installed a snapshot at `index`.
+    /// The member installed a snapshot at `index`.
     SnapshotInstalled,
-    /// A meaning that only some servers have.
+    /// A server-specific event.
     Sign(Sign),
 }
 
-/// The importance of an event to a story.
+/// The retention priority of an event, lowest first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Worth {
-    /// A mark.
+    /// Only produces a mark.
     Noise,
-    /// A cause.
+    /// Needed to diagnose a cause.
     Evidence,
-    /// A leader or a role.
+    /// Needed to determine leaders and roles.
     Plot,
 }
 
-/// A fold of lines that bear on causes lasts no longer than this, so that its time stays meaningful.
+/// The maximum period over which lines that serve as evidence are merged, so that their timestamp stays meaningful.
 pub(super) const MAX_FOLD: i64 = 10 * SECOND;
 
 impl What {
-    /// How long like lines are folded into the first one; `None` if each counts.
+    /// Returns the window in microseconds within which similar lines are merged, or `None` if they are never merged.
     pub fn folds_for(self) -> Option<i64> {
         match self {
             Self::SlowRequest | Self::Drift | Self::SnapshotSaved => Some(60 * SECOND),
             Self::Silent | Self::Unreachable | Self::Reached => Some(MAX_FOLD),
             Self::NoLeader | Self::LowerTerm | Self::Rejected => Some(MAX_FOLD),
-            // One line for each follower.
+            // The leader logs one line per follower.
             Self::LateHeartbeat => Some(SECOND / 100),
             Self::Sign(sign) => sign.folds_for(),
             _ => None,
         }
     }
 
-    /// Which events go first when memory is full.
+    /// Returns the retention priority. Low-priority events are dropped first when memory is full.
     pub fn worth(self) -> Worth {
         match self {
             Self::SlowRequest | Self::Drift | Self::SnapshotSaved | Self::SnapshotSent => Worth::Noise,
@@ -160,12 +161,12 @@ impl What {
         }
     }
 
-    /// Whether the writer asks for votes or pre-votes.
+    /// Whether the member is requesting votes or pre-votes.
     pub fn is_campaign(self) -> bool {
         matches!(self, Self::Campaign | Self::PreCandidate | Self::Candidate | Self::PreVoteWon)
     }
 
-    /// Whether the writer's role is known from this line on.
+    /// Whether this event determines the member's role.
     pub fn sets_role(self) -> bool {
         self.is_campaign()
             || matches!(self, Self::Started | Self::Stopping | Self::Follower | Self::SteppedDown | Self::Won)
@@ -175,22 +176,22 @@ impl What {
 /// How a connection failed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Failure {
-    /// The other host answered that no process listens, or closed the connection.
+    /// The peer refused or closed the connection.
     Closed,
-    /// The other host did not answer.
+    /// The peer did not respond.
     TimedOut,
-    /// The other host's name did not resolve.
+    /// The peer's host name did not resolve.
     Name,
     /// One side did not accept the other's certificate.
     Certificate,
-    /// The other side is of another cluster.
+    /// The peer belongs to another cluster.
     ClusterId,
     #[default]
     Other,
 }
 
 impl Failure {
-    /// Reads the text of a network error. Go writes the first letter in lower case, and Rust in upper case.
+    /// Classifies a network error message. Some patterns omit the first letter, which Rust capitalizes and Go does not.
     pub fn of(error: &str) -> Self {
         let has = |words: &[&str]| words.iter().any(|word| error.contains(word));
         if has(&["ID mismatch", "wrong cluster", "set IDs do not match", "set names do not match", "cluster name"]) {
@@ -227,22 +228,22 @@ impl Failure {
     }
 }
 
-/// A member. While files are read, it is the index of an id or an address; afterwards, the index of a lane.
+/// A member reference: an index of an id or address while files are being read, and a lane index afterwards.
 pub(super) type Who = usize;
 
-/// One line with a meaning, or a fold of like lines.
+/// One recognized log line, or several similar lines merged into one.
 #[derive(Clone, Debug)]
 pub(super) struct Event {
     pub what: What,
     pub at: At,
-    /// The time of the last line of the fold.
+    /// The timestamp of the last merged line.
     pub last: At,
-    /// The time has whole seconds only.
+    /// Whether the timestamp has one-second resolution.
     pub coarse: bool,
     pub count: u32,
     /// The writer; [`NOBODY`] until it is known.
     pub me: Who,
-    /// The line itself names the writer.
+    /// Whether the line itself names its writer.
     pub signed: bool,
     pub peer: Option<Who>,
     pub leader: Option<Who>,
@@ -251,26 +252,26 @@ pub(super) struct Event {
     pub was: Option<u64>,
     pub index: Option<u64>,
     pub commit: Option<u64>,
-    /// The duration in the first line; in a fold of slow requests, the longest.
+    /// The duration in the first line, in microseconds. For merged slow requests, the longest duration.
     pub took: i64,
     pub failure: Failure,
-    /// The connection was refused, and not only closed.
+    /// Whether the connection was refused rather than closed.
     pub refused: bool,
     pub detail: Detail,
-    /// The votes that it got, and those that it needs.
+    /// The number of votes received and the number needed.
     pub votes: (u8, u8),
-    /// The group, if the server runs several. A line about the whole server has 0.
+    /// The consensus group if the server runs several; 0 for a line about the whole server.
     pub group: u16,
     pub source: usize,
     pub number: u64,
     pub text: Box<str>,
 }
 
-/// The writer of an event before it is known.
+/// The placeholder for an event's writer until it is known.
 pub(super) const NOBODY: Who = Who::MAX;
 
 impl Event {
-    /// The latest time at which the first line can have been written.
+    /// Returns the latest possible time of the first line, given the resolution of its timestamp.
     pub fn latest(&self) -> At {
         self.at + if self.coarse { SECOND } else { 0 }
     }

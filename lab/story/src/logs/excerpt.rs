@@ -1,7 +1,7 @@
-//! Puts the lines of a short file in order, and finds the sections of its members.
+//! Reorders the lines of a short file and splits it into one section per member.
 //!
-//! People paste the newest line first, blocks in any order, and the lines of one member after those of another. Only
-//! the whole file shows this, so a long file is read as it comes.
+//! Pasted logs may be in reverse order, have shuffled blocks, or concatenate several members. Detecting this requires
+//! the whole file, so long files are read in their original order.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,22 +13,22 @@ use super::table::Member;
 use super::wrapper::Parsed;
 use crate::At;
 
-/// A file that never names its writer may join the logs of this many members. More jumps back are disorder.
+/// The maximum number of concatenated logs in a file that never names its writer. More backward jumps mean disorder.
 const MAX_JOINED: usize = 7;
-/// A clock that is set back repeats a time. Fewer lines in that time are only out of order.
+/// The number of backdated lines that indicates a clock jump. Fewer are treated as merely out of order.
 const MIN_REPEATED: usize = 3;
 
 /// One record of the file.
 pub(super) struct Entry<'a> {
     pub parsed: Parsed<'a>,
     pub number: u64,
-    /// How many lines before it are no records.
+    /// The number of preceding lines that are not records.
     pub breaks: usize,
-    /// How many headings come before it. [`arrange`] makes it the number of the section.
+    /// The number of preceding headings. [`arrange`] replaces it with the section number.
     pub section: usize,
 }
 
-/// The repairs of one file.
+/// The repairs applied to one file.
 #[derive(Default)]
 pub(super) struct Arranged {
     pub reversed: bool,
@@ -44,7 +44,7 @@ impl<'a> Entry<'a> {
         self.parsed.said.as_ref().map(|said| said.event.what)
     }
 
-    /// The order of two times. A time in whole seconds equals every time in that second.
+    /// Compares timestamps. A timestamp with one-second resolution equals every time within that second.
     fn compare(&self, other: &Self) -> Ordering {
         let unit = if self.parsed.record.stamp.coarse || other.parsed.record.stamp.coarse { SECOND } else { 1 };
         self.at().div_euclid(unit).cmp(&other.at().div_euclid(unit))
@@ -54,7 +54,7 @@ impl<'a> Entry<'a> {
         self.at() < before.at() - MAX_DISORDER
     }
 
-    /// The term of the line, and its place in that term. One member's steps never go back.
+    /// Returns the line's term and its phase within that term. These pairs never decrease for one member.
     fn step(&self) -> Option<(u64, u8)> {
         let event = &self.parsed.said.as_ref()?.event;
         match event.what {
@@ -67,7 +67,7 @@ impl<'a> Entry<'a> {
         }
     }
 
-    /// The order in which one member writes two lines, if their meanings tell it.
+    /// Returns the order in which one member would log the two lines, if their event types determine it.
     fn compare_steps(&self, other: &Self) -> Option<Ordering> {
         use What::{Campaign, Follower, HigherTerm, Leads, Silent, SteppedDown, TimedOut, Won};
         let leads_to = |a: &Self, b: &Self| {
@@ -87,7 +87,7 @@ impl<'a> Entry<'a> {
     }
 }
 
-/// Whether a file names its writers by address. hashicorp/raft names one writer in both ways.
+/// Whether a file identifies its writers by address rather than by id. hashicorp/raft uses both for the same writer.
 #[derive(Clone, Copy)]
 struct Naming(bool);
 
@@ -100,7 +100,7 @@ impl Naming {
         self.of(&entry.parsed.said.as_ref()?.me)
     }
 
-    /// Whether the line speaks of `name` as another member.
+    /// Whether the line refers to `name` as a peer.
     fn calls_peer(self, entry: &Entry, name: &str) -> bool {
         let other = |what| matches!(what, What::Unreachable | What::Silent | What::StopsSending | What::Reached);
         let said = entry.parsed.said.as_ref().filter(|said| other(said.event.what));
@@ -118,7 +118,8 @@ pub(super) fn arrange(entries: &mut Vec<Entry>) -> Arranged {
             arranged.reversed = true;
         }
     }
-    // The lines of one writer change places only among themselves, so equal times of two writers keep their order.
+    // Reorder each writer's lines only among themselves, so that lines of two writers with equal times keep their
+    // order.
     let mut groups = BTreeMap::<_, Vec<usize>>::new();
     for (n, entry) in entries.iter().enumerate() {
         let tag = entry.parsed.record.tag;
@@ -132,7 +133,7 @@ pub(super) fn arrange(entries: &mut Vec<Entry>) -> Arranged {
         sections = if tag.is_empty() { sections } else { 0 };
         for (&from, &to) in starts.iter().zip(starts.iter().skip(1).chain([&lines.len()])) {
             let order = order(&lines[from..to], naming);
-            // A server's threads also write a little out of order.
+            // Do not report the slight disorder that a server's threads cause.
             arranged.sorted |= order.is_some() && (from + 1..to).any(|n| lines[n].is_behind(lines[n - 1]));
             for (slot, n) in order.unwrap_or_else(|| (0..to - from).collect()).into_iter().enumerate() {
                 places[group[from + n]] = (group[from + slot], sections);
@@ -146,7 +147,7 @@ pub(super) fn arrange(entries: &mut Vec<Entry>) -> Arranged {
     arranged
 }
 
-/// Words before a single record are a remark, and name no writer. The record is of the same writer as the next.
+/// Discards a multi-word tag that precedes only one record: it is a remark. The record takes the next record's tag.
 fn drop_prose(entries: &mut [Entry]) {
     let mut counts = BTreeMap::<&str, usize>::new();
     entries.iter().for_each(|entry| *counts.entry(entry.parsed.record.tag).or_default() += 1);
@@ -158,7 +159,8 @@ fn drop_prose(entries: &mut [Entry]) {
     }
 }
 
-/// Each two neighbours of one writer vote: by their times, or by their steps if the times are equal.
+/// Whether a block is in reverse order, by majority over each writer's adjacent lines. Equal timestamps are compared by
+/// `step`.
 fn is_reversed(block: &[Entry], naming: Naming) -> bool {
     let (mut by_time, mut by_step, mut writers) = (0, 0, BTreeSet::new());
     let (mut latest, mut telling) = (BTreeMap::new(), BTreeMap::new());
@@ -180,7 +182,7 @@ fn is_reversed(block: &[Entry], naming: Naming) -> bool {
     }
 }
 
-/// The first line of each member's section. Members whose lines alternate share one section.
+/// Returns the first line of each member's section. Members with interleaved lines share one section.
 fn starts(lines: &[&Entry], naming: Naming) -> Vec<usize> {
     let signed: Vec<(usize, &str)> =
         lines.iter().enumerate().filter_map(|(n, entry)| Some((n, naming.writer(entry)?))).collect();
@@ -191,10 +193,10 @@ fn starts(lines: &[&Entry], naming: Naming) -> Vec<usize> {
             let (before, entry) = (lines[n - 1], lines[n]);
             (before.compare(entry).is_gt(), before.breaks != entry.breaks, (entry.at() - before.at()).abs())
         };
-        // The reason for a role comes just before the line that names the writer, so the earlier place wins a tie.
+        // The reason for a role change precedes the line that names the writer, so the earlier position wins a tie.
         let start = (last + 1..=first).rev().max_by_key(signs).unwrap_or(first);
         let (back, broken, _) = signs(&start);
-        // A member that replaces another goes on in the same file.
+        // A replacement member continues in the same file.
         if !back && !broken && lines[last..=first].iter().any(|entry| entry.what() == Some(What::Started)) {
             continue;
         }
@@ -213,7 +215,8 @@ fn starts(lines: &[&Entry], naming: Naming) -> Vec<usize> {
     starts
 }
 
-/// The lines of one section in the order of time, if they are out of order by accident.
+/// Returns the chronological order of a section's lines, or `None` if they must keep their order: for concatenated
+/// logs, duplicated lines or a clock jump.
 fn order(lines: &[&Entry], naming: Naming) -> Option<Vec<usize>> {
     let jumps: Vec<usize> = (1..lines.len()).filter(|&n| lines[n].is_behind(lines[n - 1])).collect();
     let writers: BTreeSet<&str> = lines.iter().filter_map(|entry| naming.writer(entry)).collect();
@@ -232,7 +235,7 @@ fn order(lines: &[&Entry], naming: Naming) -> Option<Vec<usize>> {
 }
 
 fn by_time(lines: &[&Entry]) -> Vec<usize> {
-    // A line of whole seconds was written after the line before it.
+    // A line with one-second resolution must not sort before the preceding line of the same second.
     let times = lines.iter().scan(At::MIN, |last, entry| {
         let late = if entry.parsed.record.stamp.coarse { SECOND - 1 } else { 0 };
         *last = if (entry.at()..=entry.at() + late).contains(last) { *last } else { entry.at() };

@@ -1,11 +1,11 @@
-//! Walks the keys and values of one line without copying them.
+//! A zero-copy iterator over the keys and values of one line.
 //!
-//! Most lines are rejected after their first few keys, and a line may be cut. A JSON parser would read each line to its
-//! end, and would refuse a cut one. Values keep their escapes.
+//! Most lines are rejected after their first few keys, and a line may be truncated. A JSON parser would read each line
+//! to its end and would reject a truncated one. Values are not unescaped.
 
 use memchr::{memchr, memchr2};
 
-/// The keys and values of a line that remain.
+/// The remaining keys and values of a line.
 #[derive(Clone, Copy)]
 pub(super) enum Fields<'a> {
     /// The inside of a JSON object.
@@ -42,7 +42,7 @@ impl<'a> Iterator for Fields<'a> {
     }
 }
 
-/// `split_once` for an ASCII character, in a fraction of its time.
+/// A faster `split_once` for an ASCII separator.
 pub(super) fn cut(text: &str, separator: u8) -> Option<(&str, &str)> {
     memchr(separator, text.as_bytes()).map(|at| (&text[..at], &text[at + 1..]))
 }

@@ -1,4 +1,4 @@
-//! Cuts chunks into lines, and puts together the lines that a container runtime has split or wrapped in JSON.
+//! Splits chunks into lines, and reassembles lines that a container runtime has split or wrapped in JSON.
 
 use std::borrow::Cow;
 
@@ -7,7 +7,8 @@ use serde::Deserialize;
 
 use crate::{Axis, time};
 
-/// The bytes of a line that are read. Servers write what matters first; a line with a large value can have megabytes.
+/// The number of bytes read per line. Servers log the relevant part first; a line with a large value can be megabytes
+/// long.
 pub(super) const MAX_LINE: usize = 16 * 1024;
 
 /// One line that a server wrote, with the collector's prefix.
@@ -21,21 +22,21 @@ pub(super) struct Framed<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum End {
     LineFeed,
-    /// It is longer than what is read of it.
+    /// The line was truncated to `MAX_LINE` bytes.
     Cut,
     /// The file ends without a line feed.
     File,
 }
 
-/// The state of one file.
+/// The line-splitting state of one file.
 #[derive(Default)]
 pub(super) struct Frame {
     /// The start of a line whose end is in a later chunk.
     open: Vec<u8>,
-    /// The parts so far of a line that the container runtime has split.
+    /// The fragments received so far of a line that the container runtime has split.
     parts: String,
     pub lines: u64,
-    /// Some line was not text.
+    /// Whether any line contained binary data.
     pub binary: bool,
 }
 
@@ -73,7 +74,7 @@ impl Frame {
         let mut end = if bytes.len() == MAX_LINE { End::Cut } else { end };
         let text = std::str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed);
         self.binary |= matches!(text, Cow::Owned(_)) || (self.lines == 1 && bytes.contains(&0));
-        // A file that was truncated under its writer begins with zeros.
+        // A file that was truncated while its writer had it open starts with NUL bytes.
         let text = text.trim_end_matches('\r').trim_start_matches(['\0', '\u{feff}']);
         let opened = open_json(text);
         let (text, payload, more) = match &opened {
@@ -96,7 +97,7 @@ impl Frame {
     }
 }
 
-/// For `TIME stderr F text`: where the text begins, and whether more parts follow (`P`).
+/// Parses a CRI line, `TIME stderr F text`. Returns the offset of the text and whether more fragments follow (`P`).
 fn cri(text: &str) -> Option<(usize, bool)> {
     let bytes = text.as_bytes();
     if bytes.get(10) != Some(&b'T') {
@@ -128,10 +129,10 @@ struct Envelope<'a> {
     pid: &'a str,
 }
 
-/// Rewrites an envelope as the text form of the same collector. Also returns what [`cri`] does.
+/// Converts a JSON envelope to the same collector's text format. The other two values are as in [`cri`].
 pub(super) fn open_json(text: &str) -> Option<(String, usize, bool)> {
     let key = text.strip_prefix('{')?.trim_ascii_start().strip_prefix('"')?;
-    // journald's keys come in any order, and none begins with a small letter.
+    // journald's keys come in any order, and none starts with a lower-case letter.
     if !key.starts_with("log\"") && !key.starts_with(|c: char| c == '_' || c.is_ascii_uppercase()) {
         return None;
     }

@@ -1,6 +1,7 @@
 //! Collects the events of all files in bounded memory.
 //!
-//! Like lines are folded as they come. When the events are too many all the same, the oldest of the least worth go.
+//! Similar lines are merged as they arrive. If there are still too many events, the oldest low-priority ones are
+//! dropped.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,25 +11,25 @@ use super::stamp::SECOND;
 use super::table::{Member, Said};
 use crate::At;
 
-/// The events that are kept: some thousand elections, in about 40 MB.
+/// The maximum number of stored events: a few thousand elections, in about 40 MB.
 const MAX_EVENTS: usize = 60_000;
-/// The bytes of a line that are quoted. The longest line that proves a cause fits.
+/// The maximum quoted length of a line, in bytes. The longest line that serves as evidence fits.
 const MAX_QUOTE: usize = 420;
-/// Ids, addresses and names. A cluster that replaces a member every day has fewer in a year.
+/// The maximum number of ids, addresses and names. Enough for a cluster that replaces a member daily for a year.
 const MAX_NAMES: usize = 2000;
-/// The length of each: a host name in Kubernetes with its port.
+/// The maximum length of a name, which fits a Kubernetes host name with its port.
 const MAX_NAME: usize = 200;
-/// Sources: one for each file, and in a journal one for each start of a process.
+/// The maximum number of sources. There is one per file, or one per process start in a systemd journal.
 const MAX_SOURCES: usize = 4000;
-/// The members that one source or one line tells of. Clusters have seven voters at most.
+/// The maximum number of members per source or line. Real clusters have at most seven voters.
 pub(super) const MAX_MEMBERS: usize = 64;
-/// The folds that one source has open: a few meanings for each peer.
+/// The maximum number of events per source that can still absorb similar lines: a few event types per peer.
 const MAX_OPEN: usize = 32;
-/// Threads write out of order, and some lines have whole seconds. A larger step back begins another source.
+/// The tolerated backward step in time, due to threads and coarse timestamps. A larger step starts a new source.
 pub(super) const MAX_DISORDER: i64 = 2 * SECOND;
-/// The ways in which servers write the levels info and debug.
+/// The spellings of the log levels INFO and DEBUG.
 const VERBOSE: [&str; 10] = ["\"info\"", "INFO", "[INF]", "info]", "=info", " I | ", "\"I\"", " I  ", "DEBUG", "[DBG]"];
-/// The lines of a source that are searched for these levels.
+/// The number of initial lines of a source that are searched for `VERBOSE`.
 const PROBED_LINES: u64 = 200;
 
 /// A run of lines in one file, with one tag and one reader, whose time does not jump back.
@@ -36,46 +37,46 @@ const PROBED_LINES: u64 = 200;
 pub(super) struct Source {
     pub file: usize,
     pub tag: String,
-    /// Its place among the members whose lines follow each other in the file.
+    /// The index of its section, in a file that concatenates several members' logs.
     pub section: usize,
     pub reader: usize,
     pub first: At,
     pub last: At,
     pub lines: u64,
-    /// One of its first lines has the level info or debug.
+    /// Whether one of the first lines has level INFO or DEBUG.
     pub verbose: bool,
-    /// Some line has no time zone.
+    /// Whether any line lacks a time zone.
     pub zoneless: bool,
-    /// The writers that its lines name, in the order of their first lines.
+    /// The writers named by the lines, in order of first appearance.
     pub writers: Vec<Who>,
     /// The writer of the latest line that names one.
     writer: Option<Who>,
-    /// The members that it calls peers, and so is not.
+    /// The members that this source refers to as peers, which therefore cannot be its writer.
     pub peers: BTreeSet<Who>,
-    /// Every id and address in its lines.
+    /// Every id and address that the lines mention.
     pub mentions: BTreeSet<Who>,
-    /// The writer's name for people.
+    /// The writer's display name.
     pub name: Option<Who>,
     pub cluster: Option<Who>,
-    /// The source that it continues after a jump back in time.
+    /// The preceding source, if this one was started by a backward jump in time.
     pub continues: Option<usize>,
-    /// The lines that are older than the end of that source.
+    /// The number of lines that are older than the end of the `continues` source.
     pub behind: u64,
     /// The first member that joined after a start.
     pub first_joined: Option<Who>,
     started: bool,
-    /// The events that may take more lines.
+    /// Indexes of the events that can still absorb similar lines.
     open: Vec<usize>,
 }
 
-/// The texts that stand for members, and what belongs together.
+/// The interned ids, addresses and names of members, and the associations between them.
 #[derive(Default)]
 pub(super) struct Names {
     pub texts: Vec<String>,
     indexes: BTreeMap<String, Who>,
     /// When an address was first seen with an id.
     pub addresses: BTreeMap<(Who, Who), At>,
-    /// The name for people of an id or an address.
+    /// The display name of each id or address.
     pub labels: BTreeMap<Who, Who>,
 }
 
@@ -93,7 +94,7 @@ impl Names {
         })
     }
 
-    /// Notes what a line tells about a member. Returns its id, or else its address.
+    /// Records a member's id, address and name. Returns the index of its id, or else of its address.
     fn learn(&mut self, member: &Member, at: At, source: &mut Source) -> Option<Who> {
         let (id, address) = (self.index(&member.id), self.index(&member.address));
         let who = id.or(address)?;
@@ -113,7 +114,7 @@ impl Names {
     }
 }
 
-/// All that was read.
+/// Everything collected from the input.
 #[derive(Default)]
 pub(super) struct Gathered {
     pub sources: Vec<Source>,
@@ -121,7 +122,7 @@ pub(super) struct Gathered {
     pub names: Names,
     /// For each [`Worth`], the time up to which its events were dropped.
     pub horizons: [Option<At>; 3],
-    /// Lines were dropped, since the sources were too many.
+    /// Whether lines were dropped because there were too many sources.
     pub crowded: bool,
     /// The section of the next record.
     pub section: usize,
@@ -134,7 +135,7 @@ impl Gathered {
         self.tags.clear();
     }
 
-    /// Takes one record, with its meaning if it has one.
+    /// Adds one record, and its event if it matched a pattern.
     pub fn add(&mut self, file: usize, number: u64, reader: usize, record: &Record, said: Option<Said>) {
         let known = self.sources.len();
         let Some(index) = self.source(file, reader, record) else {
@@ -149,7 +150,7 @@ impl Gathered {
             self.sources[index].continues.is_some_and(|n| record.stamp.at < self.sources[n].last - MAX_DISORDER);
         let source = &mut self.sources[index];
         source.behind += u64::from(behind);
-        // A line of whole seconds was written after the line before it.
+        // A line with one-second resolution must not sort before the preceding line of the same second.
         let at = if record.stamp.coarse {
             source.last.clamp(record.stamp.at, record.stamp.at + SECOND - 1)
         } else {
@@ -184,7 +185,7 @@ impl Gathered {
         if self.sources.len() == MAX_SOURCES {
             return None;
         }
-        // The search stays short: a tag that falls out of the list begins another source.
+        // Bound the list to keep the search short. An evicted tag starts a new source when it reappears.
         if let Some(position) = found.or((self.tags.len() == MAX_MEMBERS).then_some(0)) {
             self.tags.remove(position);
         }
@@ -203,12 +204,12 @@ impl Gathered {
         Some(self.sources.len() - 1)
     }
 
-    /// Replaces the members of a line by indexes.
+    /// Converts a matched line to an event by interning its member names.
     fn name(&mut self, index: usize, said: Said) -> Event {
         let (source, names, mut event) = (&mut self.sources[index], &mut self.names, said.event);
         if let Some(me) = names.learn(&said.me, event.at, source) {
             event.signed = true;
-            // hashicorp/raft writes its address in one line and its id in the next. No line may pair them.
+            // hashicorp/raft logs its address in one line and its id in the next, and possibly never both together.
             if let [address] = source.writers[..]
                 && names.texts[address].contains(':')
                 && !names.texts[me].contains(':')
@@ -233,7 +234,7 @@ impl Gathered {
         if event.what == What::Joined && source.started {
             source.first_joined = source.first_joined.or(event.peer);
         }
-        // A member votes for itself, and lists of members hold the writer too.
+        // For these events `peer` may be the writer: a member votes for itself and appears in member lists.
         let other = !matches!(event.what, What::GotVote | What::Added | What::Removed | What::Follows | What::Joined)
             && event.what != What::GotPreVote;
         if other && source.peers.len() < 2 * MAX_MEMBERS {
@@ -252,7 +253,7 @@ impl Gathered {
         event
     }
 
-    /// Adds an event to a like one, if it can.
+    /// Merges the event into a similar open one. Returns whether it did.
     fn fold(&mut self, event: &Event) -> bool {
         let Some(length) = event.what.folds_for() else { return false };
         let kind = |event: &Event| (event.what, event.peer, event.failure, event.refused, event.detail, event.group);
@@ -260,7 +261,7 @@ impl Gathered {
         let open = &mut self.sources[event.source].open;
         let Some(position) = open.iter().position(|&n| alike(&self.events[n])) else { return false };
         let first = &mut self.events[open[position]];
-        // A silence that is shorter than the time since the first line is another silence.
+        // A silence shorter than the time since the first line must be a new silence.
         if event.at - first.at > length || (event.what == What::Silent && event.took < event.at - first.at) {
             open.swap_remove(position);
             return false;
@@ -294,7 +295,8 @@ impl Gathered {
         Some(event.at) <= self.horizons[event.what.worth() as usize]
     }
 
-    /// Drops the older half of the events up to the least worth that fills a quarter of the memory.
+    /// Frees memory. Finds the lowest priority at or below which events fill a quarter of the capacity, and drops the
+    /// older half of those events.
     fn forget(&mut self) {
         let up_to = |worth: Worth| self.events.iter().filter(move |event| event.what.worth() <= worth);
         let many = |&worth: &Worth| up_to(worth).count() > MAX_EVENTS / 4;

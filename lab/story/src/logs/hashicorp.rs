@@ -1,7 +1,7 @@
-//! hashicorp/raft, as Consul, Nomad and Vault log it: go-hclog's text and JSON, and the wording before 1.1.2.
+//! Log patterns for hashicorp/raft in Consul, Nomad and Vault: go-hclog text and JSON, and the wording before 1.1.2.
 //!
-//! The library never says who won an election or that it stops, and in JSON it does not name the writer. A few
-//! sentences of the applications fill these gaps.
+//! The library logs neither who won an election nor its own shutdown, and its JSON does not name the writer. A few
+//! application messages fill these gaps.
 
 use std::borrow::Cow;
 
@@ -19,7 +19,7 @@ pub(super) const READER: Reader = Reader {
     members,
     // The leader's lease is never longer than the followers' timeout.
     steps_down_within_us: 250 * MS,
-    // After three leases that line is DEBUG, so a leader that wakes from a pause steps down without it.
+    // After three leases that line is logged at DEBUG, so a leader that resumes from a pause steps down without it.
     logs_silence: true,
     shortest_stall_us: 500 * MS,
     followers_name_leaders: false,
@@ -60,7 +60,7 @@ const SENTENCES: &[Sentence] = &[
     (What::NoVoter, "heartbeat timeout reached, not part of <_>", &[]),
     (What::Won, "election won", &[TERM]),
     (What::Leads, "entering leader state", &[("leader", "<me>")]),
-    // This line comes with every new leader. It is no change of members.
+    // Every new leader logs this line; it is not a membership change.
     (What::Names, "added peer, starting replication", &[PEER]),
     (What::HigherTerm, "peer has newer term, stopping replication", &[PEER]),
     (What::SteppedDown, "failed to contact quorum of nodes, stepping down", &[]),
@@ -71,7 +71,7 @@ const SENTENCES: &[Sentence] = &[
     (What::Unreachable, "failed to make requestVote RPC", &[("target", "<peer>"), ERROR]),
     (What::Reached, "pipelining replication", &[PEER]),
     (What::StopsSending, "aborting pipeline replication", &[PEER]),
-    // `command` is a word in text and a number in JSON. The list of servers tells the same.
+    // `command` is a word in text but a number in JSON. The server list carries the same information.
     (What::Configured, "updating configuration", &[VOTERS]),
     (What::RemovedSelf, "removed ourself, <_>", &[]),
     (What::SnapshotSaved, "snapshot complete up to", &[("index", "<index>")]),
@@ -125,7 +125,7 @@ const SENTENCES: &[Sentence] = &[
     (What::Stopping, "marked as sealed", &[]),
 ];
 
-/// An id, an address, `Node at ADDRESS [Leader]`, `{Voter ID ADDRESS}`, or the JSON of a server or an address.
+/// Parses an id, an address, `Node at ADDRESS [Leader]`, `{Voter ID ADDRESS}`, or a server or address in JSON.
 fn member(text: &str) -> Member<'_> {
     let field = |name| Fields::Json(text).find(|&(key, _)| key == name).map_or("", |(_, value)| value);
     let (id, address) = if text.starts_with("{\"IP\"") {
@@ -138,14 +138,14 @@ fn member(text: &str) -> Member<'_> {
     } else {
         let bare = text.strip_prefix("Node at ").map_or(text, |rest| rest.split(' ').next().unwrap_or_default());
         let bare = bare.trim_matches(['"', '\\']);
-        // Every member may listen on this address.
+        // A wildcard address does not identify a member.
         let bare = if bare.starts_with("[::]:") || bare.starts_with("0.0.0.0:") { "" } else { bare };
         if bare.contains(':') { ("", bare) } else { (bare, "") }
     };
     Member { id: id.into(), address: unless_blanked(address).into(), ..Member::default() }
 }
 
-/// People blank out all addresses alike before they paste. Such an address names no member.
+/// Returns an empty string for a redacted address, which is the same for all members and so identifies none.
 fn unless_blanked(address: &str) -> &str {
     let host = address.split(':').next().unwrap_or_default().trim_matches(['<', '>', '[', ']']);
     let last = host.rsplit('.').next().unwrap_or_default();

@@ -1,6 +1,6 @@
-//! Places the lines in which an application passes on what it has heard: a new leader's name, or that there is none.
+//! Resolves application-level lines that report a new leader's name or the absence of a leader.
 //!
-//! Clients write these lines too, and the Raft library calls the same leader by its address.
+//! Client agents log these lines too, and the Raft library refers to the same leader by address instead of by name.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,26 +10,26 @@ use super::gather::Gathered;
 use super::scene::MAX_READ;
 use super::stamp::SECOND;
 
-/// A leader announces itself within this time of its victory.
+/// The maximum delay between winning an election and announcing it.
 const ANNOUNCES: i64 = 5 * SECOND;
 
-/// Drops the lines of clients, if servers tell more, and gives each name its member. `events` are in the order of
-/// their lines.
+/// Drops client agents' lines if there are server lines, and resolves each announced name to a member. `events` must be
+/// in line order.
 pub(super) fn place(events: &mut Vec<Event>, Gathered { names, sources, .. }: &Gathered) {
     let is_hearsay = |event: &Event| matches!(event.what, What::NoLeader | What::Announced);
     let servers: BTreeSet<usize> = events.iter().filter(|event| !is_hearsay(event)).map(|event| event.source).collect();
     events.retain(|event| !is_hearsay(event) || servers.is_empty() || servers.contains(&event.source));
-    // `None` stands for a winner that no line names. Its victory tells all.
+    // `None` represents an anonymous winner, whose `Won` event already carries all the information.
     let mut members: BTreeMap<Who, Option<Who>> = names.labels.iter().map(|(&who, &name)| (name, Some(who))).collect();
     let victories: BTreeMap<_, _> = events.iter().filter(|e| e.what == What::Won).map(|e| (e.at, e.me)).collect();
     for (n, event) in events.iter().enumerate().filter(|(_, event)| event.what == What::Announced) {
-        // etcd announces an id, which needs no search.
+        // etcd announces an id, which needs no resolution.
         let is_id = READERS[sources[event.source].reader].followers_name_leaders;
         let Some(name) = event.leader.filter(|name| !is_id && !members.contains_key(name)) else { continue };
         let host = sources.iter().find(|source| source.tag.split(' ').next() == Some(&names.texts[name]));
         let won = victories.range(event.at - ANNOUNCES..=event.latest() + SECOND).next_back();
         let own = |other: &&Event| other.source == event.source;
-        // It names that leader in the line before, or later when it misses it or refuses a vote because of it.
+        // The source names that leader in the preceding role line, or later in a timeout or a vote rejection.
         let before = events[..n].iter().rev().take(MAX_READ).filter(own).find(|other| other.what.sets_role());
         let later = events[n + 1..].iter().take(MAX_READ).filter(own);
         let mut later = later.take_while(|other| other.what != What::Announced && !other.what.sets_role());

@@ -1,4 +1,4 @@
-//! Tells what an excerpt shows near a change, if no rule of `cause` is sure: a higher term, a stall, a clock.
+//! Reports weaker evidence near a leader change if no rule in `cause` is certain: higher terms, stalls and clock jumps.
 
 use super::cause::{Finding, finding};
 use super::detail::{self, Detail};
@@ -8,16 +8,16 @@ use super::stamp::SECOND;
 use crate::Cause;
 use crate::time::{duration, of_day};
 
-/// The trouble of a member this long before it came with a higher term is told with it.
+/// How far back to look for problems of a member that later appeared with a higher term.
 const EARLIER: i64 = 120 * SECOND;
-/// etcd's prober reports an offset of clocks every 30 s, so its next report comes within this time.
+/// The maximum time until etcd's prober next reports a clock offset, which it does every 30 s.
 const PROBE: i64 = 31 * SECOND;
 
-/// The leader says that a member came with a higher term. Only that member's log tells whether it raised it alone.
+/// Rule: the leader saw a higher term from a member. Only that member's log shows whether it was isolated.
 pub(super) fn higher_term<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let end = scene.led.own_end.filter(|end| end.what == What::HigherTerm && end.at <= scene.lost + SECOND)?;
     let (cluster, other) = (scene.cluster, end.peer?);
-    // If the others had elected a leader, the higher term is the result of the change.
+    // If the others had already elected a leader, the higher term is a result of the change, not its cause.
     let replaced = scene.next.is_some_and(|next| match end.term.zip(next.term) {
         Some((term, won)) => won <= term && (end.detail != Detail::Plain || cluster.members[other].log.is_some()),
         None => next.from <= end.at,
@@ -53,7 +53,7 @@ pub(super) fn higher_term<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     Some(Finding { suspect: Some(other), ..finding(Cause::Disrupted, false, story, lines) })
 }
 
-/// Adds the stalls that ended just before the change. The leader's stall is the cause, if nothing else is.
+/// Adds stalls that ended just before the leader change. A long leader stall becomes the cause if none is known.
 pub(super) fn add<'a>(scene: &Scene<'a>, found: &mut Finding<'a>) {
     if found.sure || matches!(found.cause, Cause::Transfer | Cause::Shutdown) {
         return;
@@ -86,7 +86,7 @@ pub(super) fn add<'a>(scene: &Scene<'a>, found: &mut Finding<'a>) {
     }
 }
 
-/// Go's timers ignore the wall clock, so a jump is a sign of a suspended machine rather than a proof.
+/// Rule: clock jump. Go's timers ignore the wall clock, so a jump only suggests that the machine was suspended.
 pub(super) fn clock<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let own = scene.cluster.before(scene.leader, scene.lost + BEFORE).take(MAX_READ);
     let Some(jump) = own.into_iter().find(|e| e.what == What::ClockJump && e.at + e.took > scene.onset - BEFORE) else {
@@ -96,8 +96,8 @@ pub(super) fn clock<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     Some(finding(Cause::Clock, false, story, [Some(jump)]))
 }
 
-/// etcd's prober finds a new offset between the leader's clock and another. An offset that was there before ends no
-/// term, since Raft compares no clocks.
+/// Rule: etcd's prober found a new offset between the leader's clock and a peer's. A pre-existing offset cannot end a
+/// term, because Raft does not compare clocks.
 fn drifted<'a>(scene: &Scene<'a>) -> Option<Finding<'a>> {
     let (cluster, from) = (scene.cluster, scene.onset - BEFORE);
     let of_leader = |e: &&Event| e.what == What::Drift && (e.me == scene.leader || e.peer == Some(scene.leader));

@@ -1,6 +1,6 @@
-//! Answers "Why is there no leader?" for logs that end without one.
+//! Explains why there is no leader, for logs that end without one.
 //!
-//! The answer holds for the members whose logs show it. Members without a log may have a leader, and it says so.
+//! The explanation covers only the members whose logs are available. It points out that others may have a leader.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,32 +16,32 @@ use super::system::System;
 use crate::time::{count, duration, of_day};
 use crate::{At, Fact, Leaderless};
 
-/// A member without a leader says so again within this time: Consul's election timeout is up to 10 s.
+/// The maximum interval between lines that show a lack of a leader. Consul's election timeout is up to 10 s.
 const REPEATS: i64 = 30 * SECOND;
 
-/// ZooKeeper doubles its wait for votes up to a minute.
+/// The same interval for `NoLeader` events. ZooKeeper doubles its wait for votes up to a minute.
 const COMPLAINS: i64 = 70 * SECOND;
 
-/// The time at the end of a member's log in which it knows no leader.
+/// The period at the end of a member's log during which it knows no leader.
 pub(super) struct Stretch<'a> {
     pub who: Who,
     pub first: &'a Event,
-    /// The last line that shows that it has no leader.
+    /// The last line showing that the member has no leader.
     pub last: &'a Event,
-    /// It may have found a leader after that line, without a line of its own.
+    /// Whether the member may have found a leader after `last` without logging it.
     pub open: bool,
 }
 
-/// A fact with its weight in the answer, and the step that it calls for.
+/// A fact about one member, with its evidence and optional advice.
 struct Found<'a> {
     who: Who,
     text: String,
     lines: Vec<&'a Event>,
-    /// The same as a clause of the answer, and the next step.
+    /// The fact's weight, its wording as a clause of the explanation, and the suggested next step.
     reason: Option<(Weight, String, String)>,
 }
 
-/// The most telling reason comes last.
+/// The significance of a reason, lowest first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Weight {
     Unanswered,
@@ -61,7 +61,7 @@ pub(super) fn stretch(cluster: &Cluster, who: Who) -> Option<Stretch<'_>> {
             What::Silent | What::LateHeartbeat | What::Configured => true,
             _ => lost.is_some_and(|at| event.at < at - SECOND),
         };
-        // If losers log no result, a long time between two campaigns may have had a leader.
+        // If election losers log no result, there may have been a leader during a long gap between campaigns.
         let quiet = cluster.reader.server.map(|server| server.elects_within_us).filter(|&us| us > 0);
         let gap = first.filter(|first| first.what != What::NoLeader).map(|first| first.at - event.last);
         if had_leader || quiet.zip(gap).is_some_and(|(quiet, gap)| gap > quiet) {
@@ -75,7 +75,7 @@ pub(super) fn stretch(cluster: &Cluster, who: Who) -> Option<Stretch<'_>> {
         } else if says || (last.is_some() && matches!(event.what, What::LostLeader | What::SteppedDown)) {
             (first, last) = (Some(event), last.or(Some(event)));
         }
-        // etcd names the lost leader after the lines of its first campaign.
+        // etcd logs the lost leader after the lines of its first campaign.
         lost = lost.or((event.what == What::LostLeader).then_some(event.at));
         if event.what == What::SteppedDown || (event.what == What::TimedOut && event.leader.is_some()) {
             break;
@@ -87,7 +87,7 @@ pub(super) fn stretch(cluster: &Cluster, who: Who) -> Option<Stretch<'_>> {
     Some(Stretch { who, first, last, open: followed || brief || end - last.last > REPEATS })
 }
 
-/// The members that know no leader at the end, and did not only miss the last election.
+/// Returns the members that know no leader at the end, excluding those that merely missed the last election.
 pub(super) fn stretches<'a>(cluster: &'a Cluster, last: Option<&Led>) -> Vec<Stretch<'a>> {
     let all = (0..cluster.members.len()).filter_map(|who| stretch(cluster, who));
     all.filter(|stretch| last.is_none_or(|led| stretch.last.last >= led.until.unwrap_or(led.from + SECOND))).collect()
@@ -96,7 +96,7 @@ pub(super) fn stretches<'a>(cluster: &'a Cluster, last: Option<&Led>) -> Vec<Str
 pub(super) fn explain(cluster: &Cluster, leaders: &[Led], quotes: &mut Quotes) -> Option<Leaderless> {
     let ended = leaders.last().map_or(Some(At::MIN), |led| led.until)?;
     let mut all = stretches(cluster, leaders.last());
-    // One campaign that ends as a follower is what the loser of an election logs.
+    // A single campaign that ends in the follower state is just a lost election.
     all.retain(|stretch| !stretch.open || leaders.is_empty() || stretch.last.last > stretch.first.at + SECOND);
     // There may have been a leader between the end of one log and the first campaign in another.
     all.sort_by_key(|stretch| Reverse(stretch.last.last));
@@ -192,7 +192,7 @@ fn campaigns<'a>(cluster: &Cluster, stretch: &Stretch<'a>, own: &[&'a Event]) ->
     }
 }
 
-/// A candidate asks every voter. Without those lines, its latest list tells.
+/// Infers the voters from a candidate's vote requests, or else from its latest configuration.
 fn voters(cluster: &Cluster, stretch: &Stretch, own: &[&Event]) -> Option<BTreeSet<Who>> {
     let asked = |events: &[&Event]| {
         let peers = events.iter().filter(|event| event.what == What::Asked).filter_map(|event| event.peer);
@@ -204,13 +204,13 @@ fn voters(cluster: &Cluster, stretch: &Stretch, own: &[&Event]) -> Option<BTreeS
     whole.map(|_| asked(own)).or_else(|| Some(listed()?.voters.iter().copied().collect()))
 }
 
-/// The most telling error of each peer that `who` has not reached since.
+/// Returns the most informative error for each peer to which `who` has not reconnected.
 fn unreachable(cluster: &Cluster, who: Who, since: At) -> BTreeMap<Who, &Event> {
     let mut broken = BTreeMap::<Who, &Event>::new();
     for event in cluster.since(who, since - 2 * BEFORE).filter(|event| event.last >= since - BEFORE) {
         let Some(peer) = event.peer else { continue };
         let known = broken.get(&peer).copied();
-        // Members of two clusters connect, and then drop each message.
+        // Members of different clusters connect successfully but then drop every message.
         let lasting = known.is_some_and(|known| known.failure == Failure::ClusterId);
         let vague = event.failure == Failure::Other || (event.failure == Failure::Closed && !event.refused);
         match event.what {
@@ -262,7 +262,7 @@ fn connections<'a>(
     kinds.into_iter().map(found).collect()
 }
 
-/// The first line of each other kind that keeps a member from winning.
+/// Returns the first occurrence of each remaining kind of problem that prevents a member from winning.
 fn troubles<'a>(cluster: &'a Cluster, who: Who, since: At, system: &System) -> Vec<Found<'a>> {
     let (name, mut seen) = (cluster.name(who), BTreeSet::new());
     let found = |event: &'a Event| {
@@ -301,7 +301,7 @@ fn troubles<'a>(cluster: &'a Cluster, who: Who, since: At, system: &System) -> V
     cluster.since(who, At::MIN).filter(|event| event.last >= since - BEFORE).filter_map(found).collect()
 }
 
-/// How many votes the last whole round lacked.
+/// Reports how many votes were missing in the last complete election round.
 fn votes<'a>(
     cluster: &Cluster,
     who: Who,
@@ -359,7 +359,7 @@ fn votes<'a>(
     found(granted.len(), needed, of, lines, reason)
 }
 
-/// The refusals, by voter, candidate and reason. Mostly only the voter logs its reason.
+/// Reports rejected votes, grouped by voter, candidate and reason. Usually only the voter logs the reason.
 fn refusals(cluster: &Cluster, since: At) -> Vec<Found<'_>> {
     let mut all = BTreeMap::<(Who, Who, Detail), Vec<&Event>>::new();
     for event in cluster.events.iter().filter(|event| event.at >= since && event.detail != Detail::Granted) {

@@ -1,7 +1,7 @@
-//! Finds who led each term, from when and until when.
+//! Determines the leader of each term and the start and end of its leadership.
 //!
-//! A victory is told by the winner or by a follower. Where neither is in the logs, a later line may still name the
-//! leader: a follower misses it, or refuses a vote because of it.
+//! An election win is logged by the winner or by a follower. If neither line is present, a later line may still name
+//! the leader, such as a follower's timeout or vote rejection.
 
 use std::collections::BTreeMap;
 
@@ -14,26 +14,26 @@ use super::servers::Sign;
 use super::stamp::SECOND;
 use crate::At;
 
-/// A leader that is told to stop hands over within this time.
+/// The maximum time that a leader takes to transfer leadership on shutdown.
 const HANDOVER: i64 = 10 * SECOND;
-/// A follower may name the old leader for this long: a cut ends, and old messages arrive.
+/// How long a follower may keep naming the old leader, because old messages arrive after a partition heals.
 const STALE: i64 = 30 * SECOND;
-/// The others miss a leader within this time after it was told to stop: systemd kills it after 90 s.
+/// The maximum time from a shutdown request until the peers notice: systemd kills the process after 90 s.
 const MISSED: i64 = 90 * SECOND;
-/// The leaders that only a line without a term names. Each costs a shift of the list.
+/// The maximum number of leaders known only from lines without a term. Each insertion shifts the list.
 const MAX_UNNUMBERED: usize = 1000;
 
 /// One leader in one term.
 pub(super) struct Led<'a> {
-    /// How many times the cluster had been built anew. Terms start again each time.
+    /// The number of times the cluster had been re-created. Terms restart each time.
     pub life: usize,
     pub term: Option<u64>,
     pub leader: Who,
     pub from: At,
-    /// A line tells the victory. Otherwise `from` is the earliest time at which the logs show it leading.
+    /// Whether a line records the election win. If not, `from` is the earliest time at which the logs show this leader.
     pub won: bool,
     pub line: &'a Event,
-    /// The leader's own first line that shows that it no longer leads.
+    /// The leader's first own line showing that it is no longer leader.
     pub own_end: Option<&'a Event>,
     pub until: Option<At>,
 }
@@ -44,7 +44,7 @@ impl<'a> Led<'a> {
     }
 }
 
-/// The leaderships, in the order of their terms.
+/// Returns the leaderships, ordered by term.
 pub(super) fn find(cluster: &Cluster) -> Vec<Led<'_>> {
     let mut all = numbered(cluster);
     let numbered = all.len();
@@ -57,8 +57,7 @@ pub(super) fn find(cluster: &Cluster) -> Vec<Led<'_>> {
         all.insert(0, earlier);
     }
     if let Some(first) = all.first_mut().filter(|first| !first.won) {
-        // A log without an election shows that the leader was the same from its first line, unless that
-        // leader started later.
+        // A log without an election implies the same leader since its first line, unless that leader started later.
         let found = match first.line.what {
             What::Follows => first.line.leader,
             What::HigherTerm => first.line.peer,
@@ -73,7 +72,7 @@ pub(super) fn find(cluster: &Cluster) -> Vec<Led<'_>> {
         if started.is_none() {
             first.from = begins.map(|(begin, _)| begin).fold(first.from, At::min);
         }
-        // So does the leader's log, if it begins with the end of that leadership.
+        // The same holds for the leader's own log, if it starts with the end of that leadership.
         let end = first_role(cluster, first.leader).filter(|end| gives_up(end) && first.from - end.at < MISSED);
         let fits = |end: &&Event| end.was.or(end.term).zip(first.term).is_none_or(|(own, term)| own >= term);
         if let Some((begin, _)) = end.filter(fits).and(cluster.members[first.leader].log) {
@@ -85,7 +84,7 @@ pub(super) fn find(cluster: &Cluster) -> Vec<Led<'_>> {
         if !led.won {
             led.from = led.from.min(next.unwrap_or(At::MAX));
         }
-        // A line from its next leadership does not end this one.
+        // A line from the member's next leadership does not end this one.
         let again = returns.insert(led.leader, led.from).filter(|_| !is_logged(cluster, led));
         led.own_end = own_end(cluster, led).filter(|end| again.is_none_or(|again| end.at < again));
         let until = led.own_end.map(|end| end.at).into_iter().chain(next).min();
@@ -105,7 +104,8 @@ fn numbered(cluster: &Cluster) -> Vec<Led<'_>> {
     for event in &cluster.events {
         let leader = match event.what {
             What::Started if event.term.or(event.was) == Some(0) => {
-                // A member's very first start tells nothing, and its clock may be wrong.
+                // Ignore a member's very first start: it does not indicate a re-created cluster, and its clock may be
+                // wrong.
                 fresh[event.me] = cluster.before(event.me, event.at - 1).find(|e| e.what.sets_role()).map(|_| event.at);
                 continue;
             }
@@ -123,7 +123,7 @@ fn numbered(cluster: &Cluster) -> Vec<Led<'_>> {
         if event.what == What::Won {
             (led.from, led.line) = (event.at, event);
         }
-        // A member that has just started learns of a leader that may be old.
+        // A member that has just started may learn of a leader that was elected long ago.
         let new =
             || cluster.before(event.me, event.at).take(8).any(|e| e.what == What::Voted || e.what == What::LostLeader);
         led.won |= event.what == What::Won || (cluster.reader.server.is_none() && new());
@@ -139,7 +139,7 @@ fn numbered(cluster: &Cluster) -> Vec<Led<'_>> {
         };
         let Some((leader, term)) = shown else { continue };
         let life = lives.partition_point(|&since| since <= event.at);
-        // This term is inferred, so it never contradicts a line.
+        // This term is only inferred, so it must not override an explicit line.
         if terms.range((life, term, 0)..=(life, term, Who::MAX)).next().is_none() {
             terms.insert((life, term, leader), Led::new(life, Some(term), leader, event));
         }
@@ -149,7 +149,7 @@ fn numbered(cluster: &Cluster) -> Vec<Led<'_>> {
     all
 }
 
-/// Takes a line that shows a leader and no term.
+/// Adds the leadership implied by a line that names a leader but no term.
 fn add_unnumbered<'a>(cluster: &Cluster, event: &'a Event, all: &mut Vec<Led<'a>>) {
     let leader = match event.what {
         What::Heard | What::Follower | What::Announced => event.leader,
@@ -160,7 +160,7 @@ fn add_unnumbered<'a>(cluster: &Cluster, event: &'a Event, all: &mut Vec<Led<'a>
     };
     let Some(leader) = leader else { return };
     let position = all.partition_point(|led| led.from <= event.at);
-    // Its own log would have told a victory between this line and its next term.
+    // The leader's log would show any election win between this line and its next term.
     if let Some(next) = all.get_mut(position).filter(|next| next.leader == leader && !next.won && event.me == leader)
         && cluster.members[leader].log.is_some_and(|(_, last)| last >= next.from)
     {
@@ -171,7 +171,7 @@ fn add_unnumbered<'a>(cluster: &Cluster, event: &'a Event, all: &mut Vec<Led<'a>
     let won = event.what == What::Won;
     if let Some(current) = earlier(1).filter(|_| !won) {
         let stale = earlier(2).is_some_and(|old| old.leader == leader) && event.at - current.from < STALE;
-        // Its own log would have told its victory.
+        // The member's own log would have recorded its election win.
         let logged = cluster.members[leader].log.is_some_and(|(first, last)| first <= current.from && event.at <= last);
         if current.leader == leader || stale || logged {
             return;
@@ -186,9 +186,10 @@ fn add_unnumbered<'a>(cluster: &Cluster, event: &'a Event, all: &mut Vec<Led<'a>
     }
 }
 
-/// A leader before all others, of which only a trace is left: a follower misses it, or it still sends as one.
+/// Finds a leader that precedes all known ones, from indirect evidence: a follower's timeout, or a message sent as
+/// leader.
 ///
-/// Such a line may come long after the leadership has ended, so it counts only at the start of the input.
+/// Such a line may appear long after the leadership has ended, so it counts only at the start of the input.
 fn before_all<'a>(cluster: &'a Cluster, first: Option<&Led>) -> Option<Led<'a>> {
     let shown = |event: &Event| match event.what {
         What::TimedOut | What::LostLeader => event.leader,
@@ -202,22 +203,22 @@ fn before_all<'a>(cluster: &'a Cluster, first: Option<&Led>) -> Option<Led<'a>> 
     let (line, leader) = early.take(MAX_READ).find_map(|event| Some((event, shown(event)?)))?;
     let was = first_role(cluster, leader).filter(|end| end.what == What::HigherTerm && line.me == leader);
     let is_known = first.is_some_and(|first| first.leader == leader && !first.won);
-    // The winner's own lines in the moment of its victory are no earlier leadership.
+    // The winner's own lines at the time of its win do not indicate an earlier leadership.
     let is_next = first.is_some_and(|first| first.leader == leader && line.latest() >= first.from);
     let term =
         was.and_then(|end| end.was).filter(|&term| first.is_none_or(|first| first.term.is_none_or(|it| it > term)));
     (!is_known && !is_next).then(|| Led::new(0, term, leader, line))
 }
 
-/// The writer of a leader's line, unless its log shows that the line only lingers after its leadership.
+/// Returns the writer of a leader-only line, unless its log shows that the line was written after it stopped leading.
 fn own(cluster: &Cluster, event: &Event) -> Option<Who> {
-    // A candidate that becomes a follower writes the same line as a leader.
+    // A candidate logs the same line as a leader when it becomes a follower.
     let stated = |role: &Event| role.what != What::Follower || event.what == What::Resigned;
     let leads = |role: &Event| gives_up(role) && (stated(role) || event.at <= role.latest() + SLACK);
     first_role(cluster, event.me).is_none_or(leads).then_some(event.me)
 }
 
-/// Whether the line answers a heartbeat of a term that the writer led just before its log begins.
+/// Whether the line reports a heartbeat response for a term that the writer led just before its log starts.
 fn is_late_answer(cluster: &Cluster, event: &Event) -> bool {
     let mut earlier = cluster.before(event.me, event.at).take(MAX_READ);
     event.detail == Detail::AsLeader && earlier.all(|other| !other.what.sets_role() && other.what != What::Follows)
@@ -231,12 +232,12 @@ fn first_role(cluster: &Cluster, who: Who) -> Option<&Event> {
     cluster.since(who, At::MIN).find(|event| tells(event.what))
 }
 
-/// Whether a leader may end its term with this line.
+/// Whether this event can end a leadership.
 fn gives_up(event: &Event) -> bool {
     matches!(event.what, What::Stopping | What::SteppedDown | What::HigherTerm | What::Follower | What::Resigned)
 }
 
-/// When the followers lost a last leader of which no later line knows.
+/// Returns the time at which the followers lost the last leader, if no later line shows that it still leads.
 fn abandoned(cluster: &Cluster, led: &Led) -> Option<At> {
     let names = |event: &&Event| event.leader == Some(led.leader) && event.at >= led.from;
     let loss = |who: Who| {
@@ -276,7 +277,7 @@ fn own_end<'a>(cluster: &'a Cluster, led: &Led<'a>) -> Option<&'a Event> {
     Some(if end.what == What::Stopping { handed().unwrap_or(end) } else { end })
 }
 
-/// When the followers missed a last leader whose process is gone for good.
+/// Returns the time at which the followers lost the last leader, if its process exited and never came back.
 fn vanished(cluster: &Cluster, led: &Led) -> Option<At> {
     let leader = Some(led.leader);
     let alive = |event: &Event| event.me == led.leader || (event.what == What::Reached && event.peer == leader);

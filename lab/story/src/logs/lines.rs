@@ -1,6 +1,6 @@
-//! Takes the lines of one file through `paste`, `wrapper` and `excerpt`, and counts what is left out.
+//! Passes the lines of one file through `paste`, `wrapper` and `excerpt`, and counts the skipped lines.
 //!
-//! A long file of clean lines skips all three: they would take most of the time, and find nothing.
+//! A long file of clean lines bypasses all three, which would dominate the running time and find nothing.
 
 use std::collections::BTreeMap;
 
@@ -18,21 +18,21 @@ use super::wrapper::{self, Parsed, Piece};
 use crate::time::count;
 use crate::{At, Story};
 
-/// If these first lines of a long file need no repair, the later ones get it only if they cannot be read without.
+/// If this many initial lines of a long file need no repair, later lines are repaired only if they fail to parse.
 const PROBED_LINES: u64 = 200;
-/// The middle of the year for lines that have none. It is a leap year, so that each day is in it.
+/// The reference time for timestamps without a year: mid-2000, a leap year, so that every date is valid.
 const ASSUMED: At = 962_409_600 * SECOND;
 
-/// The state that outlasts a line.
+/// The parser state that persists across lines.
 pub(super) struct Lines {
     tables: [Table; READERS.len()],
     pub gathered: Gathered,
     pub memory: Memory,
     /// The time of the latest record.
     near: Option<At>,
-    /// Some lines have no year, and no other line told it.
+    /// Whether the year had to be assumed because no line contained one.
     pub assumed: bool,
-    /// For a file's index, the words that follow its name if it has no record.
+    /// By file index, the message to show after the file name if the file contains no record.
     pub guesses: BTreeMap<usize, String>,
     file: File,
 }
@@ -42,12 +42,12 @@ pub(super) struct Lines {
 struct File {
     index: usize,
     cleaner: Cleaner,
-    /// Some line needed a repair.
+    /// Whether any line needed repair.
     damaged: bool,
-    /// The writers that wrap a library's sentences, with the reader of that library.
+    /// The tags of programs that wrap a Raft library's messages, each with that library's reader.
     wrapping: Vec<(String, usize)>,
     records: u64,
-    /// The records that are older than the one before, less those that are newer.
+    /// The number of records older than their predecessor, minus the number that are newer.
     backwards: i64,
     latest: Option<At>,
     highest_term: u64,
@@ -58,7 +58,7 @@ struct File {
     arranged: Arranged,
 }
 
-/// The number of the first line of a kind, and how many there are.
+/// The line number of the first occurrence, and the number of occurrences.
 #[derive(Clone, Copy, Default)]
 struct Count(Option<(u64, usize)>);
 
@@ -68,7 +68,7 @@ impl Count {
     }
 }
 
-/// A clean record of a short file.
+/// A cleaned, buffered record.
 struct Held {
     piece: Piece,
     number: u64,
@@ -114,7 +114,7 @@ impl Lines {
         }
     }
 
-    /// Reads a short file. Unless it is `due`, this refuses a file whose year a later file may tell.
+    /// Reads a short file. Unless `due` is set, returns `None` to defer a file whose year a later file may supply.
     pub fn read_whole(&mut self, bytes: &[u8], due: bool) -> Option<Frame> {
         let (mut frame, mut all) = (Frame::default(), Vec::<Held>::new());
         let (mut texts, mut places) = (Vec::new(), Vec::new());
@@ -179,7 +179,7 @@ impl Lines {
         parts.iter().enumerate().map(held).collect()
     }
 
-    /// Reads a record, or counts it as left out.
+    /// Parses a record, or counts it as skipped.
     fn parse<'a>(&mut self, held: &'a Held) -> Option<Parsed<'a>> {
         let text = &held.piece.text;
         if let Some(failure) = self.file.failure.take_if(|failure| *failure < held.number) {
@@ -204,7 +204,7 @@ impl Lines {
         parsed
     }
 
-    /// Notes a writer that wraps a library's sentences. Any program may say that it starts or stops.
+    /// Remembers a writer that wraps a Raft library's messages. Start and stop messages are too generic to count.
     fn learn(&mut self, parsed: &Parsed) {
         let (wrapping, tag) = (&mut self.file.wrapping, parsed.record.tag);
         if let (Some(reader), Some(said)) = (parsed.reader, &parsed.said)
@@ -216,7 +216,7 @@ impl Lines {
         }
     }
 
-    /// Gives a line without a known sentence the reader of its writer. Returns whether it has a reader.
+    /// Assigns the writer's reader to a line that matched no pattern. Returns whether the line has a reader.
     fn assign(&mut self, parsed: &mut Parsed, number: u64) -> bool {
         let common = |what| matches!(what, What::Stopping | What::Names);
         if parsed.reader.is_none() || (parsed.wrapped && parsed.said.as_ref().is_some_and(|it| common(it.event.what))) {
@@ -230,13 +230,14 @@ impl Lines {
         parsed.reader.is_some()
     }
 
-    /// Counts a truncated line. A paste mostly ends without a line feed, so its last line counts if it looks whole.
+    /// Whether the line is complete; counts it as truncated if not. Pasted text usually lacks a final line feed, so the
+    /// last line is accepted if it looks complete.
     fn is_whole(&mut self, Parsed { record, said, .. }: &Parsed, number: u64, end: End) -> bool {
         let term = said.as_ref().and_then(|said| said.event.term.max(said.event.was));
         let whole = if record.text.starts_with('{') {
             end == End::Cut || record.text.trim_ascii_end().ends_with('}')
         } else if end == End::LineFeed {
-            // The pager of journalctl ends a line that it cuts with this sign.
+            // journalctl's pager ends truncated lines with `>`.
             let paged = record.text.ends_with('>') && !record.tag.is_empty() && !record.text.contains('<');
             let quotes = || record.text.matches('"').count() - record.text.matches("\\\"").count();
             !(paged || (record.layout == Layout::Hclog && said.is_some() && quotes() % 2 == 1))
@@ -246,7 +247,7 @@ impl Lines {
                 let cut_term = last.parse().ok() == term && term.is_some_and(|term| term < self.file.highest_term / 2);
                 let members = said.iter().flat_map(|said| [&said.me, &said.peer, &said.leader]);
                 let named = members.flat_map(|it| [&it.id, &it.address]).any(|name| !name.is_empty() && name == last);
-                // A whole id has at least 14 digits, and a whole address a port.
+                // A complete id has at least 14 digits, and a complete address has a port.
                 let port = last.rsplit_once(':').is_some_and(|(_, port)| port.len() >= 4);
                 let id = last.len() == 36 || ((14..=16).contains(&last.len()) && !last.contains(['-', '.']));
                 !cut_term && record.text.matches('"').count() % 2 == 0 && (!named || port || id)
@@ -281,7 +282,7 @@ impl Lines {
         self.gathered.add(self.file.index, number, reader, record, said.take());
     }
 
-    /// Says what was repaired or left out in the file that `frame` has cut.
+    /// Reports what was repaired or skipped in the file that `frame` has split.
     pub fn end_file(&mut self, frame: &Frame, story: &mut Story) {
         let file = std::mem::take(&mut self.file);
         let name = &story.files[file.index];

@@ -1,4 +1,4 @@
-//! Finds the files in which the lines of members alternate without a tag, and keeps the lines whose writer is known.
+//! Detects files that interleave untagged lines of several members, and keeps only the lines with a known writer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,16 +9,16 @@ use super::stamp::{MS, SECOND};
 use super::writers::resolve;
 use crate::Story;
 
-/// One thread writes the reason for a new role and the role within this time.
+/// The maximum delay between the line with the reason for a role change and the line with the new role.
 const AT_ONCE: i64 = 50 * MS;
-/// The lines of other members that may come between these two.
+/// The maximum number of other members' lines between those two lines.
 const MAX_BETWEEN: usize = 16;
-/// A member that replaces another does not write to its file this soon.
+/// The minimum time before a replacement member writes to its predecessor's file.
 const MIN_REPLACEMENT: i64 = 2 * SECOND;
 
-/// Drops the lines that any member may have written. Returns whether a file mixes members.
+/// Drops the lines that cannot be attributed to a member. Returns whether any file mixes members.
 ///
-/// `events` are in the order of their lines.
+/// `events` must be in line order.
 pub(super) fn separate(events: &mut Vec<Event>, gathered: &Gathered, story: &mut Story) -> bool {
     let mut mixed = &alternating(events, gathered) | &contradicting(events, gathered);
     // ZooKeeper and Ceph name the writer in each line.
@@ -26,7 +26,7 @@ pub(super) fn separate(events: &mut Vec<Event>, gathered: &Gathered, story: &mut
     mixed.retain(|&source| unsigned.contains(&source) || READERS[gathered.sources[source].reader].server.is_none());
     sign_reasons(events);
     events.retain(|event| event.signed || !mixed.contains(&event.source));
-    // An excerpt may begin after the victory.
+    // An excerpt may start after the `Won` line.
     let mut leading = BTreeSet::new();
     events.retain_mut(|event| {
         let is_new = match event.what {
@@ -49,7 +49,7 @@ pub(super) fn separate(events: &mut Vec<Event>, gathered: &Gathered, story: &mut
     !mixed.is_empty()
 }
 
-/// The sources in which a writer returns, or follows another at once.
+/// Returns the sources in which an earlier writer reappears, or one writer immediately follows another.
 fn alternating(events: &[Event], gathered: &Gathered) -> BTreeSet<usize> {
     let (mut turns, mut mixed) = (BTreeMap::<usize, (&Event, usize)>::new(), BTreeSet::new());
     let writer = |event: &Event| resolve(&gathered.names, event.me, event.at);
@@ -67,8 +67,8 @@ fn alternating(events: &[Event], gathered: &Gathered) -> BTreeSet<usize> {
     mixed
 }
 
-/// hashicorp/raft's JSON signs no line. Its source has several writers if their starts name them, or if it campaigns
-/// while it leads.
+/// Returns the mixed sources among those that never name their writer, such as hashicorp/raft's JSON. A source is mixed
+/// if its start lines name different members, or if it campaigns while it is leader.
 fn contradicting(events: &[Event], gathered: &Gathered) -> BTreeSet<usize> {
     let signed: BTreeSet<usize> = events.iter().filter(|event| event.signed).map(|event| event.source).collect();
     let (mut leading, mut writers, mut mixed) = (BTreeSet::new(), BTreeMap::new(), BTreeSet::new());
@@ -92,7 +92,7 @@ fn contradicting(events: &[Event], gathered: &Gathered) -> BTreeSet<usize> {
     mixed
 }
 
-/// hashicorp/raft writes why it takes a role, and then the role. Only the second line names the writer.
+/// Copies the writer from a role line to the preceding reason line. hashicorp/raft names the writer only in the former.
 fn sign_reasons(events: &mut [Event]) {
     for n in 0..events.len() {
         let reason = &events[n];

@@ -1,13 +1,13 @@
-//! Turns servers' own logs into a story.
+//! Converts server logs into a story.
 //!
-//! While bytes come: `frame` cuts lines, `lines` undoes what pasting did to them, `record` takes them apart,
-//! a server's table (`etcd`, `hashicorp`) gives them a
-//! meaning (`event`), and `gather` keeps the events in bounded memory.
+//! While streaming, `frame` splits lines, `lines` repairs copy-and-paste damage, `record` parses each line, a
+//! per-server pattern table (`etcd`, `hashicorp`) maps it to an `event`, and `gather` stores the events in bounded
+//! memory.
 //!
-//! At the end: `writers` and `mixed` find who wrote what, `cluster` joins the files, `complete` fills in what lines leave to their
-//! neighbours, and `clocks` lines the clocks up. Then `leaders` finds the leaderships, `cause` explains their ends,
-//! `leaderless` tells why there is none, and `roles` and `draw` write the story.
-//! `servers` has the servers that use neither etcd's library nor HashiCorp's.
+//! At the end of the input, `writers` and `mixed` attribute lines to members, `cluster` joins the files, `complete`
+//! infers missing fields from neighbouring lines, and `clocks` corrects clock skew. Then `leaders` finds the
+//! leaderships, `cause` explains why each ended, `leaderless` explains a missing leader, and `roles` and `draw` build
+//! the story. `servers` covers the servers that use neither etcd's nor HashiCorp's Raft library.
 
 mod advice;
 mod cause;
@@ -48,11 +48,11 @@ use self::lines::Lines;
 use self::table::Reader;
 use crate::{Axis, Story, time};
 
-/// A file up to this size is held until its end, so that its lines can be put in order. It has some 10,000 lines.
+/// A file up to this size (about 10,000 lines) is buffered completely so that its lines can be reordered.
 const MAX_HELD_BYTES: usize = 2 << 20;
-/// Each line that is held costs memory too, however short it is.
+/// Also limits the line count, because each buffered line has a fixed memory overhead.
 const MAX_HELD_LINES: usize = 40_000;
-/// The files without a year that wait for another file to tell it.
+/// The maximum number of files deferred until another file supplies the year that their timestamps lack.
 const MAX_WAITING: usize = 8;
 
 /// The servers whose logs can be read.
@@ -70,12 +70,12 @@ const READERS: [&Reader; 9] = [
 
 /// Reads the logs of one cluster's members.
 ///
-/// Call [`Logs::begin_file`] for each file and [`Logs::push`] for its bytes, then [`Logs::finish`]. Bad input never
-/// fails: it becomes a sentence in [`Story::problems`].
+/// Call [`Logs::begin_file`] for each file and [`Logs::push`] for its bytes, then [`Logs::finish`]. Invalid input never
+/// causes a failure: it is reported in [`Story::problems`].
 #[derive(Default)]
 pub struct Logs {
     frame: Frame,
-    /// The bytes of the current file, while it is short.
+    /// The contents of the current file, as long as it is within `MAX_HELD_BYTES`.
     held: Option<Vec<u8>>,
     waiting: Vec<(usize, Vec<u8>)>,
     lines: Lines,
@@ -91,7 +91,7 @@ impl Logs {
         self.story.files.push(name.to_owned());
     }
 
-    /// Gives the words that follow the current file's name if it has no record.
+    /// Sets the message to show after the current file's name if the file contains no log record.
     pub(crate) fn if_no_log(&mut self, guess: Option<String>) {
         self.lines.guesses.extend(guess.map(|guess| (self.story.files.len().saturating_sub(1), guess)));
     }
@@ -109,7 +109,7 @@ impl Logs {
         }
     }
 
-    /// Tells the story of all files.
+    /// Analyzes all files and returns the story.
     pub fn finish(mut self) -> Story {
         self.end_file();
         for (file, bytes) in std::mem::take(&mut self.waiting) {

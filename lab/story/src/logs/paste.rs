@@ -1,6 +1,7 @@
-//! Undoes what pasting does to the text of a line: colours, quote signs, fences, line numbers and CSV.
+//! Removes copy-and-paste artifacts from a line: colour codes, quote markers, code fences, line numbers and CSV.
 //!
-//! This file knows no server. `wrapper` finds a sentence in the clean text, and `excerpt` puts the lines in order.
+//! This module is server-independent. `wrapper` finds the message in the cleaned text, and `excerpt` reorders the
+//! lines.
 
 use std::borrow::Cow;
 
@@ -26,16 +27,16 @@ const REPLACED: [(&str, &str); 12] = [
 ];
 const OPENING: [&str; 11] = [">", "`", "~~~", "**", "- ", "* ", "+ ", "| ", "│", "<pre>", "<code>"];
 const CLOSING: [&str; 8] = ["`", "**", " |", "│", "<br>", "<br/>", "</pre>", "</code>"];
-/// The titles of a column that holds the line, and of one that names its writer. The earlier title counts.
+/// Column names for the log line and for its writer, in order of preference.
 pub(super) const LINE_KEYS: [&str; 8] = ["line", "log", "message", "msg", "_raw", "content", "textpayload", "body"];
 pub(super) const WRITER_KEYS: [&str; 8] =
     ["pod", "pod_name", "host", "hostname", "instance", "node", "container", "container_name"];
-/// The places in a row that look like the start of a record and are none. It keeps the search in one line linear.
+/// The maximum number of consecutive false record starts, which keeps the search within a line linear.
 const MAX_FALSE_STARTS: usize = 8;
-/// Terminals and mail programs break no line before this column.
+/// The minimum width at which terminals and mail clients wrap lines.
 const MIN_WIDTH: usize = 60;
 
-/// The state of one file: the head of its CSV, if it has one.
+/// The per-file state: the CSV header, if there is one.
 #[derive(Default)]
 pub(super) struct Cleaner {
     columns: Option<Columns>,
@@ -44,14 +45,14 @@ pub(super) struct Cleaner {
 #[derive(Clone, Copy)]
 struct Columns {
     separator: char,
-    /// How many the head has.
+    /// The number of columns in the header.
     count: usize,
     line: Option<usize>,
     writer: Option<usize>,
 }
 
 impl Cleaner {
-    /// The line as its server or collector wrote it. A fence and the head of a CSV become empty.
+    /// Restores the line as its server or collector wrote it. Code fences and CSV headers become empty.
     pub fn clean(&mut self, line: &str) -> String {
         let mut text = without_colours(line);
         if !text.is_ascii() || text.contains(['&', '#']) {
@@ -83,7 +84,7 @@ fn without_colours(line: &str) -> Cow<'_, str> {
         let length = line[open + 1..].bytes().take_while(|byte| matches!(byte, b'0'..=b'9' | b';')).count();
         let end = open + 1 + length;
         let (Some(b'm' | b'K'), Some(before)) = (line.as_bytes().get(end), line.get(from..open)) else { continue };
-        // A browser drops the escape character. `[5m]` is a duration.
+        // Browsers drop the escape character, but `[5m]` is a duration.
         let lost = (length > 0 && line.as_bytes()[end] == b'm' && !line[end + 1..].starts_with(']')).then_some(before);
         if let Some(before) = ESCAPES.iter().find_map(|escape| before.strip_suffix(escape)).or(lost) {
             clean += before;
@@ -104,7 +105,7 @@ fn without_marks(line: &str) -> &str {
     text
 }
 
-/// `grep -n` and editors number the lines. A date and a time of day also begin with digits.
+/// Strips a line number added by `grep -n` or an editor, but not the leading digits of a date or time.
 fn without_number(text: &str) -> Option<&str> {
     let text = text.strip_prefix("Line ").map_or(text, str::trim_start);
     let rest = text.trim_start_matches(|c: char| c.is_ascii_digit());
@@ -112,7 +113,7 @@ fn without_number(text: &str) -> Option<&str> {
     rest.strip_prefix([':', '-', ' ', '\t']).filter(|_| rest.len() < text.len() && !timed)
 }
 
-/// `grep -Hn` writes `m1.log:12:`. The file names the writer, and the number would name another one in each line.
+/// Strips the line number from a `grep -Hn` prefix such as `m1.log:12:`, so that all lines get the same writer tag.
 fn without_place(text: &str) -> String {
     let place = || {
         let (file, rest) = text.split_once(':').filter(|(file, _)| file.contains(".log") && !file.contains(' '))?;
@@ -121,7 +122,7 @@ fn without_place(text: &str) -> String {
     place().unwrap_or_else(|| text.replacen(" |20", " | 20", 1))
 }
 
-/// Rewrites syslog's own forms, journald's `short-full` and escaped JSON.
+/// Normalizes raw syslog formats, journald's `short-full` format and escaped JSON.
 fn as_journal(text: &str) -> Option<String> {
     if text.starts_with("{\\\"") {
         return Some(text.replace("\\\"", "\"").replace("\\\\", "\\"));
@@ -143,7 +144,7 @@ fn is_number(text: &str) -> bool {
     text.parse::<u32>().is_ok()
 }
 
-/// Joins the records that a terminal or a mail program has broken at one width. A part that is joined becomes empty.
+/// Rejoins records that a terminal or mail client has wrapped at a fixed width. Continuation lines become empty.
 pub(super) fn unwrap(lines: &mut [String]) {
     let has_time = |line: &str| {
         let timed =
@@ -153,7 +154,7 @@ pub(super) fn unwrap(lines: &mut [String]) {
     let unquoted = |line: &str| line.len() - line.trim_start_matches(['>', ' ']).len();
     let rests: Vec<usize> = (1..lines.len()).filter(|&n| !lines[n].is_empty() && !has_time(&lines[n])).collect();
     let length = |n: usize| lines[n].chars().count();
-    // One long word may stand out.
+    // A single long word may exceed the wrap width.
     let widths = (0..lines.len()).filter(|&n| lines[n][unquoted(&lines[n])..].contains(' ')).map(length);
     let width = widths.max().unwrap_or(0);
     let word = |n: usize| lines[n][unquoted(&lines[n])..].split(' ').next().map_or(0, str::len);
@@ -190,13 +191,13 @@ fn head(text: &str) -> Option<Columns> {
     Some(Columns { separator, count: titles.len(), line: Some(column(&LINE_KEYS)?), writer: column(&WRITER_KEYS) })
 }
 
-/// Whether a line is a row of a CSV whose head was not pasted. Java writes a comma before the milliseconds.
+/// Whether a line is a CSV row without a header. The comma that Java writes before milliseconds does not count.
 fn is_row(text: &str) -> bool {
     let cell = |rest: &str| rest.strip_prefix(',').is_some_and(|rest| !rest.starts_with(|c: char| c.is_ascii_digit()));
     (text.starts_with('"') && text.ends_with('"')) || stamp::leading(text).is_some_and(|(_, rest)| cell(rest))
 }
 
-/// Rewrites a row as a collector would write it: `writer | time line`.
+/// Converts a CSV row to a collector's format: `writer | time line`.
 fn row(text: &str, columns: Columns) -> Option<String> {
     let cells = cells(text, columns.separator);
     (columns.count == 0 || (cells.len() <= columns.count && !text.starts_with('{'))).then_some(())?;
@@ -213,7 +214,7 @@ fn row(text: &str, columns: Columns) -> Option<String> {
     Some(format!("{writer}{}{}", time.map(|time| format!("{time} ")).unwrap_or_default(), cells.get(line)?.trim()))
 }
 
-/// RFC 4180, for one line. A cell whose closing quote is in the next line ends with this one.
+/// Splits one CSV line (RFC 4180). A quoted cell that continues on the next line ends with this line.
 fn cells(text: &str, separator: char) -> Vec<String> {
     let (mut cells, mut cell, mut quoted) = (Vec::new(), String::new(), false);
     let mut chars = text.chars().peekable();
@@ -229,11 +230,11 @@ fn cells(text: &str, separator: char) -> Vec<String> {
     cells
 }
 
-/// Cuts a line that has lost its line feeds. `is_record` tells whether a text is a whole record with a message.
+/// Splits a line whose line feeds were lost. `is_record` tests whether a text is a complete record with a message.
 pub(super) fn split(line: &str, is_record: impl Fn(&str) -> bool) -> Vec<&str> {
     let (mut parts, mut from, mut misses) = (Vec::new(), 0, 0);
     for start in (1..line.len()).filter_map(|at| start_of_record(line, at)) {
-        // The objects in a list have other keys than the record.
+        // Objects in a JSON array have different keys from the record.
         let is_item = line[..start].ends_with("},") && line.get(start..start + 5) != line.get(from..from + 5);
         if start <= from || misses == MAX_FALSE_STARTS || is_item {
             continue;
@@ -241,7 +242,8 @@ pub(super) fn split(line: &str, is_record: impl Fn(&str) -> bool) -> Vec<&str> {
         let (left, right) = (without_marks(line[from..start].trim_end_matches([' ', '>', ','])), &line[start..]);
         let balanced = || left.matches('{').count() <= left.matches('}').count();
         let closed = !left.contains("{\"") || (left.contains("\"}") && balanced()) || left.ends_with('}');
-        // A message may quote a date or an object. Other starts are rare in a message.
+        // A message may contain a date or an object, so verify those starts. Other kinds of start rarely occur in a
+        // message.
         let plain = right.starts_with(['2', '{']);
         let first = || if right.starts_with('{') { right.split_inclusive("}{").next() } else { Some(right) };
         // A paste may begin within a record.
@@ -257,7 +259,7 @@ pub(super) fn split(line: &str, is_record: impl Fn(&str) -> bool) -> Vec<&str> {
     parts
 }
 
-/// If a time or an object begins at `at`: where its record would begin, with its prefix.
+/// If a timestamp or a JSON object starts at `at`, returns the start of its record, including any prefix.
 fn start_of_record(line: &str, at: usize) -> Option<usize> {
     let bytes = line.as_bytes();
     let found = match bytes[at] {
@@ -286,12 +288,12 @@ fn start_of_record(line: &str, at: usize) -> Option<usize> {
     Some(compose.or(bracket).unwrap_or(before.len()))
 }
 
-/// Whether a line that is no record announces the lines of a member: `second member:`, `$ kubectl logs etcd-1`.
+/// Whether a non-record line introduces a member's log, such as `second member:` or `$ kubectl logs etcd-1`.
 pub(super) fn is_heading(raw: &str, text: &str) -> bool {
     const WORDS: [&str; 9] = ["member", "node", "server", "leader", "follower", "host", "master", "pod", "peer"];
     let lower = text.to_ascii_lowercase();
     let names = WORDS.iter().any(|word| lower.contains(word)) || lower.contains(|c: char| c.is_ascii_digit());
-    // Consul's and Nomad's banners begin as the headings of `tail` do.
+    // Consul's and Nomad's banners start like the file headers that `tail` prints.
     let banner = raw.starts_with([' ', '\t']) || (text.starts_with("==> ") && !text.ends_with("<=="));
     let short = text.split(' ').count() <= 3 && !text.contains([':', '=', '(', '{', '/']);
     let marked = text.ends_with([':', '=', '-']) || text.starts_with(['#', '$']) || text.contains("]# ");

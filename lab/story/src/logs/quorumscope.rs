@@ -1,6 +1,6 @@
-//! Quorumscope's own nodes, when they run Raft.
+//! Log patterns for Quorumscope's own Raft nodes.
 //!
-//! Only the first line of a process names its writer. A node logs no votes.
+//! Only the first line of a process names its writer. Votes are not logged.
 
 use super::event::What;
 use super::record::Layout;
@@ -13,7 +13,7 @@ pub(super) const READER: Reader = Reader {
     sentences: SENTENCES,
     member: |id| Member { id: id.into(), ..Member::default() },
     members: |_| Vec::new(),
-    // The leader counts its quorum once in the longest election timeout, which is 300 ms.
+    // The leader checks its quorum once per maximum election timeout, which is 300 ms.
     steps_down_within_us: 600 * MS,
     shortest_stall_us: 100 * MS,
     followers_name_leaders: true,

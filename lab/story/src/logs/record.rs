@@ -1,6 +1,6 @@
-//! Takes a line apart: the collector's prefix, the time, the message and the fields.
+//! Parses a line into the collector's prefix, the timestamp, the message and the fields.
 //!
-//! This file knows logging libraries and collectors. What a message means is in each server's table.
+//! This module handles logging libraries and collectors. Each server's pattern table interprets the messages.
 
 use memchr::{memchr, memmem};
 
@@ -9,17 +9,18 @@ use super::servers;
 use super::stamp::{self, Stamp};
 use crate::At;
 
-/// A collector's prefix is shorter than this: a namespace, a pod and a container.
+/// The maximum length of a collector's prefix, which fits a namespace, a pod and a container.
 const MAX_PREFIX: usize = 200;
-/// Prefixes within prefixes: `kubectl logs --prefix --timestamps` has two, a journal of a container three.
+/// The maximum number of nested prefixes. `kubectl logs --prefix --timestamps` has two; a container's journal has
+/// three.
 const MAX_WRAPPINGS: usize = 4;
 
-/// The library that wrote a line.
+/// The logging library that wrote a line.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Layout {
     /// zap, as JSON or for the console.
     Zap,
-    /// capnslog, and the `raft2026/12/18 22:53:38 INFO:` lines beside it.
+    /// capnslog, and the accompanying `raft2026/12/18 22:53:38 INFO:` lines.
     Capnslog,
     /// go-hclog, as JSON or as text, and the `[INFO]` lines of its predecessor.
     Hclog,
@@ -39,7 +40,7 @@ pub(super) enum Layout {
     Erlang,
 }
 
-/// One line of a server.
+/// One parsed line of a server's log.
 pub(super) struct Record<'a> {
     pub layout: Layout,
     pub stamp: Stamp,
@@ -51,7 +52,7 @@ pub(super) struct Record<'a> {
     pub text: &'a str,
 }
 
-/// Reads a line. `near` is the time of an earlier line; it gives the year that journald leaves out.
+/// Parses a line. `near` is the timestamp of an earlier line and supplies the year that journald omits.
 pub(super) fn read(line: &str, near: Option<At>) -> Option<Record<'_>> {
     let (mut rest, mut tag, mut outer) = (line, "", None);
     for _ in 0..=MAX_WRAPPINGS {
@@ -79,7 +80,7 @@ pub(super) fn read(line: &str, near: Option<At>) -> Option<Record<'_>> {
     None
 }
 
-/// Whether a line that [`read`] refuses, or that lacks its end, began as a server's JSON.
+/// Whether a line that is truncated or that [`read`] rejects starts like a server's JSON record.
 pub(super) fn begins_as_json(line: &str) -> bool {
     let Some(start) = memchr(b'{', line.as_bytes()).filter(|&start| start < MAX_PREFIX) else { return false };
     let rest = &line[start..];
@@ -112,7 +113,7 @@ fn json(line: &str) -> Option<Record<'_>> {
     None
 }
 
-/// Reads what follows the time in a line of text.
+/// Parses the part of a text line that follows the timestamp.
 fn text(after: &str) -> Option<(Layout, &str, Fields<'_>)> {
     match after.as_bytes() {
         [b'\t', ..] => {
@@ -141,7 +142,7 @@ fn without_module(text: &str) -> &str {
     cut(text, b' ').filter(|(module, _)| module.ends_with(':')).map_or(text, |(_, message)| message)
 }
 
-/// Under systemd, capnslog leaves the time to the journal: `host etcd[123]: message`.
+/// Parses `host etcd[123]: message`. Under systemd, capnslog leaves the timestamp to the journal.
 fn bare(rest: &str, stamp: Stamp) -> Option<Record<'_>> {
     let end = memmem::find(rest.as_bytes(), b"]: ")? + 1;
     let (tag, message) = (&rest[..end], &rest[end + 2..]);
@@ -149,7 +150,7 @@ fn bare(rest: &str, stamp: Stamp) -> Option<Record<'_>> {
     tag.contains(" etcd[").then_some(record)
 }
 
-/// Finds a record behind a prefix that names its writer.
+/// Returns the offset of the record after a prefix that names its writer.
 fn start_of_record(text: &str) -> Option<usize> {
     let bytes = text.as_bytes();
     let breaks = memchr::memchr3_iter(b' ', b'\t', b':', &bytes[..bytes.len().min(MAX_PREFIX)]);
@@ -160,7 +161,7 @@ fn start_of_record(text: &str) -> Option<usize> {
     })
 }
 
-/// A prefix without its separator, and without the time of day that process managers put first.
+/// Strips the trailing separator from a prefix, and the time of day that process managers prepend.
 fn name_in(prefix: &str) -> &str {
     let timed = matches!(prefix.as_bytes(), [_, _, b':', _, _, b':', _, _, b' ', ..]);
     prefix[if timed { 9 } else { 0 }..].trim_end_matches([' ', '\t', ':', '|'])

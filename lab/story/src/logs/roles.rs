@@ -1,4 +1,4 @@
-//! Draws each member's roles. A time that the logs do not tell is [`SpanKind::Unknown`].
+//! Builds each member's role spans. Periods that the logs do not cover are [`SpanKind::Unknown`].
 
 use super::cluster::Cluster;
 use super::draw::{Quotes, lane};
@@ -6,7 +6,7 @@ use super::event::{Event, What, Who};
 use super::leaders::Led;
 use crate::{At, Span, SpanKind, Story};
 
-/// From `at` on, a member has this role.
+/// A role that a member holds from `at` on.
 struct Turn<'a> {
     at: At,
     kind: SpanKind,
@@ -14,19 +14,19 @@ struct Turn<'a> {
     line: Option<&'a Event>,
 }
 
-/// `deaths` are the times at which others found a leader's process gone.
+/// Adds the role spans. `deaths` are the times at which peers found that a leader's process had exited.
 pub(super) fn draw(cluster: &Cluster, leaders: &[Led], deaths: &[(Who, At)], quotes: &mut Quotes, story: &mut Story) {
     for who in 0..cluster.members.len() {
         let mut turns = vec![Turn { at: story.begin, kind: SpanKind::Unknown, term: None, line: None }];
         for led in leaders.iter().filter(|led| led.leader == who) {
             turns.push(Turn { at: led.from, kind: SpanKind::Leader, term: led.term, line: Some(led.line) });
-            // A leader that was killed or paused writes no end.
+            // A killed or paused leader does not log the end of its leadership.
             let died = deaths.iter().find(|&&(dead, at)| dead == who && at >= led.from && Some(at) <= led.until);
             let unseen = led.until.filter(|&until| led.own_end.is_none_or(|end| end.at > until));
             let end = died.map(|&(_, at)| (at, SpanKind::Down)).or(unseen.map(|at| (at, SpanKind::Unknown)));
             turns.extend(end.map(|(at, kind)| Turn { at, kind, term: None, line: None }));
         }
-        // A victory is among the member's own turns, in its place after the candidacy.
+        // The member's own turns already include its election wins, correctly ordered after the candidacy.
         let own = own_turns(cluster, who);
         turns.retain(|turn| turn.line.is_none_or(|line| line.what != What::Won));
         turns.extend(own);
@@ -62,11 +62,11 @@ fn own_turns(cluster: &Cluster, who: Who) -> Vec<Turn<'_>> {
             What::Won => Some(SpanKind::Leader),
             _ => None,
         };
-        // The first line of a follower that times out shows what it was before.
+        // An initial election timeout implies that the member was a follower before.
         if let (None, What::TimedOut, Some((first, _))) = (role, event.what, cluster.members[who].log) {
             turns.push(Turn { at: first, kind: SpanKind::Follower, term: None, line: Some(event) });
         }
-        // Some servers log no campaign. A victory shows all the same that the leadership began there.
+        // Some servers do not log campaigns. Insert a short candidacy to show that the leadership started here.
         if event.what == What::Won && role != Some(SpanKind::Candidate) && cluster.reader.server.is_some() {
             turns.push(Turn { at: event.at - 1, kind: SpanKind::Candidate, term: event.term, line: None });
         }
@@ -84,7 +84,7 @@ fn own_turns(cluster: &Cluster, who: Who) -> Vec<Turn<'_>> {
         }
         previous = Some(event);
     }
-    // A member that is told to stop still hands over and votes. It is down after its last role.
+    // A member that is shutting down still transfers leadership and votes, so `Down` goes after its last role.
     for n in 1..turns.len() {
         if turns[n - 1].kind == SpanKind::Down && turns[n].line.is_some_and(|line| line.what != What::Started) {
             turns.swap(n - 1, n);
@@ -94,7 +94,7 @@ fn own_turns(cluster: &Cluster, who: Who) -> Vec<Turn<'_>> {
     turns
 }
 
-/// A follower that starts again without a shutdown ended at some time after its last event.
+/// Ends the role of a non-leader that restarts without a shutdown. It exited at an unknown time after its last event.
 fn end_of_life<'a>(turns: &mut Vec<Turn<'a>>, previous: Option<&Event>, start: &Event) {
     let running = turns.last().is_some_and(|turn| !matches!(turn.kind, SpanKind::Down | SpanKind::Leader));
     let stopped = turns

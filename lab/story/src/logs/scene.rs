@@ -1,4 +1,4 @@
-//! The lines around the end of one leadership, and the questions that `cause` asks of them.
+//! The events around the end of one leadership, with the queries that `cause` runs on them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,15 +9,15 @@ use super::stamp::{MS, SECOND};
 use crate::At;
 use crate::time::{duration, of_day};
 
-/// A fault ends a leadership within this time: Consul's and Vault's followers wait up to 10 s.
+/// The maximum time from a fault to the end of the leadership: Consul's and Vault's followers wait up to 10 s.
 pub(super) const BEFORE: i64 = 12 * SECOND;
-/// Its traces come within this time: hashicorp/raft's requests time out after 10 s.
+/// The maximum delay of evidence after the leader is lost: hashicorp/raft's requests time out after 10 s.
 const AFTER: i64 = 15 * SECOND;
-/// The followers of one leader miss it within this time of each other.
+/// The followers of one leader time out within this interval of each other.
 const TOGETHER: i64 = 3 * SECOND;
-/// Clocks that seem right, and messages that are prompt, differ by less.
+/// The tolerance for residual clock skew and normal message latency.
 pub(super) const SLACK: i64 = 100 * MS;
-/// The events on each side that one question reads. It keeps a flood of lines from making the search quadratic.
+/// The maximum number of events that a query scans in each direction, so that a flood of lines is not quadratic.
 pub(super) const MAX_READ: usize = 1000;
 
 pub(super) struct Scene<'a> {
@@ -26,13 +26,13 @@ pub(super) struct Scene<'a> {
     pub next: Option<&'a Led<'a>>,
     pub leader: Who,
     pub name: &'a str,
-    /// The first line of a follower that misses the leader for good.
+    /// The first line in which a follower permanently loses the leader.
     pub missed: Option<&'a Event>,
-    /// The winner's line that shows a handover.
+    /// The winner's line that shows a leadership transfer.
     pub taken: Option<&'a Event>,
-    /// The first sign of the end.
+    /// The time of the first symptom.
     pub onset: At,
-    /// The sign that decided it: the winner missed the leader, or the leader ended by itself.
+    /// The time of the deciding event: the winner lost the leader, or the leader ended its own term.
     pub lost: At,
     events: &'a [Event],
 }
@@ -61,12 +61,12 @@ impl<'a> Scene<'a> {
         let taken = next.map_or_else(last, |next| takeover(cluster, led, next));
         let given_up =
             led.own_end.filter(|end| end.what != What::Started && (taken.is_some() || has_left(cluster, end)));
-        // A leader that gave up freely is judged by its own clock.
+        // If the leader stepped down voluntarily, use its own clock.
         let lost = given_up.or(decisive.copied().filter(|event| event.at < until)).map_or(until, |event| event.at);
         let missed = losses.values().copied().filter(|event| event.at >= lost - TOGETHER).min_by_key(|event| event.at);
         let missed = missed.filter(|_| given_up.is_none());
         let onset = missed.map_or(lost, |event| event.at.min(lost));
-        // Events after the leader's own return to office belong to another end.
+        // Events after the leader's re-election belong to its next leadership.
         let returned = next.filter(|next| next.leader == led.leader).map_or(At::MAX, |next| next.from);
         let events = around(lost, onset - BEFORE - MAX_FOLD, returned.min(lost + AFTER));
         Self {
@@ -83,32 +83,32 @@ impl<'a> Scene<'a> {
         }
     }
 
-    /// The events of the time in which the fault may have begun, up to its late traces.
+    /// Returns the events from the earliest possible start of the fault to its latest evidence.
     pub fn events(&self) -> impl DoubleEndedIterator<Item = &'a Event> + Clone {
         let from = (self.onset - BEFORE).max(self.led.from);
         self.events.iter().filter(move |event| event.last.max(event.latest()) >= from)
     }
 
-    /// The leader's own events up to the deciding sign, the latest first.
+    /// Returns the leader's own events up to `lost`, latest first.
     pub fn own_before(&self) -> impl Iterator<Item = &'a Event> + Clone {
         let (from, slack) = (self.led.from, if self.led.line.coarse { SECOND } else { SLACK });
         self.cluster.before(self.leader, self.lost + slack).take(MAX_READ).take_while(move |event| event.at >= from)
     }
 
-    /// The leader's own events from the first sign on, however late they come.
+    /// Returns the leader's own events from `onset` on, with no upper time limit.
     pub fn own_after(&self) -> impl Iterator<Item = &'a Event> + Clone {
         let (from, won) = (self.onset - SLACK, self.led.won.then_some(self.led.from));
         let own = self.cluster.since(self.leader, from - SECOND).take(MAX_READ);
         own.filter(move |event| event.latest() >= from && Some(event.at) > won)
     }
 
-    /// The others' lines about a connection to the leader that failed in this way.
+    /// Returns the peers' lines about connections to the leader that failed with `failure`.
     pub fn failures_to(&self, failure: Failure) -> impl Iterator<Item = &'a Event> + Clone {
         let leader = self.leader;
         self.failures(failure).filter(move |event| event.me != leader && event.peer == Some(leader))
     }
 
-    /// The leader's lines about a connection that failed in this way.
+    /// Returns the leader's lines about connections that failed with `failure`.
     pub fn failures_from(&self, failure: Failure) -> impl Iterator<Item = &'a Event> + Clone {
         let leader = self.leader;
         self.failures(failure).filter(move |event| event.me == leader)
@@ -121,12 +121,12 @@ impl<'a> Scene<'a> {
             .filter(move |event| event.what == What::Unreachable && event.failure == failure && event.last >= from)
     }
 
-    /// The leader's line that says that it lost its quorum.
+    /// Returns the line in which the leader stepped down after losing its quorum.
     pub fn stepped_down(&self) -> Option<&'a Event> {
         self.led.own_end.filter(|end| end.what == What::SteppedDown)
     }
 
-    /// Whether the leader's log begins before the end. A quiet log can stop long before its writer does.
+    /// Whether the leader's log starts before the leader change. A quiet log can end long before its process does.
     pub fn has_log(&self) -> bool {
         self.cluster.members[self.leader].log.is_some_and(|(first, last)| first <= self.lost && last >= self.led.from)
     }
@@ -137,7 +137,7 @@ impl<'a> Scene<'a> {
         (self.has_log() && self.own_after().next().is_none() && last <= self.elected()).then_some(last)
     }
 
-    /// Whether the leader is the writer that no line names, or may be.
+    /// Whether the leader is, or may be, an anonymous writer.
     pub fn may_have_two_lanes(&self) -> bool {
         let anonymous = |who: Who| self.cluster.members[who].anonymous;
         let names_leader = |event: &Event| [event.peer, event.leader].contains(&Some(self.leader));
@@ -146,24 +146,25 @@ impl<'a> Scene<'a> {
         anonymous(self.leader) || !unnamed.into_iter().all(is_other)
     }
 
-    /// The first line in which another member finds the leader's process gone, up to the election.
+    /// Returns the first line, up to the election, in which a peer finds its connection to the leader closed.
     pub fn closed(&self) -> Option<&'a Event> {
         self.failures_to(Failure::Closed).find(|event| event.at <= self.elected())
     }
 
-    /// A time by which the others have tried to reach the leader for an election.
+    /// Returns a time by which the peers must have tried to contact the leader for an election.
     pub fn elected(&self) -> At {
         self.next.map_or(self.lost, |next| next.from.clamp(self.lost, self.lost + BEFORE)) + SECOND
     }
 
-    /// Whether a stall that ended with this line lasted when the leader was missed.
+    /// Whether the stall reported by this line was in progress when the leader was lost.
     pub fn covers(&self, stall: &Event) -> bool {
         let late = if self.missed.is_some_and(|missed| missed.coarse) { SECOND } else { 0 };
         let shortest = self.cluster.reader.shortest_stall_us;
         stall.took >= shortest && stall.at - stall.took <= self.lost + late && stall.at >= self.onset - shortest
     }
 
-    /// The longest stall of `who` that ended shortly before the change, or with it. A sync tells more than a heartbeat.
+    /// Returns the longest stall of `who` that ended shortly before or at the leader change. Prefers a slow fsync to a
+    /// late heartbeat.
     pub fn stall_of(&self, who: Who) -> Option<&'a Event> {
         let own = self.cluster.before(who, self.lost + SECOND).take(MAX_READ);
         let near = own.take_while(|event| event.latest() >= self.onset - BEFORE / 2);
@@ -171,12 +172,12 @@ impl<'a> Scene<'a> {
         stalls.max_by_key(|event| (event.what == What::SlowSync, event.took))
     }
 
-    /// Whether the leader's log begins at least this long before the change.
+    /// Whether the leader's log starts at least `us` microseconds before the leader change.
     pub fn has_log_for(&self, us: i64) -> bool {
         self.cluster.members[self.leader].log.is_some_and(|(first, _)| first <= self.lost - us)
     }
 
-    /// The line in which `voter` takes a candidate's request at once.
+    /// Returns the line in which a member selected by `voter` promptly handles the campaign's vote request.
     pub fn answer(&self, campaign: &Event, voter: impl Fn(Who) -> bool) -> Option<&'a Event> {
         let all = &self.cluster.events;
         let soon = all[all.partition_point(|event| event.at < campaign.at - SECOND - SLACK)..].iter().take(MAX_READ);
@@ -186,7 +187,7 @@ impl<'a> Scene<'a> {
         })
     }
 
-    /// One sentence on how the others took over.
+    /// Describes the subsequent election in one sentence.
     pub fn election(&self) -> String {
         let missed = self.missed.map(|event| {
             let lost = format!("{} lost its leader at {}", self.cluster.name(event.me), of_day(event.at));
@@ -221,7 +222,7 @@ impl<'a> Scene<'a> {
     }
 }
 
-/// The line in which the winner is told to take over this term. The term finds it even if a clock is wrong.
+/// Returns the line in which the winner is told to take over. Matches by term if known, which tolerates clock skew.
 fn takeover<'a>(cluster: &'a Cluster, led: &Led, next: &Led) -> Option<&'a Event> {
     let mut own =
         cluster.before(next.leader, next.from).take(MAX_READ).take_while(|event| event.at > next.from - BEFORE);
@@ -230,7 +231,7 @@ fn takeover<'a>(cluster: &'a Cluster, led: &Led, next: &Led) -> Option<&'a Event
     own.find(|event| event.what == What::TakesOver && event.me != led.leader && fits(event))
 }
 
-/// Whether the leader had taken itself out of the voters just before its `end`.
+/// Whether the leader removed itself from the voters just before `end`.
 fn has_left(cluster: &Cluster, end: &Event) -> bool {
     let mut own = cluster.before(end.me, end.at).take(MAX_READ).take_while(|event| event.at > end.at - SECOND);
     own.any(|event| event.what == What::RemovedSelf)

@@ -1,38 +1,38 @@
-//! Reads the times and durations that Go programs and log collectors write.
+//! Parses the timestamps and durations that Go programs and log collectors write.
 //!
-//! A library would need one format for each variant and would try them in turn. This runs once for every line.
+//! This code runs for every line. A date library would need one format per variant and would try them in turn.
 
 use time::{Date, Month};
 
 use crate::At;
 
-/// One millisecond on the axis.
+/// One millisecond in microseconds.
 pub(super) const MS: i64 = 1000;
-/// One second on the axis.
+/// One second in microseconds.
 pub(super) const SECOND: i64 = 1000 * MS;
-/// Every time zone is a multiple of this.
+/// Every time zone offset is a multiple of this.
 pub(super) const ZONE_STEP: i64 = 900 * SECOND;
 /// The Julian day of 1970-01-01.
 const EPOCH_DAY: i64 = 2_440_588;
-/// No duration in a log is longer than a year. The bound keeps sums of times far from overflow.
+/// The cap on parsed durations: one year, in microseconds. Keeps timestamp arithmetic far from overflow.
 const MAX_DURATION: f64 = 365.0 * 86_400e6;
 
-/// A time as a line tells it.
+/// A parsed timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Stamp {
     /// UTC; local time if `zoned` is false.
     pub at: At,
     pub zoned: bool,
-    /// It has whole seconds only.
+    /// Whether the timestamp has one-second resolution.
     pub coarse: bool,
 }
 
 impl Stamp {
-    /// Adds what the collector's time tells and the server's does not: the zone, or the fraction of a second.
+    /// Fills in a missing time zone or fractional second from the collector's timestamp `outer`.
     pub fn refined(self, outer: Option<Stamp>) -> Stamp {
         let Some(outer) = outer else { return self };
         let mut stamp = self;
-        // Two local times may differ too. The collector's counts, because some lines have no other.
+        // Two local times may also differ. Prefer the collector's, because some lines have no other timestamp.
         if !self.zoned {
             stamp = Stamp { at: self.at - nearest_zone(self.at - outer.at), zoned: outer.zoned, ..self };
         }
@@ -43,7 +43,7 @@ impl Stamp {
     }
 }
 
-/// The difference between two time zones that is nearest to `us`.
+/// Rounds `us` to the nearest possible difference between time zones.
 pub(super) fn nearest_zone(us: i64) -> i64 {
     (us + ZONE_STEP / 2).div_euclid(ZONE_STEP) * ZONE_STEP
 }
@@ -57,12 +57,12 @@ pub(crate) fn leading(text: &str) -> Option<(Stamp, &str)> {
     on_day(digits(&head[..4])?, digits(&head[5..7])?, digits(&head[8..10])?, text.get(11..)?)
 }
 
-/// Reads journald's `Dec 18 22:53:38`, which has no year. Without a time `near` it, only the rest is returned.
+/// Parses journald's `Dec 18 22:53:38`, which has no year. If `near` is `None`, returns only the remaining text.
 pub(super) fn syslog(text: &str, near: Option<At>) -> Option<(Option<Stamp>, &str)> {
     const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
     let name = text.get(..3)?;
     let month = MONTHS.iter().position(|&month| month == name)? as i64 + 1;
-    // A browser shows two spaces as one.
+    // A browser collapses two spaces into one.
     let (day, clock) = text.get(3..)?.strip_prefix(' ')?.trim_ascii_start().split_once(' ')?;
     // Kibana writes `May 6, 2030 @ 10:00:01.123`.
     if let Some((day, (year, clock))) = day.strip_suffix(',').zip(clock.split_at_checked(4)) {
@@ -73,7 +73,7 @@ pub(super) fn syslog(text: &str, near: Option<At>) -> Option<(Option<Stamp>, &st
     without_year(month, digits(day.as_bytes().get(..day.len().min(3))?)?, clock, near)
 }
 
-/// Reads the time of a day whose year is the one that is nearest to `near`.
+/// Parses a timestamp without a year, choosing the year that puts it closest to `near`.
 pub(super) fn without_year(month: i64, day: i64, clock: &str, near: Option<At>) -> Option<(Option<Stamp>, &str)> {
     let (in_leap_year, rest) = on_day(1972, month, day, clock)?;
     let stamp = near.and_then(|near| {
@@ -114,7 +114,7 @@ fn digits(bytes: &[u8]) -> Option<i64> {
     sum.filter(|_| !bytes.is_empty())
 }
 
-/// Reads a field that holds a time: a date, or seconds since 1970.
+/// Parses a timestamp field: a date, or seconds since the Unix epoch.
 pub(super) fn field(text: &str) -> Option<Stamp> {
     leading(text).map(|(stamp, _)| stamp).or_else(|| {
         let seconds = text.parse::<f64>().ok().filter(|seconds| (1e9..1e10).contains(seconds))?;
@@ -122,7 +122,8 @@ pub(super) fn field(text: &str) -> Option<Stamp> {
     })
 }
 
-/// Reads a Go duration, such as `1m2.5s`. A bare number has nanoseconds (hclog), or seconds if it has a point (zap).
+/// Parses a Go duration such as `1m2.5s` into microseconds. A bare integer is in nanoseconds (hclog), and a bare
+/// decimal is in seconds (zap).
 pub(super) fn duration(text: &str) -> Option<i64> {
     let (mut sum, mut rest) = (0.0, text);
     while !rest.is_empty() {

@@ -1,6 +1,6 @@
-//! Knows the words and commands of each product, so that advice fits the one at hand.
+//! Product-specific terms and commands for troubleshooting advice.
 //!
-//! Consul, Nomad and Vault share one reader. The modules in their lines tell them apart.
+//! Consul, Nomad and Vault share one reader and are distinguished by the module names in their lines.
 
 use super::cluster::Cluster;
 use super::event::Failure;
@@ -10,15 +10,15 @@ use super::scene::MAX_READ;
 pub(super) struct System {
     /// The command that shows the members and their leader.
     status: Option<&'static str>,
-    /// The places that show the latency of the disk.
+    /// The metrics and tools that show disk latency.
     pub disk: String,
-    /// The usual askers of a transfer.
+    /// Typical initiators of a leadership transfer.
     pub transfers: &'static str,
-    /// The usual removers of a member.
+    /// Typical initiators of a member's removal.
     pub removes: &'static str,
 }
 
-/// A reader's format, words that only this product's lines hold, its command, and the prefix of its metrics.
+/// Per product: the reader's format, substrings unique to its lines, its status command, and its metric prefix.
 const PRODUCTS: [(&str, &[&str], &str, &str); 12] = [
     ("etcd log", &["module=raft"], "docker node ls", ""),
     ("etcd log", &[""], "etcdctl endpoint status --cluster -w table", ""),
@@ -59,7 +59,7 @@ impl System {
         }
     }
 
-    /// Asks the running cluster for its leader.
+    /// Returns advice on how to query the running cluster for its leader.
     pub fn ask(&self) -> String {
         match self.status {
             Some(command) => format!("Run `{command}` to see which members answer, and which one leads now."),
@@ -67,7 +67,7 @@ impl System {
         }
     }
 
-    /// The step that mends the connections of `name` to `peers`.
+    /// Returns advice on how to repair the connections from `name` to `peers`.
     pub fn mend(&self, failure: Failure, refused: bool, name: &str, peers: &str) -> String {
         match failure {
             Failure::Closed if refused => {

@@ -1,12 +1,13 @@
-//! Matches a record against a server's table of sentences.
+//! Matches a record against a server's table of message patterns.
 //!
-//! A pattern is a whole message with holes. A hole takes the text up to the words that follow it.
+//! A pattern is a whole message with placeholders ("holes"). A hole captures the text up to the literal that follows
+//! it.
 //!
-//! | hole | takes |
+//! | hole | captures |
 //! | --- | --- |
 //! | `<me>`, `<peer>`, `<leader>` | a member's id or address; two holes of one name give both |
-//! | `<my_name>`, `<peer_name>` | the name that people know |
-//! | `<voters>`, `<roster>` | a list of members; a roster only tells who is who |
+//! | `<my_name>`, `<peer_name>` | a display name |
+//! | `<voters>`, `<roster>` | a list of members; a roster only associates ids, addresses and names |
 //! | `<term>`, `<was>`, `<index>`, `<commit>`, `<got>`, `<needed>` | a number |
 //! | `<took>`, `<error>`, `<cluster>` | a duration, a network error, the cluster's id |
 //! | `<_>` | anything |
@@ -23,37 +24,38 @@ use super::stamp;
 
 /// The description of one kind of server.
 pub(super) struct Reader {
-    /// The format's name for people.
+    /// The format's display name.
     pub format: &'static str,
     pub layouts: &'static [Layout],
-    /// The first row that matches counts.
+    /// The message patterns. The first matching row wins.
     pub sentences: &'static [Sentence],
-    /// Reads the text that stands for one member.
+    /// Parses a reference to one member.
     pub member: fn(&str) -> Member<'_>,
     /// Reads a list of members.
     pub members: fn(&str) -> Vec<Member<'_>>,
-    /// By default, a leader that runs and is cut off steps down at most this long after a follower's timeout.
+    /// With default settings, the maximum time from a follower's timeout until a running but partitioned leader steps
+    /// down.
     pub steps_down_within_us: i64,
-    /// A leader that runs logs which follower it has not heard just before it steps down.
+    /// Whether a running leader logs the unresponsive followers just before it steps down.
     pub logs_silence: bool,
-    /// With default settings, a shorter stall of the leader causes no election.
+    /// The shortest leader stall that can cause an election with default settings.
     pub shortest_stall_us: i64,
-    /// Followers log each change of leader.
+    /// Whether followers log every leader change.
     pub followers_name_leaders: bool,
-    /// A leader logs its handovers, and hands over when it is stopped.
+    /// Whether a leader logs leadership transfers, and transfers leadership on shutdown.
     pub logs_handovers: bool,
-    /// The sentence for logs that hold no vote.
+    /// The message to show if the logs contain no votes.
     pub without_votes: &'static str,
-    /// The place where the server shows the latency of its disk.
+    /// The metric that shows the server's disk latency.
     pub disk_metric: &'static str,
-    /// The rules of a server that has its own implementation of consensus.
+    /// The additional rules for a server with its own consensus implementation.
     pub server: Option<&'static Server>,
 }
 
-/// A meaning, the pattern of the message, and patterns of fields by key. A field may be absent.
+/// A table row: the event type, the message pattern, and patterns for optional fields by key.
 pub(super) type Sentence = (What, &'static str, &'static [(&'static str, &'static str)]);
 
-/// A line's facts about one member. Each part may be empty.
+/// The information that a line gives about one member. Any field may be empty.
 #[derive(Default)]
 pub(super) struct Member<'a> {
     pub id: Cow<'a, str>,
@@ -76,7 +78,7 @@ impl<'a> Member<'a> {
     }
 }
 
-/// A record with a meaning. Its members are still texts.
+/// A record that matched a pattern. Its member names are not interned yet.
 pub(super) struct Said<'a> {
     pub event: Event,
     pub me: Member<'a>,
@@ -102,14 +104,14 @@ impl Said<'_> {
     }
 }
 
-/// A table has two to the power of this many buckets, so that most routine lines meet an empty one.
+/// Log2 of the bucket count, chosen so that most irrelevant lines hash to an empty bucket.
 const BUCKET_BITS: u32 = 8;
 
-/// A reader with its patterns ready to match.
+/// A reader with its compiled patterns.
 pub(super) struct Table {
     pub reader: &'static Reader,
-    /// The rows' keys and places, by [`bucket`]. A row has the [`key`] of its first words, or of those after the first
-    /// space if it begins with a hole.
+    /// Each row's key and index, grouped by [`bucket`]. The [`key`] is computed from the start of the pattern, or from
+    /// its second word if it starts with a hole.
     buckets: Vec<Vec<(u32, usize)>>,
     rows: Vec<Row>,
 }
@@ -122,11 +124,11 @@ struct Row {
 
 struct Pattern {
     start: &'static str,
-    /// Each hole, and the words after it.
+    /// Each hole's name and the literal that follows it.
     holes: Vec<(&'static str, Finder<'static>)>,
 }
 
-/// The holes of one pattern. The longest sentence has fewer.
+/// An upper bound on the number of holes in one pattern.
 const MAX_HOLES: usize = 8;
 
 impl Table {
@@ -146,7 +148,7 @@ impl Table {
 
     pub fn read<'a>(&self, record: &Record<'a>) -> Option<Said<'a>> {
         let (mut found, mut before) = (None, self.rows.len());
-        // The first row that fits counts, whichever word has its key.
+        // The first matching row wins, regardless of which word supplied its key.
         for key in [key(record.message), key(second_word(record.message))] {
             let mut rows = self.buckets[bucket(key)].iter().filter(|&&(known, place)| known == key && place < before);
             let fits = |&(_, place): &(u32, usize)| Some((place, self.rows[place].message.split(record.message)?));
@@ -173,7 +175,7 @@ impl Table {
         Some(said)
     }
 
-    /// Consul, Nomad and etcd add one error to many messages when they know no leader.
+    /// Recognizes the "no leader" error that Consul, Nomad and etcd append to many different messages.
     pub fn complaint<'a>(record: &Record<'a>) -> Option<Said<'a>> {
         let errors = ["No cluster leader", "etcdserver: no leader", "; no leader", "RAFT NO LEADER"];
         let complains = errors.iter().any(|error| record.text.contains(error));
@@ -218,7 +220,7 @@ impl Pattern {
         Self { start, holes: holes.collect() }
     }
 
-    /// The text in each hole, if all of `text` matches.
+    /// Returns the text captured by each hole, if all of `text` matches.
     fn split<'a>(&self, text: &'a str) -> Option<[&'a str; MAX_HOLES]> {
         let mut rest = if self.start.is_empty() { text } else { text.strip_prefix(self.start)? };
         let mut texts = [""; MAX_HOLES];
@@ -234,7 +236,7 @@ fn second_word(text: &str) -> &str {
     text.bytes().take(24).position(|byte| byte == b' ').map_or("", |space| &text[space + 1..])
 }
 
-/// The first four bytes. They reject nearly every row with one comparison.
+/// Returns the first four bytes, which rule out nearly every row in one comparison.
 fn key(text: &str) -> u32 {
     text.as_bytes().first_chunk().map_or(0, |&bytes| u32::from_le_bytes(bytes))
 }

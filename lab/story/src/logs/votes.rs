@@ -1,4 +1,4 @@
-//! Tells who has a vote at each time, and orders the steps of an election that share a time stamp.
+//! Tracks which members are voters over time, and causally orders election events that share a timestamp.
 
 use super::cluster::Cluster;
 use super::detail::Detail;
@@ -6,10 +6,10 @@ use super::draw::lane;
 use super::event::{Event, What, Who};
 use crate::{At, Value};
 
-/// Ordering takes cubic time. An election of seven members has fewer events at one instant.
+/// The maximum number of simultaneous events to order, which takes cubic time. A seven-member election has fewer.
 const MAX_AT_ONCE: usize = 64;
 
-/// The variable [`Value::VOTER`] of each member that lacks a vote at some time.
+/// Returns the changes of [`Value::VOTER`] for each member that is a non-voter at some point.
 pub(super) fn voters(cluster: &Cluster, begin: At) -> Vec<Value> {
     let has_lists = cluster.events.iter().any(is_list);
     let names_members = |event: &&Event| {
@@ -22,7 +22,7 @@ pub(super) fn voters(cluster: &Cluster, begin: At) -> Vec<Value> {
         for event in &events {
             let votes = match event.what {
                 _ if is_list(event) => event.voters.contains(&who),
-                // Only a list tells a new voter from a new learner.
+                // Only a voter list distinguishes a new voter from a new learner.
                 What::Added if event.peer == Some(who) && !has_lists => true,
                 What::Won if event.me == who => true,
                 _ if removes(event, who) => false,
@@ -45,7 +45,7 @@ pub(super) fn voters(cluster: &Cluster, begin: At) -> Vec<Value> {
     values
 }
 
-/// The list of a start does not count here, because it is as old as that member's disk.
+/// Whether the event has a current voter list. The list logged at startup may be stale, so it does not count.
 fn is_list(event: &Event) -> bool {
     matches!(event.what, What::Voters | What::Configured) && !event.voters.is_empty()
 }
@@ -54,7 +54,8 @@ fn removes(event: &Event, who: Who) -> bool {
     (event.what == What::Removed && event.peer == Some(who)) || (event.what == What::RemovedSelf && event.me == who)
 }
 
-/// The first list may be the result of a change, so a line about the member itself counts for more.
+/// Whether `who` is initially a voter. The first list may already reflect a change, so lines about `who` take
+/// precedence.
 fn votes_at_first(events: &[&Event], who: Who) -> bool {
     let first = events.iter().position(|event| !event.voters.is_empty());
     let until = first.map_or(At::MAX, |first| events[first].at.saturating_add(super::stamp::SECOND));
@@ -67,7 +68,7 @@ fn votes_at_first(events: &[&Event], who: Who) -> bool {
     own.unwrap_or_else(|| first.is_none_or(|first| events[first].voters.contains(&who)))
 }
 
-/// Whether the first event is a cause of the second, at another member.
+/// Whether `cause` causally precedes `effect` on another member.
 fn leads_to(cause: &Event, effect: &Event) -> bool {
     let (asks, answers) = (effect.peer == Some(cause.me), cause.peer == Some(effect.me));
     match (cause.what, effect.what) {
@@ -81,7 +82,7 @@ fn leads_to(cause: &Event, effect: &Event) -> bool {
     }
 }
 
-/// Orders the items of one instant so that causes come first. Each member's own order stays.
+/// Sorts simultaneous items so that causes come first, preserving each member's own order.
 pub(super) fn causes_first<'a, T>(items: &mut [T], event: impl Fn(&T) -> &'a Event) {
     if items.len() > MAX_AT_ONCE {
         return;

@@ -1,7 +1,7 @@
-//! Finds a Raft library's sentence in a line of a program that embeds the library and logs in its own way.
+//! Finds a Raft library's message in the log line of a program that embeds the library and has its own log format.
 //!
-//! `record` reads the layouts of known servers, fast. This file takes what is left: `msg="…"`, brackets, klog, the
-//! place in the source, a collector's JSON. It skips everything that is not a word of a message.
+//! `record` is the fast path for the layouts of known servers. This module handles the rest: `msg="…"`, brackets, klog,
+//! source locations and collectors' JSON. It skips all tokens that are not part of a message.
 
 use std::cell::OnceCell;
 
@@ -15,23 +15,23 @@ use super::table::{Said, Table};
 use super::{READERS, frame};
 use crate::{At, Axis, time};
 
-/// The layouts whose sentences come from a library: etcd-io/raft and hashicorp/raft.
+/// The layouts of the embeddable libraries, etcd-io/raft and hashicorp/raft.
 const LIBRARIES: [Layout; 2] = [Layout::Zap, Layout::Hclog];
-/// The words, times and brackets before a message. A journal of a container with klog has ten.
+/// The maximum number of tokens skipped before a message. A container's journal with klog has ten.
 const MAX_SKIPPED: usize = 16;
 const TIME_KEYS: [&str; 6] = ["time", "ts", "timestamp", "@timestamp", "t", "date"];
 
-/// A line that has a time.
+/// A line with a timestamp.
 pub(super) struct Parsed<'a> {
-    /// `None` if neither the layout nor the sentence tells the server.
+    /// `None` if neither the layout nor the message identifies the server.
     pub reader: Option<usize>,
     pub record: Record<'a>,
     pub said: Option<Said<'a>>,
-    /// `record` alone does not read it so.
+    /// Whether the line needed this module, because `record` alone does not parse it this way.
     pub wrapped: bool,
 }
 
-/// The clean text of one record.
+/// The cleaned text of one record.
 pub(super) struct Piece {
     pub text: String,
     opened: OnceCell<Option<String>>,
@@ -50,7 +50,7 @@ impl Piece {
         Self { text: text.to_owned(), opened: OnceCell::new(), mongodb: OnceCell::new() }
     }
 
-    /// Reads the record, in whatever wrapper.
+    /// Parses the record, removing any wrapper.
     pub fn parse(&self, tables: &[Table], near: Option<At>) -> Option<Parsed<'_>> {
         let first = plain(tables, &self.text, near);
         let is_library = |parsed: &Parsed| parsed.reader.is_some_and(|n| libraries().any(|library| library == n));
@@ -83,7 +83,7 @@ fn libraries() -> impl Iterator<Item = usize> {
     LIBRARIES.iter().filter_map(|layout| READERS.iter().position(|reader| reader.layouts.contains(layout)))
 }
 
-/// Rewrites a line that holds its message in quotes as `writer | time message`, a tab, and the fields.
+/// Rewrites a line with a quoted message as `writer | time message`, followed by a tab and the fields.
 fn open(text: &str) -> Option<String> {
     let unescaped = |value: &str| serde_json::from_str(&format!("\"{value}\"")).unwrap_or_else(|_| value.to_owned());
     let pick = |fields: Fields, keys: &[&str]| {
@@ -120,7 +120,7 @@ fn format_utc(at: At) -> String {
     time::format(Axis::Wall, at) + "Z"
 }
 
-/// Walks `text` up to the message. `shown` is the line to quote.
+/// Skips prefix tokens in `text` until a message matches. `shown` is the line to quote.
 fn search<'a>(tables: &[Table], text: &'a str, shown: &'a str, near: Option<At>) -> Option<Parsed<'a>> {
     let (mut rest, mut tag, mut stamp, mut timed) = (text, "", None::<Stamp>, false);
     let record = |stamp, tag, message| Record {
@@ -165,7 +165,7 @@ fn search<'a>(tables: &[Table], text: &'a str, shown: &'a str, near: Option<At>)
         let (word, after) = rest.split_at(rest.find([' ', '\t']).unwrap_or(rest.len()));
         let level = word.split_once('[').filter(|(level, _)| is_level(level));
         rest = match (bracket, level) {
-            // CockroachDB names one of its many groups in this way. Their lines are no story together.
+            // CockroachDB tags each of its many Raft groups like this. Their lines must not be merged into one story.
             (Some((inside, _)), _) if inside.contains(",r") => break,
             (Some((_, after)), _) => after,
             (_, Some((level, _))) => &rest[level.len()..],
@@ -176,7 +176,7 @@ fn search<'a>(tables: &[Table], text: &'a str, shown: &'a str, near: Option<At>)
     inner.or_else(|| Some(Parsed { reader: None, record: record(stamp?, tag, rest), said: None, wrapped: true }))
 }
 
-/// The meaning of `said`, with or without fields at its end.
+/// Matches `said` against the libraries' patterns, with or without trailing fields.
 fn sentence<'a>(tables: &[Table], of: &Record<'a>, said: &'a str, fields: Option<Fields<'a>>) -> Option<Parsed<'a>> {
     let behind = |at: usize| {
         let tail = said[at..].trim_start_matches([' ', '\t', ':']);
@@ -190,7 +190,7 @@ fn sentence<'a>(tables: &[Table], of: &Record<'a>, said: &'a str, fields: Option
         libraries().find_map(|reader| {
             let record = Record { message, fields, ..*of };
             let said = tables[reader].read(&record)?;
-            // Each sentence of etcd-io/raft begins with an id. Without one, another library wrote these words.
+            // Every etcd-io/raft message starts with a node id. Without one, the message comes from another library.
             let unsigned = said.me.id.is_empty() && said.event.what.sets_role() && said.event.what != What::Stopping;
             let other = unsigned && READERS[reader].layouts.contains(&Layout::Zap);
             (!other).then_some(Parsed { reader: Some(reader), record, said: Some(said), wrapped: true })
@@ -198,7 +198,7 @@ fn sentence<'a>(tables: &[Table], of: &Record<'a>, said: &'a str, fields: Option
     })
 }
 
-/// The writer that follows a collector's time: `host program[123]:`, `host program:`, or a column of its own.
+/// Parses the writer after a collector's timestamp: `host program[123]:`, `host program:`, or a separate column.
 fn writer(text: &str) -> Option<(&str, &str)> {
     let is_name = |word: &str| word.starts_with(char::is_alphanumeric) && !is_level(word) && !word.ends_with(':');
     if let Some((name, after)) = text.strip_prefix('\t').and_then(|rest| rest.split_once('\t')) {
@@ -212,7 +212,7 @@ fn writer(text: &str) -> Option<(&str, &str)> {
     named.then_some((tag, after))
 }
 
-/// A time in any of the usual forms, with or without brackets. One without a year needs a time `near` it.
+/// Parses a timestamp in any common format, optionally in brackets. `near` supplies a missing year.
 fn any_time(text: &str, near: Option<At>) -> Option<(Option<Stamp>, &str)> {
     let inside = text.strip_prefix('[').or(text.strip_prefix("raft")).unwrap_or(text);
     let (stamp, rest) = dated(inside).or_else(|| stamp::syslog(inside, near)).or_else(|| klog(inside, near))?;
@@ -238,7 +238,7 @@ fn dated(text: &str) -> Option<(Option<Stamp>, &str)> {
     Some((Some(stamp), rest))
 }
 
-/// `I0909 10:00:07.100123`.
+/// Parses a klog timestamp such as `I0909 10:00:07.100123`.
 fn klog(text: &str, near: Option<At>) -> Option<(Option<Stamp>, &str)> {
     let (day, rest) = text.strip_prefix(['I', 'W', 'E', 'F'])?.split_at_checked(4)?;
     stamp::without_year(day.get(..2)?.parse().ok()?, day.get(2..)?.parse().ok()?, rest.strip_prefix(' ')?, near)
@@ -252,7 +252,7 @@ pub(super) fn is_level(word: &str) -> bool {
     LEVELS.iter().any(|level| level.eq_ignore_ascii_case(word))
 }
 
-/// A level, a module, a process id, a place in the source, or a separator.
+/// Whether `word` is a log level, a module name, a process id, a source location or a separator.
 fn is_decoration(word: &str) -> bool {
     let is_sign = word.len() == 1 || word.bytes().all(|byte| byte.is_ascii_digit());
     is_sign

@@ -9,19 +9,19 @@ use super::gather::{Gathered, Names, Source};
 use super::stamp::SECOND;
 use crate::At;
 
-/// An id of this length is random, so two clusters never share it. `n1` is in many clusters.
+/// An id of at least this length is assumed to be random and unique across clusters, unlike `n1`.
 pub(super) const UNIQUE_ID: usize = 12;
-/// A new member writes its address up to this long before a line pairs the address with its id.
+/// How long a new member may log its address before any line associates the address with its id.
 const JOINING: i64 = 60 * SECOND;
 
-/// The id that an address had at a time. An id, and an address without a known id, stand for themselves.
+/// Resolves an address to the id that it had at time `at`. Ids and addresses without a known id resolve to themselves.
 pub(super) fn resolve(names: &Names, who: Who, at: At) -> Who {
     let ids = names.addresses.range((who, 0)..=(who, Who::MAX)).map(|(&(_, id), &since)| (since, id));
     let current = ids.clone().filter(|&(since, _)| since <= at + JOINING).max();
     current.or_else(|| ids.min()).map_or(who, |(_, id)| id)
 }
 
-/// The sources of the cluster with the most writers, and those of other clusters.
+/// Partitions the sources into those of the cluster with the most writers and those of other clusters.
 pub(super) fn split(gathered: &Gathered) -> (Vec<usize>, Vec<usize>) {
     let Gathered { sources, names, .. } = gathered;
     let mut events = vec![0_usize; sources.len()];
@@ -50,7 +50,7 @@ pub(super) fn split(gathered: &Gathered) -> (Vec<usize>, Vec<usize>) {
     let of_main = || sources.iter().zip(&groups).filter(|&(_, &group)| group == main).map(|(source, _)| source);
     let ids: Vec<Who> = of_main().filter_map(|source| source.cluster).collect();
     let id = ids.iter().copied().max_by_key(|id| ids.iter().filter(|&other| other == id).count());
-    // A source that names only its writer cannot be told from a quiet member's.
+    // A source that names only its writer is indistinguishable from a quiet member of this cluster.
     let belongs = |&n: &usize| {
         let same_id = id.zip(sources[n].cluster).is_none_or(|(a, b)| a == b);
         sources[n].reader == sources[main].reader && same_id && (groups[n] == main || keys[n].len() < 2)
@@ -60,7 +60,7 @@ pub(super) fn split(gathered: &Gathered) -> (Vec<usize>, Vec<usize>) {
     (ours, others)
 }
 
-/// The keys that identify a source's cluster: its unique ids, and addresses that have none.
+/// Returns the keys that identify a source's cluster: its unique ids, and the addresses without such an id.
 fn keys(source: &Source, names: &Names) -> BTreeSet<Who> {
     let is_address = |who: Who| names.texts[who].contains(':');
     let is_unique = |who: Who| !is_address(who) && names.texts[who].len() >= UNIQUE_ID;
@@ -73,11 +73,11 @@ fn keys(source: &Source, names: &Names) -> BTreeSet<Who> {
     source.mentions.iter().filter_map(key).collect()
 }
 
-/// The first writer of each of `ours`, if the lines name it.
+/// Determines the first writer of each source in `ours`, if possible.
 ///
-/// hashicorp/raft's JSON never names the writer. It is the member that the source never calls a peer, and that writes
-/// no other source at that time. Other sources without a writer continue a file of the same name, or belong to the
-/// member whose name their file or host has.
+/// hashicorp/raft's JSON never names the writer. It is inferred as the member that the source never mentions as a peer
+/// and that is not writing another source at that time. Any remaining source is attributed to the writer of a file with
+/// the same name, or to the member after which its file or host is named.
 pub(super) fn writers(gathered: &Gathered, ours: &[usize], files: &[String]) -> BTreeMap<usize, Who> {
     let Gathered { sources, names, events, .. } = gathered;
     let resolved = |set: &BTreeSet<Who>, at| set.iter().map(|&who| resolve(names, who, at)).collect::<BTreeSet<_>>();
@@ -92,15 +92,15 @@ pub(super) fn writers(gathered: &Gathered, ours: &[usize], files: &[String]) -> 
         );
     }
     let members: BTreeSet<Who> = ours.iter().flat_map(|&n| resolved(&sources[n].mentions, sources[n].last)).collect();
-    // An agent that is no server logs these too.
+    // Client agents log these events too.
     let in_raft = |what| !matches!(what, What::Stopping | What::ClockJump | What::NoLeader | What::Announced);
     let mut open: BTreeSet<usize> =
         events.iter().filter(|event| in_raft(event.what)).map(|event| event.source).collect();
-    // A list of the voters holds the writer, unless that has removed itself.
+    // A voter list includes the writer, unless the writer has removed itself.
     let mut listed: BTreeSet<usize> =
         events.iter().filter(|event| !event.voters.is_empty()).map(|e| e.source).collect();
     events.iter().filter(|event| event.what == What::RemovedSelf).for_each(|event| _ = listed.remove(&event.source));
-    // Each round can settle one more member of a cluster of seven.
+    // Each round can identify one more member of a seven-member cluster.
     for _ in 0..7 {
         open.retain(|&n| {
             peers.contains_key(&n) && !found.contains_key(&n) && READERS[sources[n].reader].server.is_none()
@@ -145,8 +145,8 @@ pub(super) fn writers(gathered: &Gathered, ours: &[usize], files: &[String]) -> 
     found
 }
 
-/// The name that the rotated files and the processes of one member share: `m1` of `m1.log.2`, `host etcd` of
-/// `host etcd[123]`.
+/// Returns the key shared by one member's rotated files and successive processes: `m1` for `m1.log.2`, and `host etcd`
+/// for `host etcd[123]`.
 pub(super) fn family<'a>(source: &'a Source, files: &'a [String]) -> (&'a str, &'a str, usize) {
     let file = files[source.file].as_str();
     let tag =

@@ -1,19 +1,19 @@
-//! Tells the groups of a server that runs several: one line for each, and then their leaders.
+//! Report sections for servers that run several groups: one summary line per group, then each group's leaders.
 
 use super::render::Block;
 use super::{answer, changes, checks, leaderless, leaders};
 use crate::Story;
 use crate::time::count;
 
-/// The other groups whose changes are told in full. One fault mostly hits all groups alike.
+/// The number of other groups whose leader changes are described in detail. A fault usually affects all groups alike.
 const MAX_DETAILED: usize = 2;
 
-/// The answer for each group but the story's own, with the group's name first.
+/// Returns the summary of each other group, prefixed with its name.
 pub(super) fn other_groups(story: &Story) -> Vec<String> {
     story.other_groups.iter().map(|group| named(group, &answer(group))).collect()
 }
 
-/// Makes the answer say which group it is about.
+/// Prefixes a summary with the name of its group.
 pub(super) fn named(story: &Story, answer: &str) -> String {
     let mut letters = story.group.chars();
     let Some(first) = letters.next() else { return answer.to_owned() };
@@ -24,7 +24,7 @@ pub(super) fn named(story: &Story, answer: &str) -> String {
     format!("{}{}: {answer}{more}", first.to_uppercase(), letters.as_str())
 }
 
-/// The title and the body of each other group's section. A group with one leader needs none.
+/// Returns the title and body of each other group's section. Groups with a single, lasting leader are skipped.
 pub(super) fn sections(story: &Story) -> impl Iterator<Item = (String, Vec<Block>)> {
     let eventful = story
         .other_groups

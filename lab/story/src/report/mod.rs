@@ -1,6 +1,6 @@
-//! Tells a story in words: the answer first, then the lines that prove it.
+//! Renders a story as a report: the summary first, then the evidence.
 //!
-//! A report stays short for any story. It says how much it leaves out; the JSON of the story holds the rest.
+//! The report's length is bounded for any story. It states how much it omits; the story's JSON has the rest.
 
 mod groups;
 mod render;
@@ -16,24 +16,24 @@ pub use self::verdict::verdict as of_checks;
 use crate::time::{self, count};
 use crate::{Axis, Cause, Ending, LaneId, LaneKind, Leadership, LineId, MarkKind, Span, SpanKind, Story};
 
-/// The rows of a table or a list: about one screen.
+/// The maximum number of rows in a table or list: about one screen.
 const MAX_ROWS: usize = 40;
-/// The changes that are told in full: a few screens, and at least one for each cause.
+/// The maximum number of leader changes described in detail: a few screens.
 const MAX_DETAILS: usize = 12;
-/// The lines quoted for one finding.
+/// The maximum number of lines quoted per finding.
 const MAX_QUOTED: usize = 10;
 
-/// The report as Markdown.
+/// Renders the report as Markdown.
 pub fn markdown(story: &Story) -> String {
     render::markdown(&blocks(story))
 }
 
-/// The report for a terminal. It holds no control character but the line feed.
+/// Renders the report for a terminal. The output contains no control characters except line feeds.
 pub fn text(story: &Story) -> String {
     render::text(&blocks(story))
 }
 
-/// One finding for a terminal: two paragraphs and the lines that show it.
+/// Renders one finding for a terminal: two paragraphs followed by the evidence.
 pub(crate) fn finding(head: &str, text: &str, lines: &[String]) -> String {
     let mut blocks = vec![Block::Paragraph(head.to_owned()), Block::Paragraph(text.to_owned())];
     blocks.extend((!lines.is_empty()).then(|| Block::Quote(lines.to_vec())));
@@ -118,7 +118,7 @@ fn scope(story: &Story) -> String {
         let n = story.lanes.iter().filter(|lane| lane.kind == kind).count();
         if n == 0 { String::new() } else { format!("{}, ", count(n, noun)) }
     });
-    // A last state is drawn one step wide.
+    // The last state is drawn one step wide, so `story.end` lies past the last step.
     let last_step = story.marks.last().filter(|_| story.axis == Axis::Step);
     format!(
         "The input has {} ({}): {}from {} to {}{}.",
@@ -148,7 +148,7 @@ fn leaderless(story: &Story) -> Vec<Block> {
     out
 }
 
-/// The leaderships that each cause ended, the most frequent cause first.
+/// Groups the ended leaderships by cause, most frequent first.
 fn by_cause(story: &Story) -> Vec<(Cause, Vec<&Leadership>)> {
     let mut causes = BTreeMap::<Cause, Vec<&Leadership>>::new();
     for (led, ending) in endings(story) {
@@ -159,7 +159,7 @@ fn by_cause(story: &Story) -> Vec<(Cause, Vec<&Leadership>)> {
     causes
 }
 
-/// The summary by cause, when the changes are too many to read one by one.
+/// Returns a summary table by cause, if there are too many leader changes to list in detail.
 fn causes(story: &Story) -> Vec<Block> {
     if endings(story).count() <= MAX_DETAILS {
         return Vec::new();
@@ -205,13 +205,13 @@ fn leaders(story: &Story) -> Vec<Block> {
     [Block::Table(rows)].into_iter().chain(left_out(skipped, "earlier leader")).collect()
 }
 
-/// Whether the input tells what the leader was just before. If not, it may have led for longer.
+/// Whether the input shows the leader's previous role. If not, the leadership may have started earlier.
 fn is_seen_to_begin(story: &Story, led: &Leadership) -> bool {
     let unknown = |span: &Span| (span.lane, span.kind, span.until) == (led.leader, SpanKind::Unknown, led.from);
     story.axis != Axis::Wall || (led.from > story.begin && !story.spans.iter().any(unknown))
 }
 
-/// The latest change of each cause, then the latest of the others.
+/// Describes the latest leader change for each cause, plus the most recent others up to `MAX_DETAILS`.
 fn changes(story: &Story) -> Vec<Block> {
     let all: Vec<_> = endings(story).collect();
     let mut seen = BTreeSet::new();
@@ -234,7 +234,7 @@ fn changes(story: &Story) -> Vec<Block> {
     out
 }
 
-/// The last events of a story that explains no change: a counterexample's steps, a quiet cluster's troubles.
+/// Lists the last events of a story without a diagnosed leader change, such as a counterexample's steps.
 fn events(story: &Story) -> Vec<Block> {
     let told = |kind| story.leaders.is_empty() || !matches!(kind, MarkKind::Step | MarkKind::Election);
     let marks: Vec<_> = story.marks.iter().filter(|mark| told(mark.kind)).collect();
@@ -266,7 +266,7 @@ fn checks(story: &Story, violated: bool) -> Vec<Block> {
     out
 }
 
-/// The members' names, their clocks, and how much trouble each had. A column without content is left out.
+/// Returns a table of the members' names, clock offsets and problem counts. Empty columns are omitted.
 fn members(story: &Story) -> Vec<Block> {
     let mut rows = vec![head(&[
         "member",

@@ -1,13 +1,13 @@
-//! Writes a report's blocks for a terminal or as Markdown.
+//! Renders a report's blocks as terminal text or Markdown.
 //!
-//! Names and lines come from the input. Every text passes through [`plain`], and Markdown's syntax is escaped.
+//! Names and quoted lines are untrusted input. All text passes through [`plain`], and Markdown syntax is escaped.
 
 /// A part of a report.
 pub(super) enum Block {
     Heading(usize, String),
     Paragraph(String),
     List(Vec<String>),
-    /// The first row is the head.
+    /// The first row is the header.
     Table(Vec<Vec<String>>),
     /// Lines of the input.
     Quote(Vec<String>),
@@ -46,7 +46,7 @@ pub(super) fn markdown(blocks: &[Block]) -> String {
         }
         Block::Quote(lines) => {
             let body: String = lines.iter().map(|line| format!("{}\n", plain(line))).collect();
-            // Only a fence that is longer than every run of backticks inside keeps the lines inside.
+            // The fence must be longer than any run of backticks in the quoted lines.
             let fence = "`".repeat(body.split(|c| c != '`').map(str::len).max().unwrap_or(0).max(2) + 1);
             format!("{fence}text\n{body}{fence}\n")
         }
@@ -54,7 +54,7 @@ pub(super) fn markdown(blocks: &[Block]) -> String {
     written.collect::<Vec<String>>().join("\n")
 }
 
-/// Replaces the characters that steer a terminal or reorder text.
+/// Replaces control characters and bidirectional text overrides.
 fn plain(text: &str) -> String {
     let shown = |c: char| match c {
         '\t' | '\n' => ' ',

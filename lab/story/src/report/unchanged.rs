@@ -1,13 +1,13 @@
-//! The rest of the answer for logs that show no change of leader: a long election, and the most frequent trouble.
+//! Additional summary sentences for logs without a leader change: a long election, and the most frequent problem.
 
 use std::collections::BTreeMap;
 
 use crate::{Axis, MarkKind, SpanKind, Story, time};
 
-/// An election that takes less is not worth a sentence.
+/// The minimum duration of an election that is worth reporting.
 const LONG_ELECTION_US: i64 = 3_000_000;
 
-/// The sentences that follow the first one. There are none if the leader changed or is missing.
+/// Returns additional summary sentences. Empty if the leader changed or if there is no leader.
 pub fn findings(story: &Story) -> Vec<String> {
     if story.axis != Axis::Wall || story.leaderless.is_some() || story.leaders.iter().any(|led| led.until.is_some()) {
         return Vec::new();
@@ -21,13 +21,13 @@ fn election(story: &Story) -> Option<String> {
     (length >= LONG_ELECTION_US).then(|| format!("The first campaign came {} before it.", time::duration(length)))
 }
 
-/// With a leader, a single lost connection is no news.
+/// Describes the most frequent problem. A single occurrence is reported only if no leader is known.
 fn trouble(story: &Story) -> Option<String> {
     let mut counts = BTreeMap::<&str, u32>::new();
     for mark in &story.marks {
         let is_trouble =
             mark.kind == MarkKind::Slow || (mark.kind == MarkKind::Contact && !mark.text.ends_with("again."));
-        // An election that gave the leader is no trouble.
+        // The election that produced the leader is not a problem.
         let is_vain = mark.kind == MarkKind::Election
             && story.leaders.first().is_none_or(|led| mark.at > led.from + LONG_ELECTION_US);
         if is_trouble || is_vain {

@@ -1,11 +1,11 @@
-//! The first sentences of a report: the results of the checks, the worst first.
+//! The opening sentences of a report: the results of the checks, worst first.
 
 use crate::import::{COUNTEREXAMPLE, has_no_log};
 use crate::{Check, Story};
 
-/// The verdict of a story's checks.
+/// Summarizes the results of a story's checks.
 ///
-/// It is empty for the logs of servers if no check fails or stays open, because their answer is about leaders.
+/// Empty for server logs unless a check fails or is undecided, because their summary is about leaders.
 pub fn verdict(story: &Story) -> Vec<String> {
     let with = |holds| story.checks.iter().filter(move |check: &&Check| check.holds == holds);
     let (models, own): (Vec<_>, Vec<_>) = with(Some(false)).partition(|check| check.name == COUNTEREXAMPLE);

@@ -1,8 +1,8 @@
-//! Reads what a member of etcd says.
+//! Parses the status of an etcd member.
 //!
-//! The source is `raft.status` in `/debug/vars`. The status call of the API is not used: its `raftTerm` is the term of
-//! the last applied entry, and it tells no match index. The rest of `/debug/vars` holds the member's command line, so
-//! nothing else is kept.
+//! The source is `raft.status` in `/debug/vars`. The API's status call is not used: its `raftTerm` is the term of the
+//! last applied entry, and it has no matchIndex. The rest of `/debug/vars` is discarded because it contains the
+//! member's command line.
 
 use std::collections::BTreeMap;
 
@@ -56,18 +56,18 @@ struct Member {
     name: Option<String>,
 }
 
-/// Reads the answers to `GET /debug/vars` and `POST /v3/cluster/member/list`. The second only gives names, and may be
-/// anything: a cluster can refuse that call.
+/// Parses the responses to `GET /debug/vars` and `POST /v3/cluster/member/list`. `members` is optional and is ignored
+/// if it is invalid, because a cluster may reject that call.
 ///
 /// # Errors
-/// If the first answer is not etcd's.
+/// Fails if `variables` is not an etcd response.
 pub fn status(variables: &[u8], members: &[u8]) -> Result<Status, AnswerError> {
     let Variables { raft } = serde_json::from_slice(variables).map_err(|_| AnswerError::NotEtcd)?;
     let Members { header, mut members } = serde_json::from_slice(members).unwrap_or_default();
     members.sort_by(|one, other| one.name.cmp(&other.name));
     let last = raft.progress.values().map(|peer| peer.matched).max().unwrap_or(0);
     let progress = raft.progress.iter().map(|(id, peer)| {
-        // A new leader sets each match index to 0 until the member answers. That is no empty log.
+        // A new leader resets each matchIndex to 0 until the member responds, so 0 does not mean an empty log.
         let matched = Some(peer.matched).filter(|matched| *matched > 0);
         Progress { id: id.clone(), matched, lag: matched.map(|matched| last - matched) }
     });

@@ -1,9 +1,9 @@
-//! Turns the answers of running servers into a story.
+//! Builds a story from the status responses of running servers.
 //!
-//! [`etcd`] and [`nats`] read what one member says into a [`Status`]. A [`Recording`] joins the statuses of all members
-//! over time. The caller does the I/O and reads the clock.
+//! [`etcd`] and [`nats`] parse one member's response into a [`Status`]. A [`Recording`] combines the statuses of all
+//! members over time. The caller does the I/O and reads the clock.
 //!
-//! A status tells who leads and not why, so every change of leader has an unknown cause.
+//! A status shows who leads but not why, so every leader change has an unknown cause.
 
 pub mod etcd;
 pub mod nats;
@@ -16,53 +16,53 @@ use crate::SpanKind;
 /// One member's report on itself and its Raft group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// The member that answers.
+    /// The id of the responding member.
     pub id: String,
-    /// Its cluster, if it tells.
+    /// The cluster id, if reported.
     pub cluster: Option<String>,
-    /// Its role.
+    /// The member's role.
     pub role: SpanKind,
-    /// Its current term.
+    /// The member's current term.
     pub term: Option<u64>,
-    /// Its commit index.
+    /// The member's commit index.
     pub commit: Option<u64>,
-    /// The member that it takes for the leader.
+    /// The id of the leader, according to this member.
     pub leader: Option<String>,
-    /// A leader's knowledge of each member's log. Empty for any other role.
+    /// The replication progress of each member. Empty unless this member is the leader.
     pub progress: Vec<Progress>,
-    /// The ids and names of the members, if they differ.
+    /// Pairs of member id and name, for servers that distinguish the two.
     pub names: Vec<(String, String)>,
-    /// The part of the answer that shows the role, to be quoted.
+    /// The part of the response that shows the role, for quoting as evidence.
     pub quote: String,
 }
 
-/// How far a member's log is, as its leader knows it.
+/// A member's replication progress, as known to the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Progress {
-    /// The member.
+    /// The member's id.
     pub id: String,
-    /// The last index that it shares with the leader.
+    /// The highest log index known to match the leader's log (matchIndex).
     pub matched: Option<u64>,
-    /// How many entries it lacks; `None` if the leader does not know.
+    /// The number of entries by which the member lags; `None` if the leader does not know.
     pub lag: Option<u64>,
 }
 
-/// Why an answer gives no status.
+/// The reason why a response cannot be parsed into a status.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AnswerError {
-    /// The answer has no `raft.status`.
+    /// The response has no `raft.status`.
     #[error("the answer is not etcd's; give a member's client URL, usually on port 2379")]
     NotEtcd,
-    /// The answer is not that of a monitoring port.
+    /// The response is not from a NATS monitoring port.
     #[error("the answer is not that of NATS; give a server's monitoring URL, usually on port 8222")]
     NotNats,
     /// The server has no meta group.
     #[error("the server is in no JetStream cluster; watch the servers that are")]
     NoJetStream,
-    /// The server does not hold the stream.
+    /// The server has no replica of the stream.
     #[error("the server holds no replica of stream {stream} in account {account}; check both names")]
     NoStream {
-        /// The stream that was asked for.
+        /// The requested stream.
         stream: String,
         /// The account that was searched.
         account: String,

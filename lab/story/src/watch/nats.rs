@@ -1,7 +1,8 @@
-//! Reads what a NATS server says about one Raft group of JetStream.
+//! Parses a NATS server's status for one JetStream Raft group.
 //!
-//! `/raftz` tells role, term and match indexes, but version 2.9 lacks it. `/jsz` then gives the leader and each
-//! replica's lag. Followers also list replicas in `/jsz`, with wrong figures, so only the leader's list is read.
+//! `/raftz` reports the role, term and match indexes, but version 2.9 lacks it. In that case `/jsz` supplies the leader
+//! and each replica's lag. Followers also list replicas in `/jsz`, but with wrong values, so only the leader's list is
+//! used.
 
 use std::collections::BTreeMap;
 
@@ -16,9 +17,9 @@ const META_GROUP: &str = "_meta_";
 /// A stream. Each replicated stream has a Raft group of its own.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stream {
-    /// Its account.
+    /// The account that owns the stream.
     pub account: String,
-    /// Its name.
+    /// The stream's name.
     pub name: String,
 }
 
@@ -59,10 +60,10 @@ struct Cluster {
 #[derive(Deserialize)]
 struct Replica {
     name: String,
-    /// Nanoseconds since the leader heard from it; 0 if it never has.
+    /// Nanoseconds since the leader last heard from the replica; 0 if it never has.
     #[serde(default)]
     active: u64,
-    /// A new leader gives the length of its whole log for a replica that has not answered it.
+    /// For a replica that has not responded yet, a new leader reports the length of its whole log.
     #[serde(default)]
     lag: u64,
 }
@@ -89,11 +90,11 @@ struct Peer {
     last_replicated_index: Option<u64>,
 }
 
-/// Reads the answers to `/varz`, `/jsz` and `/raftz`, for a stream or else for the meta group. The last may be
-/// anything: old servers lack it.
+/// Parses the responses to `/varz`, `/jsz` and `/raftz` for `stream`, or for the meta group if it is `None`. `raftz` is
+/// ignored if it is invalid, because old servers lack that endpoint.
 ///
 /// # Errors
-/// If the answers are not those of NATS, or if the server is not in the group.
+/// Fails if the responses are not from NATS, or if the server is not in the group.
 pub fn status(stream: Option<&Stream>, varz: &[u8], jsz: &[u8], raftz: &[u8]) -> Result<Status, AnswerError> {
     let Varz { server_name: own } = serde_json::from_slice(varz).map_err(|_| AnswerError::NotNats)?;
     let jsz: Jsz = serde_json::from_slice(jsz).map_err(|_| AnswerError::NotNats)?;

@@ -1,7 +1,8 @@
-//! Joins the statuses of all members into a story of bounded size.
+//! Combines the statuses of all members into a story of bounded size.
 //!
-//! A member that does not answer is *unknown*, never *down*: only the path from the watcher may be broken. The leader
-//! is the one that the members name in the highest term. Without terms it is the one that most of them name.
+//! A member that does not respond is *unknown*, never *down*, because only the watcher's connection may be broken. The
+//! leader is the one that the members report for the highest term. Without terms, it is the one that most of them
+//! report.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -10,19 +11,19 @@ use crate::{
     At, Cause, Ending, Lane, LaneId, Leadership, Line, LineId, Mark, MarkKind, Span, SpanKind, Story, Value, time,
 };
 
-/// How many values are kept. Three busy members, asked each second, give so many in an hour; the story has 2 MB then.
+/// The maximum number of stored values. Three busy members polled every second produce this many (2 MB) in an hour.
 const MAX_VALUES: usize = 25_000;
 
-/// How many leaders, spans and marks are kept, each. A calm cluster makes none.
+/// The maximum number of stored leaders, spans and marks, each. A stable cluster produces none.
 const MAX_EVENTS: usize = 2_000;
 
-/// How many members are kept. Real groups have fewer than ten at a time.
+/// The maximum number of stored members. Real groups have fewer than ten at a time.
 const MAX_MEMBERS: usize = 100;
 
-/// Followers name a dead leader until their election timeout, which is below this for etcd and NATS.
+/// An upper bound on the election timeout of etcd and NATS. Followers keep reporting a dead leader until then.
 const MAX_MEMORY_US: At = 15_000_000;
 
-/// The answers of one cluster's members so far.
+/// The statuses collected so far from one cluster's members.
 #[derive(Debug, Default)]
 pub struct Recording {
     format: String,
@@ -31,26 +32,26 @@ pub struct Recording {
     cluster: Option<String>,
     sources: Vec<Source>,
     members: Vec<Member>,
-    /// Each with the answer that first showed it.
+    /// Each leadership with the response that first showed it.
     leaders: VecDeque<(Leadership, Line)>,
     spans: VecDeque<Span>,
     marks: VecDeque<Mark>,
     values: VecDeque<Value>,
-    /// The latest times at which the last leader said that it leads, and at which any member named it.
+    /// The last time that the latest leader reported itself as leader. `named` is the last time that any member did.
     claimed: Option<At>,
     named: At,
     has_dropped: bool,
     changes: Vec<String>,
 }
 
-/// An address that is asked.
+/// A polled address.
 #[derive(Debug, Default)]
 struct Source {
     url: String,
     asked: u64,
-    /// The member that answered last.
+    /// The member that last responded at this address.
     member: Option<usize>,
-    /// The result of the last question.
+    /// The result of the last poll.
     result: Option<Result<Status, String>>,
 }
 
@@ -58,7 +59,7 @@ struct Source {
 struct Member {
     id: String,
     name: Option<String>,
-    /// Its present state. `until` is the time of its last answer.
+    /// The current role. `until` is the time of the member's last response.
     span: Span,
     values: BTreeMap<&'static str, Option<u64>>,
 }
@@ -70,13 +71,13 @@ impl Member {
 }
 
 impl Recording {
-    /// Begins a recording of these addresses. They appear in the story, so they must hold no credentials.
+    /// Starts a recording of these URLs. They appear in the story, so they must not contain credentials.
     pub fn new(format: &str, urls: impl IntoIterator<Item = String>, begin: At) -> Self {
         let sources = urls.into_iter().map(|url| Source { url, ..Source::default() }).collect();
         Self { format: format.into(), begin, now: begin, sources, ..Self::default() }
     }
 
-    /// Takes the status that an address gave, or the reason why it gave none. Returns a sentence for each change.
+    /// Records the status or error from the URL at index `source`. Returns a message for each resulting change.
     pub fn take(&mut self, source: usize, at: At, result: Result<Status, String>) -> Vec<String> {
         if source >= self.sources.len() {
             return Vec::new();
@@ -98,17 +99,17 @@ impl Recording {
         std::mem::take(&mut self.changes)
     }
 
-    /// Whether any address has given a status.
+    /// Whether any URL has returned a status.
     pub fn has_answer(&self) -> bool {
         !self.members.is_empty()
     }
 
-    /// Whether each address has been asked at least once.
+    /// Whether every URL has been polled at least once.
     pub fn has_asked_all(&self) -> bool {
         self.sources.iter().all(|source| source.asked > 0)
     }
 
-    /// The story so far.
+    /// Returns the story so far.
     pub fn story(&self) -> Story {
         let present = self.members.iter().map(|member| Span { until: self.now, ..member.span.clone() });
         let mut spans: Vec<Span> = self.spans.iter().cloned().chain(present).collect();
@@ -169,7 +170,7 @@ impl Recording {
             }
         }
         let Some(member) = self.member(&status.id) else { return };
-        // A load balancer or a replaced member makes another one answer at the same address.
+        // Behind a load balancer, or after a replacement, a different member may respond at the same address.
         if let Some(former) = self.sources[source].member.replace(member).filter(|former| *former != member) {
             self.lose(former);
         }
@@ -189,7 +190,7 @@ impl Recording {
         self.members[member].span.until = self.now;
         self.set(member, "term", status.term);
         self.set(member, "commit", status.commit);
-        // A leader that is cut off keeps its role for a while, and its figures are old.
+        // A partitioned leader keeps its role for a while, but its progress data is stale.
         if status.term >= self.leaders.back().and_then(|(last, _)| last.term) {
             self.on_progress(status);
         }
@@ -219,12 +220,12 @@ impl Recording {
         }
     }
 
-    /// The member is unknown from its last answer on.
+    /// Marks the member's state as unknown since its last response.
     fn lose(&mut self, member: usize) {
         self.enter(member, self.members[member].span.until, SpanKind::Unknown, None);
     }
 
-    /// Ends and begins leaderships by what the members say now.
+    /// Ends and starts leaderships according to the members' latest statuses.
     fn follow_leader(&mut self) {
         let answers =
             || self.sources.iter().enumerate().filter_map(|(at, it)| Some((at, it.result.as_ref()?.as_ref().ok()?)));
@@ -233,7 +234,7 @@ impl Recording {
         let supporters = |leader| claims().filter(|(_, status)| status.leader == leader).count();
         let best = claims().max_by_key(|(_, it)| (it.term, supporters(it.leader.clone()), it.role == SpanKind::Leader));
         let Some((source, status)) = best else {
-            // Silence, or a member in an older term, says nothing about the present leader.
+            // A missing response, or one from an older term, says nothing about the current leader.
             if answers().any(|(_, status)| status.term >= known) && self.end_leadership() {
                 self.changes.push("LEADER none".into());
             }
@@ -248,7 +249,7 @@ impl Recording {
         let leader = LaneId(member as u32);
         match self.leaders.back_mut().map(|(last, _)| last).filter(|last| (last.leader, last.term) == (leader, term)) {
             Some(last) if last.until.is_none() => return,
-            // The members that answer had lost sight of a leader that never stopped.
+            // The responding members had temporarily lost contact with a leader that never stepped down.
             Some(last) if term.is_some() => (last.until, last.ending) = (None, None),
             _ => {
                 self.end_leadership();
@@ -260,7 +261,7 @@ impl Recording {
         self.changes.push(format!("LEADER {}{}", self.members[member].name(), in_term(term)));
     }
 
-    /// Remembers that the newest answer names the last leader.
+    /// Records the time if the newest response names the latest leader.
     fn note_support(&mut self, source: usize) {
         let (Some((last, _)), Some(Ok(status))) = (self.leaders.back(), &self.sources[source].result) else { return };
         let id = &self.members[last.leader.0 as usize].id;
@@ -270,15 +271,15 @@ impl Recording {
         }
     }
 
-    /// The last time at which the last leader is known to have led.
+    /// Returns the last time at which the latest leader is known to have led.
     ///
-    /// Its own word counts, because followers still name a dead leader. If they name it for long after that, only the
-    /// watcher has lost it.
+    /// The leader's own report takes precedence, because followers keep naming a dead leader. If they name it for much
+    /// longer, only the watcher has lost contact with it.
     fn last_led(&self) -> At {
         self.claimed.filter(|claimed| self.named - claimed <= MAX_MEMORY_US).unwrap_or(self.named)
     }
 
-    /// Returns whether there was one to end.
+    /// Ends the current leadership. Returns whether there was one.
     fn end_leadership(&mut self) -> bool {
         let until = self.last_led();
         let Some((last, _)) = self.leaders.back_mut().filter(|(last, _)| last.until.is_none()) else { return false };
@@ -295,7 +296,7 @@ impl Recording {
         true
     }
 
-    /// Finds or adds a member; `None` beyond the bound.
+    /// Finds or adds a member. Returns `None` if `MAX_MEMBERS` is exceeded.
     fn member(&mut self, id: &str) -> Option<usize> {
         let index = self.members.iter().position(|member| member.id == id).unwrap_or(self.members.len());
         if index == self.members.len() && index < MAX_MEMBERS {
@@ -307,7 +308,7 @@ impl Recording {
         (index < MAX_MEMBERS).then_some(index)
     }
 
-    /// Returns whether the state is new.
+    /// Sets the member's role and term. Returns whether they changed.
     fn enter(&mut self, member: usize, from: At, kind: SpanKind, term: Option<u64>) -> bool {
         let span = &mut self.members[member].span;
         let is_new = (span.kind, span.term) != (kind, term);
@@ -320,7 +321,7 @@ impl Recording {
         is_new
     }
 
-    /// Returns whether the value is new.
+    /// Sets one of the member's variables. Returns whether it changed.
     fn set(&mut self, member: usize, name: &'static str, value: Option<u64>) -> bool {
         let is_new = self.members[member].values.insert(name, value).flatten() != value;
         if is_new {

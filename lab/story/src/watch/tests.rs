@@ -1,7 +1,7 @@
-//! Replays answers of real clusters of three: etcd 3.4.23, and nats-server 2.9.10 and 2.15.1.
+//! Replays responses from real three-node clusters: etcd 3.4.23, and nats-server 2.9.10 and 2.15.1.
 //!
-//! Each file has three rounds of three lines: a calm cluster, just after its leader was killed, and after the election
-//! and some writes. A line holds one server's answers without their statistics, or `null` if it gave none.
+//! Each file has three rounds of three lines: a stable cluster, just after its leader was killed, and after the
+//! election and some writes. A line holds one server's responses without statistics, or `null` if it did not respond.
 
 use serde_json::Value as Json;
 
@@ -33,7 +33,7 @@ fn recording() -> Recording {
     Recording::new("status", ["a", "b", "c"].map(String::from), 0)
 }
 
-/// Takes these lines of a file, one at each point from 1 on.
+/// Records the given lines of a file at times 1, 2, 3 and so on.
 fn replay(file: &str, lines: impl IntoIterator<Item = usize>) -> (Story, Vec<String>) {
     let (statuses, mut recording) = (statuses(file), recording());
     let changes =
@@ -73,7 +73,7 @@ fn a_leadership_ends_with_the_last_sign_that_it_lasts() {
         lines.iter().for_each(|(s, line)| drop(recording.take(line % 3, s * 1_000_000, statuses[*line].clone())));
         recording.story().leaders[0].until.map(|at| at / 1_000_000)
     };
-    // Line 2 is the leader, 5 its silence, 0 a follower that names it, and 6 that follower after the election.
+    // Line 2 is the leader, 5 its missing response, 0 a follower that names it, and 6 that follower after the election.
     assert_eq!(ends(&[(1, 0), (2, 2), (3, 5), (4, 0), (9, 6)]), Some(2), "a follower remembers a dead leader");
     assert_eq!(ends(&[(1, 0), (2, 2), (3, 5), (600, 0), (609, 6)]), Some(600), "only the watcher has lost it");
     assert_eq!(ends(&[(1, 0), (2, 0), (600, 6)]), Some(2), "only a follower is watched");

@@ -1,14 +1,14 @@
-//! How often is a detector wrong, and how fast is it right?
+//! Measures the false positive rate and the detection time of failure detectors.
 //!
-//! One node watches another among nine. Every method meets the same pauses and the same bad spells:
+//! One node monitors another in a cluster of nine. Every method sees the same pauses and network degradations:
 //!
 //! - A message takes 1 to 3 ms, and one in a thousand is lost.
-//! - Each link has a bad spell of 5 to 60 s about every ten minutes. It then loses up to 30 % and delays up to 400 ms.
-//! - The watched node's own network has such a spell, on all its links, about every 30 minutes.
-//! - The watched node pauses about once a minute: for 50 ms / u^⅔ with u uniform in (0, 1], and 10 s at most.
+//! - Each link degrades for 5 to 60 s about every ten minutes, with up to 30 % loss and up to 400 ms delay.
+//! - All links of the monitored node degrade in the same way about every 30 minutes.
+//! - The monitored node pauses about once a minute, for 50 ms / u^⅔ with u uniform in (0, 1], capped at 10 s.
 //!
-//! A false verdict is a new verdict on the living node. For the time to detect, a copy of the detector goes on without
-//! answers from a drawn moment. The model is made up: it was not fitted to a real network.
+//! A false verdict is a new verdict on the live node. To measure the detection time, a copy of the detector continues
+//! from a random moment without receiving responses. The model is synthetic and was not fitted to a real network.
 
 use core::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -22,29 +22,28 @@ use quorumscope_federation::topology::Timing;
 const NODES: usize = 9;
 const WATCHER: usize = 0;
 const WATCHED: usize = 1;
-/// A trial of the time to detect begins at one tick in so many.
+/// The mean number of ticks between detection time trials.
 const TRIAL_TICKS: u64 = 2_000;
 
-/// A way to detect failures.
+/// A failure detection method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Method {
     /// Direct probes and a fixed timeout.
     Fixed,
-    /// The same, with indirect probes before the verdict.
+    /// Like `Fixed`, with indirect probes before the verdict.
     FixedIndirect,
     /// φ over direct probes.
     Phi,
-    /// φ over heartbeat counters. Each node sends all it knows to one drawn peer in each probe interval, and gets that
-    /// peer's in return.
+    /// φ over heartbeat counters. In each probe interval, every node exchanges all its counters with one random peer.
     PhiGossip,
-    /// The same, with a verdict at this lower level of φ. Only that makes gossip as quick as probes.
+    /// Like `PhiGossip`, but with this lower φ threshold, which gossip needs to be as fast as probes.
     HastyGossip(Phi),
-    /// φ over direct probes, with indirect probes before the verdict. Nodes use this one.
+    /// φ over direct probes, with indirect probes before the verdict. Real nodes use this method.
     PhiIndirect,
 }
 
 impl Method {
-    /// The methods that wait for φ = 8 or a timeout, with their names.
+    /// The methods that use φ = 8 or a timeout, with their display names.
     pub const ALL: [(Self, &str); 5] = [
         (Self::Fixed, "fixed timeout"),
         (Self::FixedIndirect, "fixed timeout, indirect probes"),
@@ -59,14 +58,14 @@ impl Method {
 pub struct Point {
     /// The mean time from a crash to the verdict.
     pub detection: Span,
-    /// The false verdicts in the whole time.
+    /// The number of false verdicts in the whole run.
     pub false_verdicts: u64,
-    /// The pauses of the watched node that lasted longer than `detection`. Until its end such a pause looks like a
-    /// crash, so no detector of this speed can expect far fewer false verdicts.
+    /// The number of pauses of the monitored node that were longer than `detection`. Such a pause is indistinguishable
+    /// from a crash, so no detector of this speed can expect far fewer false verdicts.
     pub long_pauses: u64,
 }
 
-/// Episodes that begin at drawn times. Each has a severity from 0 to 999.
+/// Episodes that start at random times. Each has a severity from 0 to 999.
 #[derive(Debug)]
 struct Episodes {
     rng: Rng,
@@ -85,7 +84,7 @@ impl Episodes {
         }
     }
 
-    /// The end and the severity of the episode at this time.
+    /// Returns the end and the severity of the episode in progress at `now`, if any.
     fn at(&mut self, now: Mono) -> Option<(Mono, u64)> {
         while self.current.1 <= now {
             let start = self.current.1 + self.rng.span((Span(0), Span(2 * self.mean_gap.0)));
@@ -99,7 +98,7 @@ fn spell(rng: &mut Rng) -> Span {
     rng.span((Span::from_secs(5), Span::from_secs(60)))
 }
 
-/// The larger of three uniform numbers is the cube root of one.
+/// Samples a pause length. The maximum of three uniform variables is distributed like the cube root of one.
 fn pause(rng: &mut Rng) -> Span {
     let root = (0..3).map(|_| 1 + rng.below(1_000_000)).max().unwrap_or(1);
     Span(50_000 * 1_000_000_000_000 / (root * root)).min(Span::from_secs(10))
@@ -124,9 +123,9 @@ fn long_pauses(least: Span, length: Span) -> u64 {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Flight {
-    /// The watched node's answer reaches the watcher, directly or through a helper.
+    /// The monitored node's response reaches the watcher, directly or through a helper.
     Answer { direct: bool },
-    /// A node's latest counter of the watched node reaches a peer, which may have to reply.
+    /// A node's latest heartbeat counter for the monitored node reaches a peer, which may have to reply.
     Counter { from: usize, to: usize, counter: u64, reply: bool },
 }
 
@@ -140,7 +139,7 @@ struct Network {
 }
 
 impl Network {
-    /// When a message is handled that travels along this path.
+    /// Returns the time at which a message sent along `path` is handled, or `None` if it is lost.
     fn travel(&mut self, sent: Mono, path: &[usize]) -> Option<Mono> {
         let mut time = sent;
         for (&from, &to) in path.iter().zip(path.iter().skip(1)) {
@@ -179,7 +178,7 @@ impl Network {
         }
     }
 
-    /// Delivers what arrives until `now`.
+    /// Delivers all messages that arrive by `now`.
     fn deliver(&mut self, now: Mono, counters: &mut [u64; NODES], detector: &mut Detector) {
         while let Some(&Reverse((time, flight))) = self.flights.peek().filter(|Reverse((time, _))| *time <= now) {
             self.flights.pop();
@@ -215,7 +214,7 @@ fn id(node: usize) -> NodeId {
     NodeId(node as u32)
 }
 
-/// Runs a method for this long. A longer `allowed_pause` makes it slower and surer.
+/// Runs a method for `length`. A longer `allowed_pause` makes detection slower but more accurate.
 #[must_use]
 pub fn measure(method: Method, allowed_pause: Span, length: Span) -> Point {
     let (timing, usual) = (Timing::SMALL, Timing::SMALL.detection);

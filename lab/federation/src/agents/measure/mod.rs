@@ -1,4 +1,4 @@
-//! Measurements. The detector's and the topology's are in simulated time, so each machine gets the same figures.
+//! Benchmarks. Those of the detector and the topology use simulated time, so their results are machine-independent.
 
 pub mod detector;
 pub mod scheduler;

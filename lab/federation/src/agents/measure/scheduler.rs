@@ -1,4 +1,4 @@
-//! A load for the scheduler. The caller holds the clock.
+//! A workload for benchmarking the scheduler. The caller measures the time.
 
 use core::fmt::Display;
 
@@ -21,7 +21,7 @@ pub struct Load {
 }
 
 impl Load {
-    /// A cluster whose nodes are up. Ten agents a node fill about half of it.
+    /// Creates a cluster whose nodes are all up. Ten agents per node use about half of its capacity.
     #[must_use]
     pub fn new(nodes: u32, agents: u32) -> Self {
         let founder = |node: u32| {
@@ -41,7 +41,7 @@ impl Load {
         Self { group, specs: (0..agents).map(spec).collect() }
     }
 
-    /// Places all agents with the scheduler alone. Returns how many found a node.
+    /// Places all agents using only the scheduler. Returns the number placed.
     #[must_use]
     pub fn schedule(&self) -> usize {
         let mut board = self.group.state().board(Rules::default());
@@ -54,8 +54,8 @@ impl Load {
         self.specs.iter().filter_map(place).count()
     }
 
-    /// Places all agents as a replica does: one `Spawn`, and further entries until none is left. Returns how many found
-    /// a node.
+    /// Places all agents as a replica does: one `Spawn`, then further entries until the backlog is empty. Returns the
+    /// number placed.
     pub fn spawn(&mut self) -> usize {
         apply(&mut self.group, Some(Command::Spawn(core::mem::take(&mut self.specs))));
         while self.group.state().backlog {
@@ -65,8 +65,8 @@ impl Load {
     }
 }
 
-/// An SVG picture with logarithmic scales. A row has the number of agents, the milliseconds in the state machine, and
-/// those of the scheduler alone.
+/// Renders a log-log SVG chart. Each row has the number of agents and the milliseconds taken by the state machine and
+/// by the scheduler alone.
 #[must_use]
 pub fn picture(rows: &[(u32, [f64; 2])]) -> String {
     const TITLE: &str = "Milliseconds to place all agents, with ten agents a node";
@@ -100,7 +100,7 @@ pub fn picture(rows: &[(u32, [f64; 2])]) -> String {
 }
 
 fn apply(group: &mut ClusterGroup, command: Option<Command>) {
-    // A refusal shows in the number of placed agents.
+    // A rejection shows up in the number of placed agents.
     let _ = group.execute(group.state().index.next(), Wall(0), command);
 }
 

@@ -1,6 +1,6 @@
-//! What does a topology cost, and how fast does a verdict spread in it?
+//! Measures a topology's message cost and how quickly a failure verdict propagates in it.
 //!
-//! The whole simulation runs, with both groups and all leases, but without agents. The last node crashes.
+//! Runs the full simulation, with both groups and all leases but without agents. The last node crashes.
 
 use std::collections::BTreeSet;
 
@@ -15,28 +15,27 @@ use crate::agents::world::World;
 use crate::agents::{Line, Options, Script, named};
 use crate::sim::{FOREVER, World as _};
 
-/// The cluster has settled by then, and the count begins.
+/// The start of the measurement, by which time the cluster has settled.
 const COUNT_FROM: Time = Time(8_000_000);
-/// The length of the count. The crash follows it.
+/// The duration of the measurement. The crash follows immediately.
 const COUNT_SECS: u64 = 5;
 
-/// The figures of one run.
+/// The results of one run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Figures {
-    /// The messages and the bytes that a node sends in a calm second, on average. Headers of the transport do not
-    /// count.
+    /// The mean number of messages and bytes that a node sends per second without faults, excluding transport headers.
     pub mean: (u64, u64),
     /// The same for the busiest node.
     pub busiest: (u64, u64),
-    /// From the crash to the first verdict.
+    /// The time from the crash to the first verdict.
     pub verdict: Span,
-    /// From that verdict until all other nodes have it. `None` if some node never gets it.
+    /// The time from the first verdict until all other nodes have it. `None` if some node never gets it.
     pub spread: Option<Span>,
-    /// From the crash to the confirmation in the log.
+    /// The time from the crash to its confirmation in the log.
     pub confirmed: Span,
 }
 
-/// Runs this many nodes, four at least, with latencies of 1 to 20 ms. Returns `None` if the run fails.
+/// Simulates `nodes` nodes (at least four) with latencies of 1 to 20 ms. Returns `None` if the run fails.
 #[must_use]
 pub fn measure(nodes: u32, topology: Topology) -> Option<Figures> {
     let (victim, crash) = (NodeId(nodes), COUNT_FROM + Span::from_secs(COUNT_SECS));

@@ -1,7 +1,7 @@
-//! How does JavaScript use a map?
+//! JavaScript bindings for the map.
 //!
-//! This file only converts values; [`quorumscope_federation_lab::map::Run`] documents the methods.
-//! Structures leave as JSON.
+//! This module only converts values; [`quorumscope_federation_lab::map::Run`] documents the methods. Structures are
+//! returned as JSON.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use wasm_bindgen::prelude::*;
 
 #[wasm_bindgen(raw_module = "./map-agent.js")]
 extern "C" {
-    /// Returns the answer, or nothing if there is no such program. It throws if the program traps.
+    /// Returns the response, or `None` if there is no such program. Throws if the program traps.
     #[wasm_bindgen(catch, js_name = runAgent)]
     fn run_agent(
         program: &str,
@@ -26,7 +26,7 @@ extern "C" {
     ) -> Result<Option<Vec<u8>>, JsValue>;
 }
 
-/// Runs programs in the browser's own WebAssembly. That has no fuel, so the page runs only the shipped counter.
+/// Runs programs in the browser's WebAssembly engine. It has no fuel limit, so the page runs only the built-in counter.
 #[derive(Debug)]
 struct Browser;
 
@@ -50,8 +50,8 @@ fn json(value: &impl Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }
 
-/// `[lessons, shards, rules, bytes]`: pairs of name and scenario; the scenario with shards; pairs of name and sentence,
-/// for agents and for shards; and the longest scenario.
+/// Returns `[lessons, shards, rules, bytes]`: pairs of lesson name and scenario; the shard scenario; pairs of rule name
+/// and description, for agents and for shards; and the maximum scenario size.
 #[wasm_bindgen]
 pub fn catalogue() -> String {
     let agents: Vec<_> = examples::rules().map(|rule| (rule.name(), rule.sentence())).collect();
@@ -59,13 +59,13 @@ pub fn catalogue() -> String {
     json(&(examples::LESSONS, examples::SHARDS, [agents, shards], MAX_BYTES))
 }
 
-/// The scenario of a cluster of this size.
+/// Returns a scenario for a cluster of this size.
 #[wasm_bindgen]
 pub fn sandbox(nodes: u32) -> String {
     examples::sandbox(nodes)
 }
 
-/// The scenario that fails without this rule.
+/// Returns a scenario that fails because this rule is disabled.
 #[wasm_bindgen]
 pub fn witness(rule: &str) -> String {
     examples::witness(rule)
@@ -91,7 +91,7 @@ impl Run {
 
 #[wasm_bindgen]
 impl Run {
-    /// Throws an `Error` with the position of the mistake.
+    /// Parses a scenario. Throws an `Error` with the position of any mistake.
     #[wasm_bindgen(constructor)]
     pub fn new(text: String) -> Result<Run, JsError> {
         let kind = match ShardScenario::is_meant(&text) {
@@ -101,7 +101,7 @@ impl Run {
         Ok(Self(kind, text))
     }
 
-    /// Runs for one millisecond, unless the run is over or has reached `end`. Returns whether it did.
+    /// Advances by one millisecond, unless the run is over or has reached `end`. Returns whether it advanced.
     pub fn tick(&mut self, end: u32) -> bool {
         let run = Self::any(&mut self.0);
         (run.now() < end && !run.is_over()).then(|| run.tick()).is_some()
@@ -112,7 +112,7 @@ impl Run {
         Self::any(&mut self.0).step(end);
     }
 
-    /// Returns the longer scenario. Throws an `Error` if the step is refused.
+    /// Applies a step and returns the extended scenario. Throws an `Error` if the step is rejected.
     pub fn act(&mut self, step: &str) -> Result<String, JsError> {
         Self::any(&mut self.0).act(&mut self.1, step).map_err(|error| JsError::new(&error.message))?;
         Ok(self.1.clone())

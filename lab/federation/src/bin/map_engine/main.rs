@@ -1,4 +1,4 @@
-//! The WebAssembly module behind `map.html`. Natively it is empty.
+//! The WebAssembly module behind `map.html`. Empty on native targets.
 
 #[cfg(target_family = "wasm")]
 mod js;

@@ -1,7 +1,7 @@
-//! Reads what a message says about Raft, in whatever way its author spells it.
+//! Extracts the Raft content of a message, tolerating different naming conventions.
 //!
-//! Names lose their case, `_` and `-`. A message that fits no rule says nothing, and so does a message in doubt: a check
-//! may miss a bug, but it must not accuse a correct node.
+//! Names are compared ignoring case, `_` and `-`. Unrecognized and ambiguous messages are ignored: a check may miss a
+//! bug, but must never report a correct node.
 
 use std::collections::BTreeMap;
 
@@ -10,18 +10,18 @@ use quorumscope_lab::guest::journal::{Entry, Event, Message, Node};
 use crate::import::slices::Notation::Json;
 use crate::import::slices::bare;
 
-/// The ends of a type that names an answer.
+/// Suffixes of message types that denote a response.
 const REPLY_ENDINGS: [&str; 9] = ["answer", "res", "resp", "response", "reply", "result", "ok", "ack", "rsp"];
 
-/// The types that surely name an append, and not its answer.
+/// Message types that unambiguously denote an AppendEntries request.
 const APPEND_TYPES: [&str; 4] = ["append", "appendentries", "appendentriesreq", "appendentriesrequest"];
 
-/// Parts of a type that names a round before the election (thesis §9.6).
+/// Substrings of message types that denote a pre-vote (thesis §9.6).
 const PRE_VOTE_TYPES: [&str; 4] = ["pre", "poll", "probe", "straw"];
 
-/// The statement of one message.
+/// The Raft content of one message.
 pub(super) struct Said<'a> {
-    /// The index of its entry in the journal.
+    /// The index of the message's journal entry.
     pub(super) place: usize,
     pub(super) from: Node,
     pub(super) to: Node,
@@ -30,17 +30,17 @@ pub(super) struct Said<'a> {
 }
 
 pub(super) enum Kind<'a> {
-    /// The sender leads the term.
+    /// An AppendEntries request, which implies that the sender leads the term.
     Append(Append<'a>),
-    /// The sender asks whether it could win. The term may be one that it has not reached.
+    /// A pre-vote request. The sender may not have reached this term yet.
     PreVoteRequest,
-    /// The sender stands for election, so it has voted for itself.
+    /// A RequestVote request, which implies that the sender voted for itself.
     VoteRequest,
     /// The sender votes for the receiver.
     Vote,
-    /// The sender accepts an append.
+    /// The sender accepts an AppendEntries request.
     Accepted,
-    /// The sender refuses a vote or an append. This tells only its term.
+    /// The sender rejects a RequestVote or AppendEntries request. This reveals only its term.
     Refused,
 }
 
@@ -57,14 +57,14 @@ pub(super) struct Append<'a> {
 pub(super) struct LogEntry<'a> {
     pub(super) index: i64,
     pub(super) term: i64,
-    /// Its JSON text. It is empty if the message names the entry only as the previous one.
+    /// The entry's JSON text. Empty if the message refers to the entry only through prevLogIndex and prevLogTerm.
     pub(super) text: &'a str,
 }
 
-/// The fields of a JSON object, under their plain names.
+/// The fields of a JSON object, with normalized names.
 pub(super) struct Fields<'a>(Vec<(String, &'a str)>);
 
-/// The statements of all messages, in order. A copy that the network made says nothing new.
+/// Extracts the Raft content of all messages, in order. Skips duplicates created by the network.
 pub(super) fn read(entries: &[Entry]) -> Vec<Said<'_>> {
     let mut pre_votes = PreVotes::default();
     let said = entries.iter().enumerate().filter_map(|(place, entry)| match &entry.event {
@@ -82,13 +82,13 @@ pub(super) fn read(entries: &[Entry]) -> Vec<Said<'_>> {
     said.collect()
 }
 
-/// Tells votes from pre-votes. Some nodes mark only the request, and answer both in the same way.
+/// Distinguishes votes from pre-votes. Some nodes flag only the request and respond to both in the same way.
 #[derive(Default)]
 struct PreVotes {
     are_asked_for: bool,
-    /// Whether an answer has been marked as a pre-vote. Then an answer without the mark is a vote.
+    /// Whether any response has been flagged as a pre-vote. If so, an unflagged response is a real vote.
     are_marked: bool,
-    /// The places of the requests for real votes, by candidate and `msg_id`.
+    /// The journal indexes of real vote requests, keyed by candidate and `msg_id`.
     real_requests: BTreeMap<(i64, i64), usize>,
 }
 
@@ -167,7 +167,7 @@ impl<'a> Fields<'a> {
             commit: self.number(&["leadercommit", "leadercommitindex"]),
             entries: self.get(&["entries"]).filter(|entries| entries.starts_with('[') || *entries == "null")?,
         };
-        // An answer may repeat its request, and a node may have one type with all fields for all its messages.
+        // A response may echo its request, and a node may use one struct with all fields for every message.
         let has_other_fields = self.get(&["success", "votegranted"]).is_some();
         let is_request = !self.is_reply() && self.get(&["success"]) != Some("true");
         (is_request && (!has_other_fields || APPEND_TYPES.contains(&self.kind().as_str()))).then_some(append)
@@ -175,7 +175,7 @@ impl<'a> Fields<'a> {
 }
 
 impl<'a> Append<'a> {
-    /// The entries that it carries, without those whose term cannot be told.
+    /// Iterates over the carried entries, skipping those whose term cannot be determined.
     pub(super) fn entries(&self) -> impl Iterator<Item = LogEntry<'a>> + use<'a> {
         let (prev_index, array) = (self.prev_index, if self.entries.starts_with('[') { self.entries } else { "" });
         (1..).zip(Json.items(array)).filter_map(move |(offset, text)| {
@@ -184,7 +184,7 @@ impl<'a> Append<'a> {
                 let (_, term) = Json.fields(text).find(|(name, _)| name.eq_ignore_ascii_case("term"))?;
                 return Some(LogEntry { index, term: term.parse().ok()?, text });
             }
-            // In a pair, the term is the one number. Beside an object with a term, that number may be the index.
+            // In a pair, the only number is the term. If the pair also has an object with a term, it may be the index.
             if text.to_ascii_lowercase().contains("\"term\"") {
                 return None;
             }
@@ -194,7 +194,7 @@ impl<'a> Append<'a> {
         })
     }
 
-    /// The entry before those that it carries. A log may begin with a placeholder, which is no entry.
+    /// Returns the entry at prevLogIndex, unless it is the placeholder with which a log may start.
     pub(super) fn previous(&self) -> Option<LogEntry<'a>> {
         let term = self.prev_term.filter(|term| *term > 0 && self.prev_index > 0)?;
         Some(LogEntry { index: self.prev_index, term, text: "" })
@@ -202,8 +202,8 @@ impl<'a> Append<'a> {
 }
 
 impl LogEntry<'_> {
-    /// Whether two entries surely hold different commands. A node may keep notes of its own in an entry, such as a
-    /// read's result, so only the key and the written value count.
+    /// Whether two entries certainly contain different commands. Only the key and the written value are compared,
+    /// because a node may store its own data in an entry, such as the result of a read.
     pub(super) fn differs_from(&self, other: &Self) -> bool {
         if self.text == other.text || self.text.is_empty() || other.text.is_empty() {
             return false;
@@ -215,7 +215,7 @@ impl LogEntry<'_> {
     }
 }
 
-/// The number behind the first occurrence of this text, at any depth.
+/// Returns the number after the first occurrence of `name`, at any nesting depth.
 fn number_named(text: &str, name: &str) -> Option<i64> {
     Json.first(text.split_once(name)?.1)?.0.parse().ok()
 }

@@ -1,4 +1,4 @@
-//! Checks what the clients saw: linearizability, and progress after the faults end.
+//! Client-side checks: linearizability, and progress after the faults end.
 
 use std::collections::BTreeMap;
 
@@ -11,15 +11,15 @@ use crate::{Axis, Check, LaneId, LineId};
 
 use super::{describe, point};
 
-/// Maelstrom's error codes which say that a request has no effect. After any other it may still take effect.
+/// Maelstrom's definite error codes: the request had no effect. After any other error it may still take effect.
 const DEFINITE_ERRORS: [u64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
 const KEY_DOES_NOT_EXIST: u64 = 20;
 const PRECONDITION_FAILED: u64 = 22;
 
-/// How many of the last requests a failure of progress quotes.
+/// The number of final requests quoted when the progress check fails.
 const MAX_QUOTED: usize = 3;
 
-/// `is_complete` is false if a line in the middle of the file is damaged.
+/// Runs both checks. `is_complete` is false if a line in the middle of the file is corrupt.
 pub(super) fn checks(entries: &[Entry], is_complete: bool) -> [Check; 2] {
     let operations = operations(entries);
     let mut checks = [linearizability::check_from(&operations, "client", &[NIL]), progress(entries, &operations)];
@@ -30,7 +30,7 @@ pub(super) fn checks(entries: &[Entry], is_complete: bool) -> [Check; 2] {
     checks
 }
 
-/// The requests with their outcomes, in the order of their calls. Their lanes are not set.
+/// Returns the requests with their outcomes, in invocation order. `lane` is left unset.
 pub(super) fn operations(entries: &[Entry]) -> Vec<Operation> {
     let mut operations: Vec<Operation> = Vec::new();
     // Positions in `operations`, by client and `msg_id`.
@@ -86,7 +86,8 @@ fn conclude(operation: &mut Operation, answer: &Answer, here: Point) {
     }
 }
 
-/// A store that answers nothing is linearizable, so a read must succeed after the healing.
+/// Checks that requests, including a read, succeed after the faults end. A store that never responds would be trivially
+/// linearizable.
 fn progress(entries: &[Entry], operations: &[Operation]) -> Check {
     let healing = entries.iter().rposition(|entry| matches!(entry.event, Event::Heal));
     let asked = &operations[operations.partition_point(|it| Some(it.call.line.0 as usize) < healing)..];

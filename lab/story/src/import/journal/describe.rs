@@ -1,4 +1,4 @@
-//! Writes a journal's messages and requests for people.
+//! Formats a journal's messages and requests for display.
 
 use quorumscope_lab::guest::journal::{Answer, Entry, Event, Fate, Message, Operation};
 
@@ -10,10 +10,10 @@ use crate::time::{self, count};
 use super::body::{Fields, plain_name};
 use super::point;
 
-/// How many bytes of one field are shown: about two entries of a log.
+/// The maximum displayed length of a field: about two log entries.
 const MAX_FIELD_BYTES: usize = 200;
 
-/// One line about the entry at this place, if it is a message, a request or an outcome.
+/// Describes the entry at index `place` in one line, if it is a message, a request or an outcome.
 pub(super) fn evidence(entries: &[Entry], place: usize) -> Option<String> {
     let entry = entries.get(place)?;
     let what = match &entry.event {
@@ -44,7 +44,7 @@ fn outcome(answer: &Answer) -> String {
     }
 }
 
-/// The type, the fields and the fate: `request_vote term=2 last_log_index=5 (lost)`.
+/// Formats a message's type, fields and delivery status: `request_vote term=2 last_log_index=5 (lost)`.
 pub(super) fn message(entry: &Entry, message: &Message) -> String {
     let (mut kind, mut term, mut others) = ("message", String::new(), String::new());
     for (name, value) in Json.fields(&message.body) {
@@ -68,7 +68,7 @@ pub(super) fn message(entry: &Entry, message: &Message) -> String {
     format!("{}{term}{others} ({}{fate})", abridged(kind), if message.is_copy { "a copy, " } else { "" })
 }
 
-/// The indexes and terms of an append's entries: `[5–7 of term 2, 8 of term 3]`.
+/// Summarizes the indexes and terms in an AppendEntries request: `[5–7 of term 2, 8 of term 3]`.
 fn log_entries(body: &str) -> Option<String> {
     let mut runs: Vec<(i64, i64, i64)> = Vec::new();
     for entry in Fields::of(body).append()?.entries() {
@@ -84,7 +84,7 @@ fn log_entries(body: &str) -> Option<String> {
     (!runs.is_empty()).then(|| abridged(&format!("[{}]", runs.iter().map(run).collect::<Vec<_>>().join(", "))))
 }
 
-/// A message's line with each field of its body cut short, so that a long list of entries hides no other field.
+/// Truncates each body field of a message line separately, so that a long entry list does not hide other fields.
 pub(super) fn abridged_line(line: &str) -> Option<String> {
     let (head, body) = line.split_once("\"body\":")?;
     let fields: Vec<_> = Json.fields(body).map(|(name, value)| format!("\"{name}\":{}", abridged(value))).collect();

@@ -1,4 +1,4 @@
-//! Turns a journal's file into a story: clients, faults, messages, and the roles that the messages show.
+//! Converts a journal file into a story: clients, faults, messages, and the roles inferred from the messages.
 
 use quorumscope_lab::guest::journal::{Entry, Event, Fate, Fault, Node};
 
@@ -11,24 +11,24 @@ use crate::{Arrow, At, Axis, LaneId, LaneKind, Leadership, LineId, Mark, MarkKin
 use super::body::{self, Kind, Said};
 use super::{checks, clients, describe, point, read};
 
-/// A line of stderr that begins with this word holds a JSON object with the node's state.
+/// A stderr line with this prefix contains the node's state as a JSON object.
 const STATE_REPORT: &str = "quorumscope ";
 
 const ROLES_ARE_READ: &str = "Roles and terms are read from the messages, so a change shows with the node's next one.";
 const NO_RAFT: &str = "No message is an append of Raft, with term, prev_log_index and entries. So the story shows no \
                        leader, and no log is checked.";
 
-/// A story that is being drawn. The lane of node `n` is `LaneId(n)`.
+/// A story under construction. The lane of node `n` is `LaneId(n)`.
 struct Picture<'a> {
     draft: Draft<'a>,
-    /// The time of the last entry. What has not ended lasts until then.
+    /// The time of the last entry. Spans that are still open end here.
     end: At,
     nodes: Vec<State>,
-    /// The present cut: an index into the story's spans.
+    /// The current partition, as an index into the story's spans.
     cut: Option<usize>,
 }
 
-/// What lasts at a node: indexes into the story's spans and leaders.
+/// A node's open spans and leadership, as indexes into the story's spans and leaders.
 #[derive(Clone, Default)]
 struct State {
     role: Option<usize>,
@@ -40,7 +40,7 @@ pub(crate) fn open(document: &Document) -> Result<Story, String> {
     let mut draft = Draft::new(std::slice::from_ref(document), Axis::Elapsed);
     let mut lines = document.text.lines().map(str::trim).filter(|line| !line.is_empty());
     let nodes = read::header(lines.next().unwrap_or_default()).map_err(|why| format!("{} {why}.", document.name))?;
-    // A file that is cut off is the true journal of a shorter run. A gap is not.
+    // A truncated file is a valid journal of a shorter run, but a file with a gap is not.
     let (mut entries, mut has_skipped, mut has_gap) = (Vec::<Entry>::new(), false, false);
     for line in lines {
         let Some(entry) = read::entry(line, nodes).filter(|it| entries.last().is_none_or(|last| last.at <= it.at))
@@ -149,7 +149,7 @@ impl Picture<'_> {
         let after = match said.kind {
             Kind::Append(_) => (SpanKind::Leader, term),
             Kind::PreVoteRequest => (SpanKind::PreCandidate, span.term),
-            // A leader may repeat a request that has had no answer.
+            // A leader may retransmit a RequestVote that got no response.
             Kind::VoteRequest if before == (SpanKind::Leader, term) => before,
             Kind::VoteRequest => (SpanKind::Candidate, term),
             Kind::Refused if term <= span.term => before,
@@ -178,7 +178,7 @@ impl Picture<'_> {
         if kind == SpanKind::Leader {
             leaders.push(Leadership { term, leader: lane(node), from: at, until: None, lines, ending: None });
         }
-        // A role quotes no line. Otherwise a violation in its first message would outline all of it.
+        // A role span quotes no lines. Otherwise a violation in its first message would highlight the whole span.
         spans.push(Span {
             lane: lane(node),
             from: at,
@@ -210,9 +210,9 @@ fn lane(node: Node) -> LaneId {
     LaneId(node.0)
 }
 
-/// `cut n0 ↔ n1, n0 → n2`.
+/// Formats the label of a partition, such as `cut n0 ↔ n1, n0 → n2`.
 fn cut_links(links: &[(Node, Node)]) -> String {
-    // More links than these do not fit a label, and the search for each reverse link is quadratic.
+    // More links would not fit in a label, and the search for reverse links is quadratic.
     const MAX_NAMED: usize = 128;
     let name = |&(from, to): &(Node, Node)| match links.contains(&(to, from)) {
         true => (from < to).then(|| format!("{from} ↔ {to}")),

@@ -1,9 +1,9 @@
-//! Checks and draws the journal of `quorumscope test`: one run of a user's own program.
+//! Checks and visualizes the journal of `quorumscope test`, which records one run of a user's own program.
 //!
-//! [`verdict`] judges a journal and draws nothing, so a search can call it for every run. [`Reader`](super::Reader)
-//! reads a journal's file, and gives the same checks with the picture.
+//! [`verdict`] only runs the checks, so it is cheap enough for a search to call on every run. [`Reader`](super::Reader)
+//! reads a journal file and produces the same checks together with the timeline.
 //!
-//! Within this module a [`LineId`] is the index of a journal's entry.
+//! Within this module, a [`LineId`] is the index of a journal entry.
 
 mod body;
 mod clients;
@@ -23,36 +23,37 @@ use super::linearizability;
 
 pub(crate) use draw::open;
 
-/// The name of the check that fails if a node exits, hangs, floods, or writes a line that is no message.
+/// The name of the check that fails if a node exits, hangs, floods its output or writes a line that is not a message.
 pub const PROTOCOL: &str = "node protocol";
 
-/// Why a run failed. Its `Display` is the beginning of a report: the check, the sentences and the evidence.
+/// The reason why a run failed. `Display` prints the start of a report: the check, the explanation and the evidence.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
     /// The name of the check: [`PROTOCOL`], `election safety`, `vote uniqueness`, `leader append-only`,
     /// `log matching`, `leader completeness`, `linearizability` or `progress`.
     pub check: String,
-    /// When the run shows the failure. Only `progress` needs the rest of the run.
+    /// The time at which the failure becomes visible. Only `progress` depends on the rest of the run.
     pub at: Time,
-    /// What contradicts what, in a few sentences.
+    /// An explanation of the contradiction, in a few sentences.
     pub text: String,
-    /// The messages or operations that show it, one line each, in the order of the run.
+    /// The messages or operations involved, one per line, in chronological order.
     pub evidence: Vec<String>,
 }
 
 /// The result of all checks on one run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Verdict {
-    /// A node's misbehaviour comes first, then the earliest violation of Raft's safety, then linearizability, then
-    /// progress.
+    /// The most severe failure. In order of priority: node misbehaviour, the earliest Raft safety violation,
+    /// linearizability, progress.
     pub failure: Option<Failure>,
-    /// Whether nothing failed, but the search for an order of the operations ran out of steps.
+    /// Whether no check failed but the linearizability search exhausted its step budget.
     pub is_undecided: bool,
-    /// The names of the checks that hold, if none fails. Those of Raft need messages that can be read as Raft's.
+    /// The names of the checks that passed; empty if any failed. The Raft checks run only if Raft messages are
+    /// recognized.
     pub held: Vec<String>,
 }
 
-/// Judges a run.
+/// Checks a run.
 pub fn verdict(journal: &Journal) -> Verdict {
     let (entries, mut verdict) = (&journal.entries, Verdict::default());
     for Check { name, holds, text, at, mut lines } in checks(entries, &body::read(entries), true) {
@@ -77,7 +78,7 @@ impl fmt::Display for Failure {
     }
 }
 
-/// All checks, the gravest first. Those of the clients run only when they are asked for.
+/// Returns all checks, most severe first. The client checks are evaluated lazily.
 fn checks<'a>(
     entries: &'a [Entry],
     said: &[body::Said<'_>],

@@ -1,7 +1,7 @@
-//! Reads the lines of a journal's file.
+//! Parses the lines of a journal file.
 //!
-//! It cuts each line into its fields and leaves a message's body as text. A derived reader would parse every body, and
-//! would add to the page's download.
+//! Each line is split into fields, and message bodies are kept as text. A derived deserializer would parse every body
+//! and increase the size of the wasm bundle.
 
 use std::str::FromStr;
 
@@ -15,11 +15,11 @@ use crate::import::slices::bare;
 /// The fields of one line.
 struct Line<'a> {
     fields: Vec<(&'a str, &'a str)>,
-    /// How many nodes the header names.
+    /// The node count from the header.
     nodes: u32,
 }
 
-/// The number of nodes, or the rest of a sentence that begins with the file's name.
+/// Parses the header and returns the node count. The error is a message to be prefixed with the file name.
 pub(super) fn header(line: &str) -> Result<u32, &'static str> {
     let line = Line::of(line, 0).ok_or("is a journal whose first line is cut off; run the test again")?;
     if line.number("quorumscope_journal") != Some(VERSION) {
@@ -29,7 +29,7 @@ pub(super) fn header(line: &str) -> Result<u32, &'static str> {
     nodes.ok_or("is a journal with a damaged first line; run the test again")
 }
 
-/// `None` if the line is cut off or damaged.
+/// Parses an entry. Returns `None` if the line is truncated or corrupt.
 pub(super) fn entry(line: &str, nodes: u32) -> Option<Entry> {
     let line = Line::of(line, nodes)?;
     let event = match line.word("event")? {

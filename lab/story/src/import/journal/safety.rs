@@ -1,8 +1,8 @@
-//! Checks Raft's safety properties (Raft paper, Figure 3) on the messages alone.
+//! Checks Raft's safety properties (Raft paper, Figure 3) using only the messages.
 //!
-//! A violation is two or three messages that cannot all be true. It is not a cause: a node that only sends a wrong
-//! `prev_log_term` looks like one that has lost an entry. A message counts when it is written, even if it is lost.
-//! Followers' logs are not in the messages, so a damaged log shows only when its node leads.
+//! A violation is a set of two or three mutually inconsistent messages. It does not identify the cause: a node that
+//! only sends a wrong `prev_log_term` looks like one that has lost an entry. A message counts once it is sent, even if
+//! it is lost. Messages do not reveal a follower's log, so a corrupt log is detected only when its node becomes leader.
 
 use std::collections::BTreeMap;
 
@@ -17,18 +17,18 @@ use super::point;
 /// The first violation of one property.
 #[derive(Default)]
 struct Finding {
-    /// The places of the messages in the journal, in order. Empty while the property holds.
+    /// The journal indexes of the messages, in order. Empty while the property holds.
     places: Vec<usize>,
     text: String,
 }
 
-/// An entry of a leader's log, and the first message that shows it.
+/// An entry in a leader's log, and the first message that reveals it.
 struct Shown<'a> {
     entry: LogEntry<'a>,
     by: &'a Said<'a>,
 }
 
-/// What the leaders have shown of their logs.
+/// The parts of the leaders' logs that their messages have revealed.
 #[derive(Default)]
 struct Logs<'a> {
     shown: Vec<Shown<'a>>,
@@ -36,13 +36,13 @@ struct Logs<'a> {
     by_leader: BTreeMap<(i64, i64), usize>,
     /// Positions in `shown` of the entries with a text, by the entry's term and index.
     by_entry: BTreeMap<(i64, i64), usize>,
-    /// Each commit index that is higher than all earlier ones, with its message.
+    /// Each new maximum of the commit index, with the message that announced it.
     commits: Vec<(i64, &'a Said<'a>)>,
     append_only: Finding,
     matching: Finding,
 }
 
-/// The checks that the messages allow, the earliest violation first. There are none for another protocol than Raft.
+/// Runs the checks that apply to the messages, earliest violation first. Returns none if the protocol is not Raft.
 pub(super) fn checks(entries: &[Entry], said: &[Said<'_>]) -> Vec<Check> {
     let mut findings = Vec::new();
     if said.iter().any(|it| matches!(it.kind, Kind::Vote)) {
@@ -85,7 +85,7 @@ fn vote_uniqueness(said: &[Said<'_>]) -> Finding {
     finding
 }
 
-/// Election safety, and the log of the first leader of each term.
+/// Checks election safety and reconstructs the log of the first leader of each term.
 fn leaders<'a>(said: &'a [Said<'a>]) -> (Finding, Logs<'a>) {
     let (mut finding, mut logs, mut first_appends) = (Finding::default(), Logs::default(), BTreeMap::new());
     let surplus = commit_surplus(said);
@@ -106,13 +106,13 @@ fn leaders<'a>(said: &'a [Said<'a>]) -> (Finding, Logs<'a>) {
     (finding, logs)
 }
 
-/// By how much `leader_commit` exceeds the index of the last committed entry.
+/// Returns the amount by which `leader_commit` exceeds the index of the last committed entry.
 ///
-/// A log that begins at 0 may come with a commit index that counts entries. The lowest values of a run tell, because
-/// they mean "no entry" and "nothing is committed".
+/// An implementation with a 0-based log may send a count of entries as its commit index. The offset is inferred from
+/// the lowest values in the run, which mean "no entry" and "nothing is committed".
 fn commit_surplus(said: &[Said<'_>]) -> i64 {
     let appends = said.iter().filter_map(|it| if let Kind::Append(append) = &it.kind { Some(append) } else { None });
-    // An append before the first entry may have no index at all. An index with a term is that of an entry.
+    // The run may have no append with the "no entry" index. An index that has a term refers to a real entry.
     let no_entry = appends.clone().map(|it| it.prev_index.saturating_sub((it.prev_term > Some(0)).into())).min();
     let no_commit = appends.filter_map(|append| append.commit).min();
     no_commit.zip(no_entry).map_or(0, |(commit, index)| commit.saturating_sub(index).max(0))

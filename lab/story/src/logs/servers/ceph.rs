@@ -1,6 +1,6 @@
-//! Ceph's monitors, as 16.2 logs them. The term is the election epoch.
+//! Log patterns for Ceph 16.2 monitors. The election epoch serves as the term.
 //!
-//! Only the winner logs an election's result, and without its epoch. Only the old leader's log tells a cause.
+//! Only the winner logs an election's result, and without the epoch. Only the old leader's log reveals a cause.
 
 use std::collections::BTreeSet;
 
@@ -39,9 +39,9 @@ pub(in crate::logs) const READER: Reader = Reader {
     ..super::READER
 };
 
-/// A leader that is cut off times out at most this long after its peons. A slow disk holds it up for longer.
+/// The maximum delay between the peons' timeout and that of a partitioned leader. A slow disk causes a longer delay.
 const TIMES_OUT_WITHIN: i64 = 2 * SECOND;
-/// The cluster log and a monitor's own log give one line times that differ by less.
+/// The maximum timestamp difference for the same line in the cluster log and in a monitor's own log.
 const SAME_LINE: i64 = 10 * MS;
 
 #[rustfmt::skip]
@@ -116,18 +116,18 @@ pub(super) fn writer<'a>(record: &Record<'a>) -> Member<'a> {
 fn amend<'a>(_: &mut Memory, record: &Record<'a>, said: &mut Said<'a>) {
     let event = &mut said.event;
     if event.what == What::Sign(Sign::Term) {
-        // An election makes the epoch odd, and its victory makes it even.
+        // Starting an election makes the epoch odd, and winning it makes the epoch even.
         let seen = record.message.strip_prefix("init, last seen epoch ").and_then(|rest| rest.split(',').next());
         event.term =
             seen.map_or(Some(0), |seen| seen.parse::<u32>().ok()).map(|seen| u64::from(seen).next_multiple_of(2) + 2);
     } else if event.what == What::Sign(Sign::Stalled) && !record.message.contains('.') {
-        // A duration without a point was read as nanoseconds.
+        // A duration without a decimal point was parsed as nanoseconds, but is in seconds.
         let seconds = record.message.rsplit(' ').nth(1).and_then(|seconds| seconds.parse::<u32>().ok());
         event.took = i64::from(seconds.unwrap_or(0)) * SECOND;
     }
 }
 
-/// Gives each victory its epoch, and each member of its quorum its role.
+/// Assigns an epoch to each election win, and a role to each member of the new quorum.
 fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
     let (mut term, mut role, mut won) = (None, None::<usize>, None::<usize>);
     let mut called = None::<usize>;
@@ -135,7 +135,7 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
         let at = events[n].at;
         match events[n].what {
             What::Sign(Sign::Term) => {
-                // An election that starts again logs only its epoch.
+                // A restarted election logs only its epoch.
                 let is_told = called.is_some_and(|m| at < events[m].at + SECOND);
                 (term, events[n].what) = (events[n].term.take(), if is_told { What::Names } else { What::Candidate });
             }
@@ -155,7 +155,7 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
                 }
             }
             What::TimedOut => {
-                // A peon logs no leader. A victory since its last election is its leader's.
+                // A peon does not log its leader, so use the latest winner since the peon's last election.
                 let mut earlier = events[called.unwrap_or(0)..n].iter().rev().take(10 * MAX_READ);
                 events[n].leader =
                     earlier.find(|e| e.what == What::Won).map(|e| e.me).filter(|&who| who != events[n].me);
@@ -178,7 +178,7 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
     }
 }
 
-/// The monitors elect whenever one joins or leaves the quorum. The one with the lowest rank wins.
+/// Rule: the monitors hold an election whenever one joins or leaves the quorum. The lowest rank wins.
 fn quorum_changed<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let quorum = |led: &Led| -> Option<BTreeSet<Who>> {
         let own = end.cluster.since(led.leader, led.from).take_while(|event| event.at == led.from);
@@ -204,7 +204,7 @@ fn quorum_changed<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     Some(finding(Cause::QuorumChanged, left.is_empty() || timeout.is_some(), story, [Some(end.led.line), timeout]))
 }
 
-/// The leader timed out with its peons, and then stayed silent while it probed.
+/// Rule: the leader timed out at the same time as its peons, then stayed silent while probing.
 fn cut_off<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let own = end.led.own_end.filter(|own| own.what == What::SteppedDown && own.at <= end.over + PROMPT)?;
     let elects = end.own(own.at).find(|event| event.what == What::Candidate);
@@ -217,12 +217,12 @@ fn cut_off<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
         false => "A slow disk fits too, and so does a peon that stalled or ended.",
     };
     let story = format!("{} ran, got no answer from a peon, and gave up at {}. {doubt}", end.name, of_day(own.at));
-    // If it calls an election at once, it has reached a quorum.
+    // A monitor that calls an election immediately has reached a quorum.
     let alone = elects.is_none_or(|elects| elects.at > own.at + SECOND);
     Some(finding(if alone { Cause::NetworkCut } else { Cause::Unknown }, sure && alone, story, [Some(own), elects]))
 }
 
-/// The leader let the whole election pass without a timeout of its own.
+/// Rule: the leader logged no timeout during the entire election.
 fn slept<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let next = end.rival().filter(|_| end.is_logged(end.onset - SECOND, end.over))?;
     let own = end.led.own_end.filter(|own| own.at > next.from + PROMPT && own.what != What::Started)?;

@@ -1,4 +1,4 @@
-//! The times around the end of one leadership, and the questions that `rules` asks about them.
+//! The key times around the end of one leadership, with the queries that `rules` runs on them.
 
 use super::{Server, Sign};
 use crate::At;
@@ -8,9 +8,9 @@ use crate::logs::leaders::Led;
 use crate::logs::scene::{MAX_READ, SLACK, Scene};
 use crate::logs::stamp::SECOND;
 
-/// A fault gives a new leader within this time. Ceph needs up to 19 s, and MongoDB 23 s after a split vote.
+/// The maximum time from a fault to a new leader. Ceph needs up to 19 s, and MongoDB 23 s after a split vote.
 pub(super) const FAILOVER: i64 = 25 * SECOND;
-/// A member that is connected hears of an election within this time.
+/// The maximum time until a connected member learns of an election.
 pub(super) const PROMPT: i64 = 500 * SECOND / 1000;
 
 pub(super) struct End<'s, 'a> {
@@ -21,13 +21,13 @@ pub(super) struct End<'s, 'a> {
     pub next: Option<&'a Led<'a>>,
     pub leader: Who,
     pub name: &'a str,
-    /// The time of the next election, if a line other than the old leader's tells it.
+    /// The time of the next election, if it is known from a line other than the old leader's.
     pub won: Option<At>,
-    /// The line in which a follower misses the leader.
+    /// The line in which a follower loses the leader.
     pub loss: Option<&'a Event>,
-    /// The first sign of the end.
+    /// The time of the first symptom.
     pub onset: At,
-    /// The time at which the leadership was surely over.
+    /// The time by which the leadership had certainly ended.
     pub over: At,
 }
 
@@ -44,7 +44,7 @@ impl<'s, 'a> End<'s, 'a> {
                 && event.leader == Some(leader)
                 && event.me != leader
         });
-        // A follower that has found the leader again tells of an earlier fault.
+        // If the follower found the leader again, its timeout belongs to an earlier fault.
         let losses = losses.filter(|loss| {
             let mut later = cluster.since(loss.me, loss.at + 1).take(MAX_READ).take_while(|event| event.at < until);
             !later.any(|event| matches!(event.what, What::Follows | What::Follower) && event.leader == Some(leader))
@@ -55,7 +55,7 @@ impl<'s, 'a> End<'s, 'a> {
         end
     }
 
-    /// All members' events of a period, without those from before the leadership.
+    /// Returns all members' events between `from` and `to`, excluding those before the leadership started.
     pub fn between(&self, from: At, to: At) -> impl DoubleEndedIterator<Item = &'a Event> + Clone + use<'a> {
         let (all, from) = (&self.cluster.events, from.max(self.led.from));
         let end = all.partition_point(|event| event.at <= to);
@@ -63,17 +63,17 @@ impl<'s, 'a> End<'s, 'a> {
         all[start.min(end)..end].iter().filter(move |event| event.last >= from)
     }
 
-    /// The first event with this meaning shortly before the end.
+    /// Returns the first event of type `what` shortly before the end of the leadership.
     pub fn shortly_before(&self, what: What, within: i64, writer: impl Fn(Who) -> bool) -> Option<&'a Event> {
         self.between(self.onset - within, self.over + SLACK).find(|event| event.what == what && writer(event.me))
     }
 
-    /// The leader's events from a time on, however late they come.
+    /// Returns the leader's events starting at `from`, with no upper time limit.
     pub fn own(&self, from: At) -> impl Iterator<Item = &'a Event> + Clone + use<'a> {
         self.cluster.since(self.leader, from.max(self.led.from + 1)).take(MAX_READ)
     }
 
-    /// The leader's first event from a time on that shows that it hears another member.
+    /// Returns the leader's first event, starting at `from`, that shows contact with another member.
     pub fn hears(&self, from: At) -> Option<&'a Event> {
         self.own(from).find(|event| match event.what {
             What::Follows | What::HigherTerm | What::Reached | What::Voted | What::Heard | What::Won => true,
@@ -85,9 +85,9 @@ impl<'s, 'a> End<'s, 'a> {
         })
     }
 
-    /// The others' lines of a period about a connection to the leader that failed in this way.
+    /// Returns the peers' lines between `from` and `to` about connections to the leader that failed with `failure`.
     ///
-    /// If no line tells the leader's address, an address of no known member may be the leader's.
+    /// If the leader's address is unknown, any address that belongs to no known member may be the leader's.
     pub fn failures(&self, failure: Failure, from: At, to: At) -> impl Iterator<Item = &'a Event> + Clone + use<'a> {
         let (members, leader) = (&self.cluster.members, self.leader);
         let is_leader = move |peer: Who| {
@@ -103,14 +103,14 @@ impl<'s, 'a> End<'s, 'a> {
         })
     }
 
-    /// Whether the leader's log holds all that it wrote in a period.
+    /// Whether the leader's log covers the whole period from `from` to `to`.
     pub fn is_logged(&self, from: At, to: At) -> bool {
         self.cluster.members[self.leader]
             .log
             .is_some_and(|(first, last)| first <= from.max(self.led.from) && to <= last)
     }
 
-    /// The next leadership, if it is another member's and its time is known.
+    /// Returns the next leadership if it belongs to another member and its start time is known.
     pub fn rival(&self) -> Option<&'a Led<'a>> {
         self.next.filter(|next| next.leader != self.leader && self.won.is_some())
     }

@@ -1,7 +1,7 @@
-//! Tells one story for each group of a server that runs several.
+//! Builds one story per consensus group, for servers that run several.
 //!
 //! A line about the whole server, such as a start, belongs to every group. The story that most needs attention comes
-//! first and holds the others, so the reader chooses nothing.
+//! first and contains the others, so the user does not have to pick a group.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -14,12 +14,12 @@ use crate::logs::{complete, draw};
 use crate::time::count;
 use crate::{LineId, Mark, MarkKind, Story};
 
-/// The groups that get a story. Each costs a copy of the lines about the whole server.
+/// The maximum number of groups that get a story. Each needs a copy of the server-wide lines.
 const MAX_TOLD: usize = 24;
-/// The marks of each other group. Together they are about twice as many as one story has.
+/// The maximum number of marks per secondary group. In total, about twice the limit of a single story.
 const MAX_MARKS: usize = 400;
 
-/// `base` has the files and the problems of the input.
+/// Builds the stories of all groups. `base` supplies the input's files and problems.
 pub(in crate::logs) fn tell(mut cluster: Cluster, memory: &Memory, base: Story) -> Story {
     let all = std::mem::take(&mut cluster.events);
     let mut weights = BTreeMap::<u16, usize>::new();
@@ -71,7 +71,8 @@ pub(in crate::logs) fn tell(mut cluster: Cluster, memory: &Memory, base: Story) 
     first
 }
 
-/// If only winners log a group's leaders, a member without a log may have led between any two of them.
+/// Marks causes as uncertain if only winners log a group's leader, because a member without a log may have led in
+/// between.
 fn doubt_unseen_leaders(cluster: &Cluster, story: &mut Story) {
     let logged = cluster.members.iter().filter(|member| member.log.is_some()).count();
     let is_whole =
@@ -85,7 +86,8 @@ fn doubt_unseen_leaders(cluster: &Cluster, story: &mut Story) {
     }
 }
 
-/// A new RabbitMQ node leads a metadata store of its own in the terms 1 and 2. A log may end before the node joins.
+/// Drops all but the first term-1 leader of the metadata store. Each new RabbitMQ node leads its own store in terms 1
+/// and 2, and its log may end before it joins the cluster.
 fn drop_first_terms(events: &mut Vec<Event>, group: &str) {
     let mut founder = None;
     events.retain(|event| {
@@ -94,7 +96,7 @@ fn drop_first_terms(events: &mut Vec<Event>, group: &str) {
     });
 }
 
-/// Keeps the latest marks, and only the lines that the story quotes. The first story tells the problems of the input.
+/// Keeps only the latest marks and the quoted lines. Input problems are reported by the first story only.
 fn shorten(story: &mut Story) {
     story.marks.drain(..story.marks.len().saturating_sub(MAX_MARKS));
     story.problems.clear();

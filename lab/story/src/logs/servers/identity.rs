@@ -1,7 +1,7 @@
-//! Finds the writers and the addresses that no line states.
+//! Infers writers and addresses that no line states explicitly.
 //!
-//! These servers name themselves only when they start. A log that was rotated since then still shows its writer: the
-//! others name the winner of its elections, and they call it their peer.
+//! These servers log their own identity only at startup. The writer of a log that has since been rotated can still be
+//! inferred: the other members name the winner of its elections and mention it as a peer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use crate::logs::scene::MAX_READ;
 use crate::logs::stamp::SECOND;
 use crate::logs::writers::{family, resolve};
 
-/// The sources of one file name and one tag. One member wrote them.
+/// The sources that share a file name and a tag, and therefore a writer.
 #[derive(Default)]
 struct Family {
     sources: Vec<usize>,
@@ -21,7 +21,7 @@ struct Family {
     peers: BTreeSet<Who>,
 }
 
-/// Gives the sources of these servers their writers, and the writers their addresses.
+/// Assigns writers to these servers' sources, and addresses to the writers.
 pub(in crate::logs) fn identify(gathered: &mut Gathered, files: &[String]) {
     let readers: BTreeSet<usize> = gathered.sources.iter().map(|source| source.reader).collect();
     for reader in readers.into_iter().filter(|&reader| READERS[reader].server.is_some()) {
@@ -74,7 +74,7 @@ fn families(gathered: &Gathered, reader: usize, files: &[String]) -> Vec<Family>
                 && event.source != won.source
                 && event.term.is_none_or(|term| Some(term) == won.term)
         });
-        // A stale sighting comes before the true one.
+        // Use the last report, because a stale leader is reported before the real one.
         let named = same.last().and_then(|event| event.leader).filter(|who| !family.peers.contains(who));
         family.writer = family.writer.or(named);
     }
@@ -82,7 +82,7 @@ fn families(gathered: &Gathered, reader: usize, files: &[String]) -> Vec<Family>
     families
 }
 
-/// The only id or address that all other logs call a peer, and this one does not. Two other logs are needed.
+/// Returns the only id or address that all other logs mention as a peer and this one does not. Needs two other logs.
 fn by_exclusion(gathered: &Gathered, families: &[Family], n: usize, is_address: bool) -> Option<Who> {
     let mut others = families.iter().enumerate().filter(|&(m, _)| m != n).map(|(_, family)| family);
     let first = others.next().filter(|_| families.len() > 2)?;
@@ -94,7 +94,7 @@ fn by_exclusion(gathered: &Gathered, families: &[Family], n: usize, is_address: 
     common.next().filter(|_| common.next().is_none())
 }
 
-/// Gives a member that joined again with a new id the name of its file.
+/// Names a member that rejoined with a new id after its file.
 pub(in crate::logs) fn name(cluster: &mut Cluster) {
     let Some(server) = cluster.reader.server else { return };
     let mut first_writers = BTreeMap::new();

@@ -1,9 +1,9 @@
-//! The servers that have their own implementation of consensus.
+//! Log readers for servers that have their own consensus implementation.
 //!
-//! etcd's and HashiCorp's libraries log each step of Raft. These servers log less, and each in its own way. So each
-//! file has a table of sentences, a function that fills in what its lines leave out, and a list of `rules` for causes.
+//! etcd's and HashiCorp's libraries log every Raft step. These servers log less, and each does so differently. Each
+//! file therefore has a pattern table, a function that infers what the lines omit, and a list of diagnosis `rules`.
 //!
-//! `identity` finds the writers that no line names. `groups` tells apart the groups that one server runs.
+//! `identity` infers writers that no line names. `groups` separates the consensus groups that one server runs.
 
 mod ceph;
 mod end;
@@ -39,42 +39,42 @@ use super::stamp::{self, Stamp};
 use super::table::{Reader, Said};
 use crate::Cause;
 
-/// The groups that are told apart. The lines of further groups are left out.
+/// The maximum number of groups. Lines of additional groups are dropped.
 const MAX_GROUPS: usize = 5000;
-/// The length of a group's name: a queue and its virtual host have at most 255 bytes each.
+/// The maximum length of a group name: a queue and its virtual host have at most 255 bytes each.
 const MAX_GROUP_NAME: usize = 550;
-/// The exceptions that are kept, the latest first, and the bytes of each.
+/// The number of most recent exceptions kept, and the maximum length of each in bytes.
 const MAX_EXCEPTIONS: usize = 30_000;
 const MAX_EXCEPTION: usize = 200;
-/// Linux takes the ports of outgoing connections from here on. Such an address names no member.
+/// The start of Linux's ephemeral port range. An address with such a port does not identify a member.
 const FIRST_EPHEMERAL_PORT: u16 = 32_768;
 
-/// Looks for the traces of one cause.
+/// A diagnosis rule, which looks for evidence of one cause.
 type Rule = for<'a> fn(&End<'_, 'a>) -> Option<Finding<'a>>;
 
 /// The parts of a reader that only these servers need.
 pub(super) struct Server {
-    /// Adds what the pattern of a sentence cannot take: the line's prefix, numbers in hex, the line before.
+    /// Extracts what a pattern cannot capture: the line's prefix, hexadecimal numbers, or data from the previous line.
     pub amend: for<'a> fn(&mut Memory, &Record<'a>, &mut Said<'a>),
-    /// Fills in what one member's lines leave to their neighbours. It gets their indexes, and may add events.
+    /// Infers missing fields in one member's events, given by index, from their neighbours. May add events.
     complete: fn(&mut [Event], &[usize], &mut Vec<Event>),
-    /// The first rule that finds its traces decides.
+    /// The diagnosis rules. The first match wins.
     rules: &'static [Rule],
-    /// With default settings, a leader that runs and is cut off logs that within this time of the election.
+    /// With default settings, the maximum time from the election until a running but partitioned leader logs a problem.
     notices_within_us: i64,
-    /// The loser of an election may log no result, so a campaign shows no lack of a leader for this long.
+    /// How long a campaign may last before it indicates a missing leader, given that losers may log no result.
     pub elects_within_us: i64,
-    /// Ids are numbers, so the names of files tell people more.
+    /// Whether to name members after their files, because the ids are only numbers.
     pub named_by_files: bool,
-    /// The server runs several groups, and each elects its own leader.
+    /// Whether the server runs several groups, each with its own leader.
     pub has_groups: bool,
-    /// The causes that fit if the old leader's log tells none.
+    /// A message that lists the possible causes if the old leader's log shows none.
     look_alike: &'static str,
-    /// The next thing to check after a cause, if the advice for Raft libraries does not fit.
+    /// Server-specific advice for a cause. `None` selects the generic advice for Raft libraries.
     pub advice: fn(Cause, &str) -> Option<String>,
 }
 
-/// The values that most of these servers share.
+/// Default values shared by most of these servers.
 const READER: Reader = Reader {
     format: "",
     layouts: &[],
@@ -83,7 +83,7 @@ const READER: Reader = Reader {
     members: |_| Vec::new(),
     steps_down_within_us: 0,
     logs_silence: false,
-    // Their leaders send heartbeats while they sync, so no slow sync is a cause.
+    // These leaders keep sending heartbeats during fsync, so a slow fsync is never the cause.
     shortest_stall_us: i64::MAX,
     followers_name_leaders: false,
     logs_handovers: false,
@@ -92,26 +92,26 @@ const READER: Reader = Reader {
     server: None,
 };
 
-/// The state that outlasts a line.
+/// The parser state that persists across lines.
 #[derive(Default)]
 pub(super) struct Memory {
-    /// A key and a value that one line leaves for a later one.
+    /// A key and a value that one line stores for a later one.
     note: (String, String),
     /// The number of each group, from 1.
     groups: BTreeMap<String, u16>,
-    /// Some group got no number.
+    /// Whether any group was dropped because of `MAX_GROUPS`.
     crowded: bool,
-    /// The first lines of Java's exceptions, each with its file and the number of the line that it explains.
+    /// The first line of each Java exception, keyed by the file and line number of the failure that it explains.
     exceptions: VecDeque<((usize, u64), Box<str>)>,
 }
 
 impl Memory {
-    /// Another member's lines begin.
+    /// Clears the note. Called when another member's lines start.
     pub fn forget_note(&mut self) {
         self.note = Default::default();
     }
 
-    /// Takes the line after one that tells of a failure.
+    /// Stores `line`, which follows the failure at line number `failure`, if it is an exception.
     pub fn note_reason(&mut self, file: usize, failure: u64, line: &str) {
         let Some(exception) = zookeeper::exception(line) else { return };
         if self.exceptions.len() == MAX_EXCEPTIONS {
@@ -120,7 +120,7 @@ impl Memory {
         self.exceptions.push_back(((file, failure), exception[..exception.floor_char_boundary(MAX_EXCEPTION)].into()));
     }
 
-    /// Gives the failures their reasons.
+    /// Attaches the stored exceptions to their failure events.
     pub fn give_reasons(&mut self, gathered: &mut Gathered) {
         let exceptions: BTreeMap<_, _> = self.exceptions.drain(..).collect();
         for event in &mut gathered.events {
@@ -143,7 +143,8 @@ impl Memory {
     }
 }
 
-/// Reads a line of text whose time has been read. `after` is the rest of `line`. Two bytes reject most other lines.
+/// Parses a text line after its timestamp. `after` is the rest of `line`; its first two bytes rule out most other
+/// formats.
 pub(super) fn record<'a>(stamp: Stamp, after: &'a str, line: &'a str, tag: &'a str) -> Option<Record<'a>> {
     let record = |layout, message| Record { layout, stamp, message, fields: Fields::Text(""), tag, text: line };
     match after.as_bytes() {
@@ -167,7 +168,7 @@ pub(super) fn record<'a>(stamp: Stamp, after: &'a str, line: &'a str, tag: &'a s
     }
 }
 
-/// Reads a line of ZooKeeper as Kafka's settings write it, with the time in brackets.
+/// Parses a ZooKeeper line in Kafka's log format, which has the timestamp in brackets.
 pub(super) fn bracketed<'a>(line: &'a str, tag: &'a str) -> Option<Record<'a>> {
     let (stamp, after) = stamp::leading(line.strip_prefix('[')?).filter(|(_, after)| after.starts_with(','))?;
     record(stamp, after, line, tag)
@@ -182,7 +183,7 @@ pub(super) fn sign<'a>(record: &Record<'a>, said: &mut Said<'a>) {
     }
 }
 
-/// Whether the reason of a line is on the next line.
+/// Whether the reason for this failure is on the next line.
 pub(super) fn awaits_reason(record: &Record, said: &Said) -> bool {
     record.layout == Layout::Log4j && matches!(said.event.what, What::LostLeader | What::Sign(Sign::Failed))
 }
@@ -202,7 +203,7 @@ pub(super) fn complete(cluster: &mut Cluster) {
     for member in &cluster.members {
         (server.complete)(&mut cluster.events, &member.events, &mut added);
     }
-    // A stable sort keeps each before the line that it stands for.
+    // The stable sort keeps each added event before the line that implies it.
     added.retain(|event| cluster.members[event.me].log.is_some());
     cluster.events.splice(0..0, added);
     trust_winners(cluster);
@@ -210,7 +211,7 @@ pub(super) fn complete(cluster: &mut Cluster) {
     cluster.sort();
 }
 
-/// A follower's line may pair a stale leader with a new term. The winner's own line is the proof.
+/// Drops followers' lines that contradict the winner's own line, because they may pair a stale leader with a new term.
 fn trust_winners(cluster: &mut Cluster) {
     let victories = cluster.events.iter().filter(|e| e.what == What::Won && !cluster.members[e.me].anonymous);
     let mut winners = BTreeMap::<u64, Vec<_>>::new();
@@ -223,7 +224,7 @@ fn trust_winners(cluster: &mut Cluster) {
     }
 }
 
-/// Finds the cause of one end.
+/// Diagnoses the end of one leadership.
 pub(super) fn explain<'a>(server: &'static Server, scene: &Scene<'a>) -> Finding<'a> {
     let end = End::new(server, scene);
     server.rules.iter().find_map(|rule| rule(&end)).unwrap_or_else(|| rules::unknown(&end))
@@ -234,7 +235,7 @@ fn prefix<'a>(record: &Record<'a>) -> &'a str {
     record.text.rfind(record.message).map_or("", |start| &record.text[..start])
 }
 
-/// Whether a member can listen at this address, and no other member can.
+/// Whether `address` can identify a member: it is not a wildcard and its port is not ephemeral.
 fn is_listener(address: &str) -> bool {
     address.rsplit_once(':').is_some_and(|(host, port)| {
         !matches!(host, "" | "0.0.0.0" | "[::]" | "[0:0:0:0:0:0:0:0]")
@@ -242,7 +243,7 @@ fn is_listener(address: &str) -> bool {
     })
 }
 
-/// An event that a line implies besides its own meaning.
+/// Creates an additional event that `line` implies.
 fn implied(what: What, line: &Event) -> Event {
     Event { what, peer: None, leader: None, voters: Box::default(), ..line.clone() }
 }

@@ -1,7 +1,7 @@
-//! The members of a MongoDB replica set, as 8.0 logs them.
+//! Log patterns for MongoDB 8.0 replica set members.
 //!
-//! A message's id outlasts its wording, so the table matches on ids. A member names the primary and the term in
-//! different lines.
+//! Message ids are more stable than their wording, so the table matches on ids. A member logs the primary and the term
+//! in separate lines.
 
 use super::end::End;
 use super::rules::{self, HANDOVER};
@@ -49,7 +49,7 @@ pub(in crate::logs) const READER: Reader = Reader {
     ..super::READER
 };
 
-/// A request that took this long may have waited for a paused process.
+/// A request that took at least this long may have been blocked by a process pause.
 const LONG_WAIT: i64 = 8 * SECOND;
 
 const TERM: (&str, &str) = ("term", "<term>");
@@ -77,7 +77,7 @@ const SENTENCES: &[Sentence] = &[
     (What::PreCandidate, "21438", &[("currentTerm", "<was>")]), // Dry run
     (What::Candidate, "21444", &[("newTerm", "<term>")]), // Dry run succeeded
     (What::Candidate, "21437", &[("newTerm", "<term>")]), // Skipping dry run
-    (What::GotVote, "51799", &[TERM, ("from", "<peer>"), ERROR]), // A voter's answer
+    (What::GotVote, "51799", &[TERM, ("from", "<peer>"), ERROR]), // A voter's response
     (What::Won, "21450", &[TERM]), // Election succeeded
     (What::SteppedDown, "21809", &[]), // Cannot see a majority
     (What::HigherTerm, "21402", &[TERM]), // A new term has begun
@@ -87,7 +87,7 @@ const SENTENCES: &[Sentence] = &[
     (What::Sign(Sign::RolledBack), "21612", &[("totalEntriesRolledBackIncludingNoops", "<index>")]),
 ];
 
-/// Reads a line of JSON whose key `t` has the value `time`.
+/// Parses a JSON line. `time` is the value of its key `t`.
 pub(in crate::logs) fn record<'a>(line: &'a str, time: &str) -> Option<Record<'a>> {
     let stamp = stamp::field(field(Fields::Json(time), "$date"))?;
     let (_, message) = Fields::Json(line).find(|&(key, _)| key == "id")?;
@@ -114,7 +114,7 @@ fn members(config: &str) -> Vec<Member<'_>> {
     listed.collect()
 }
 
-/// Some ids have several meanings, and an attribute tells which.
+/// Determines the event type from the attributes, for message ids that have several meanings.
 fn amend<'a>(_: &mut Memory, record: &Record<'a>, said: &mut Said<'a>) {
     let (attribute, event) = (|name| field(record.fields, name), &mut said.event);
     event.what = match record.message {
@@ -146,7 +146,7 @@ fn amend<'a>(_: &mut Memory, record: &Record<'a>, said: &mut Said<'a>) {
     };
 }
 
-/// Pairs the primary with its term, and drops the sightings of a primary that are stale.
+/// Associates each primary with its term, and drops stale reports of a primary.
 fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
     let (mut leading, mut followed, mut announced) = (None, None::<usize>, None::<usize>);
     for (position, &n) in own.iter().enumerate() {
@@ -192,7 +192,7 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
     }
 }
 
-/// A secondary stands while it hears the primary: it has a higher priority, or the primary is still catching up.
+/// Rule: a secondary campaigned while connected to the primary, as a priority takeover or a catchup takeover.
 fn taken_over<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let winner = end.rival()?.leader;
     let reasons = [(Sign::Outranks, "it has a higher priority"), (Sign::FurtherAhead, "its log was further ahead")];

@@ -1,13 +1,13 @@
-//! Rewrites the text that MongoDB wrote before 4.4 as the JSON of later versions, so that one table reads both.
+//! Converts MongoDB's pre-4.4 text log format to the later JSON format, so that one pattern table handles both.
 
 use serde_json::{Map, Value};
 
 use crate::logs::stamp;
 
-/// The bytes of a collector's prefix.
+/// The maximum length of a collector's prefix, in bytes.
 const MAX_PREFIX: usize = 200;
 
-/// The id of a message, the start of its text with the attributes in braces, and an attribute that the words imply.
+/// A message id, the start of its text with attributes in braces, and an optional attribute that the text implies.
 type Sentence = (&'static str, &'static str, Option<(&'static str, &'static str)>);
 
 #[rustfmt::skip]
@@ -41,7 +41,7 @@ const SENTENCES: &[Sentence] = &[
     ("21347", "Handing off election to {target}", None),
 ];
 
-/// Reads `TIME I REPL [context] message`, behind any prefix.
+/// Converts `TIME I REPL [context] message`, preceded by any prefix, to JSON.
 pub(in crate::logs) fn as_json(line: &str) -> Option<String> {
     let starts = line.match_indices("20").map(|(start, _)| start).take_while(|&start| start < MAX_PREFIX);
     let (start, end, message) = starts.into_iter().find_map(|start| {

@@ -1,6 +1,6 @@
-//! NATS JetStream 2.9 and 2.10. The metadata group, each stream and each consumer elect apart.
+//! Log patterns for NATS JetStream 2.9 and 2.10. The metadata group and each stream and consumer elect separately.
 //!
-//! No line has a term, a vote or a candidate. Only its winner logs the leader of a stream or a consumer.
+//! No line contains a term, a vote or a candidate. The leader of a stream or a consumer is logged only by the winner.
 
 use super::end::{End, PROMPT};
 use super::{Memory, Server, implied, is_listener, prefix, rules};
@@ -34,7 +34,7 @@ pub(in crate::logs) const READER: Reader = Reader {
     ..super::READER
 };
 
-/// A leader gives up at most 20 s after a cut, and the others need 3 s or more to elect.
+/// A leader steps down at most 20 s after a partition, and the others need at least 3 s to elect a new one.
 const GIVES_UP_WITHIN: i64 = 17 * SECOND;
 
 #[rustfmt::skip]
@@ -53,14 +53,14 @@ const SENTENCES: &[Sentence] = &[
     (What::NoLeader, "JetStream cluster <_>' has NO quorum, stalled<_>", &[]),
     (What::Unreachable, "Error trying to connect to route<_>dial tcp <peer>: <error>", &[]),
     (What::Unreachable, "Error trying to connect to route<_>lookup for host \"<peer>\": <error>", &[]),
-    // These follow an address.
+    // These messages are prefixed with an address.
     (What::Reached, "Route connection created", &[]),
     (What::Unreachable, "Router connection closed: Stale<_>", &[]),
     (What::Unreachable, "TLS route handshake error: <error>", &[]),
     (What::Unreachable, "Rejecting connection, <error>", &[]),
 ];
 
-/// The text of ` [INF] text`, without the route that it may begin with.
+/// Returns the text of ` [INF] text`, without any leading route.
 pub(super) fn message(after: &str) -> Option<&str> {
     let (level, text) = (after.get(2..5)?, after.get(7..)?.trim_ascii());
     // The old logger of HashiCorp's servers has `[ERR] raft: text`.
@@ -69,7 +69,7 @@ pub(super) fn message(after: &str) -> Option<&str> {
     (matches!(level, "INF" | "WRN" | "ERR" | "FTL" | "DBG" | "TRC") && !is_hashicorps).then_some(said)
 }
 
-/// Each line begins with the id of its process, which is no part of the collector's name for the writer.
+/// Strips the process id, which starts every line and is not part of the collector's tag.
 pub(super) fn without_pid(tag: &str) -> &str {
     let (before, last) = tag.rsplit_once(' ').unwrap_or(("", tag));
     let pid = last.strip_prefix('[').and_then(|last| last.strip_suffix(']'));
@@ -85,7 +85,7 @@ fn member(text: &str) -> Member<'_> {
     Member { id: text.split('/').next().unwrap_or_default().into(), ..Member::default() }
 }
 
-/// The memory holds the collector's tag and the name of the latest start.
+/// Assigns groups and members. `memory.note` holds the collector's tag and the server name of the latest start.
 fn amend<'a>(memory: &mut Memory, record: &Record<'a>, said: &mut Said<'a>) {
     let (message, event) = (record.message, &mut said.event);
     if message.contains("metadata leader") || message.ends_with("meta leader") {
@@ -103,7 +103,7 @@ fn amend<'a>(memory: &mut Memory, record: &Record<'a>, said: &mut Said<'a>) {
             Member::default()
         };
     } else if message.contains("lookup for host") {
-        // The line has no port, and a name without one would pass for a server's name.
+        // The line has no port. Add the default one so that the host is not mistaken for a server name.
         said.peer = Member { address: format!("{}:6222", said.peer.id).into(), ..Member::default() };
     } else if let Some((head, _)) = prefix(record).split_once(" - rid:") {
         said.peer = member(head.rsplit(' ').next().unwrap_or_default());
@@ -117,7 +117,7 @@ fn amend<'a>(memory: &mut Memory, record: &Record<'a>, said: &mut Said<'a>) {
     }
 }
 
-/// Tells a leader's lines from a follower's, and drops the successor that a removed leader wishes for.
+/// Distinguishes a leader's lines from a follower's, and drops the unconfirmed successor that a removed leader names.
 fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
     let (mut won, mut followed) = (None::<usize>, None);
     for (position, &n) in own.iter().enumerate() {
@@ -141,7 +141,7 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
                 events[n].what = What::NoLeader;
             }
             What::NoLeader => {
-                // A stream's leader that hands over logs nothing, and may be alone much later.
+                // A stream leader logs nothing when it transfers leadership, and may lose its quorum much later.
                 let successor =
                     |m: usize| events[m + 1..n].iter().take(10 * MAX_READ).find(|event| event.what == What::Won);
                 if won.take().is_some_and(|m| successor(m).is_none_or(|next| at < next.at + GIVES_UP_WITHIN)) {
@@ -153,7 +153,7 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
     }
 }
 
-/// The time at which the leader gave up tells a little: long after its successor won, or just before.
+/// Rule: guesses the cause from when the leader stepped down, either long after or just before its successor won.
 fn gave_up<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let own = end.led.own_end.filter(|own| matches!(own.what, What::SteppedDown | What::Follower))?;
     let (name, at) = (end.name, of_day(own.at));
@@ -194,7 +194,7 @@ fn gave_up<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     Some(finding(cause, false, story, [Some(own), heard]))
 }
 
-/// The line since which another member had no leader, when the leader gave up.
+/// Returns the line from which another member had been without a leader when the leader stepped down.
 fn alone<'a>(end: &End<'_, 'a>, own: &Event) -> Option<&'a Event> {
     (0..end.cluster.members.len()).filter(|&who| who != end.leader).find_map(|who| {
         let mut earlier = end.cluster.before(who, own.at - PROMPT).take(MAX_READ);

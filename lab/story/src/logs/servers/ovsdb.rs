@@ -1,6 +1,6 @@
-//! ovsdb-server in clustered mode, as OVN runs it: Open vSwitch 3.1, and the pre-vote of later versions.
+//! Log patterns for clustered ovsdb-server as used by OVN: Open vSwitch 3.1, plus the pre-vote of later versions.
 //!
-//! The server logs no vote and no step-down, and it drops lines about elections if they come often.
+//! The server logs neither votes nor step-downs, and it rate-limits lines about elections.
 
 use super::end::{End, FAILOVER};
 use super::{Memory, Server, Sign, implied, is_listener, prefix, rules};
@@ -35,7 +35,7 @@ pub(in crate::logs) const READER: Reader = Reader {
             rules::cut_off,
             rules::slept,
         ],
-        // Its probes fail at most 4 s after a cut, and the others elect after 1 s at the earliest.
+        // The leader's probes fail at most 4 s after a partition, and the others need at least 1 s to elect a new one.
         notices_within_us: 3 * SECOND,
         elects_within_us: 0,
         named_by_files: true,
@@ -46,9 +46,9 @@ pub(in crate::logs) const READER: Reader = Reader {
     ..super::READER
 };
 
-/// A start writes the first election of a single server less than this before its id.
+/// At startup, a single server logs its first election less than this long before its id.
 const STARTING: i64 = SECOND / 2;
-/// A server that joins applies the old changes of members within this time.
+/// The time within which a joining server applies old membership changes.
 const REPLAY: i64 = 10 * SECOND;
 
 #[rustfmt::skip]
@@ -75,7 +75,7 @@ const SENTENCES: &[Sentence] = &[
     (What::Sign(Sign::Stalled), "Unreasonably long <took> poll interval<_>", &[]),
     (What::Rejected, "SSL_accept: <error>", &[]),
     (What::Rejected, "SSL_connect: <error>", &[]),
-    // These follow an address.
+    // These messages are prefixed with an address.
     (What::Names, "learned server ID <peer>", &[]),
     (What::Names, "learned remote address <peer>", &[]),
     (What::Reached, "connected", &[]),
@@ -87,7 +87,7 @@ const SENTENCES: &[Sentence] = &[
     (What::Unreachable, "Parsing raft <error>", &[]),
 ];
 
-/// The text of `|00032|raft|INFO|text`, without the address that it may begin with.
+/// Returns the text of `|00032|raft|INFO|text`, without any leading address.
 pub(super) fn message(after: &str) -> Option<&str> {
     let mut parts = after.splitn(5, '|').skip(1);
     parts.next()?.parse::<u64>().ok()?;
@@ -110,7 +110,7 @@ fn amend<'a>(memory: &mut Memory, record: &Record<'a>, said: &mut Said<'a>) {
     let (prefix, event) = (prefix(record), &mut said.event);
     let connection = prefix.rsplit('|').next().unwrap_or_default();
     match event.what {
-        // An incoming connection tells its server's id in one line, and its address in the next.
+        // For an incoming connection, the server id is logged in one line and the address in the next.
         What::Names if said.peer.id.is_empty() && memory.note.0 == connection => {
             said.peer.id = memory.note.1.clone().into()
         }
@@ -120,7 +120,7 @@ fn amend<'a>(memory: &mut Memory, record: &Record<'a>, said: &mut Said<'a>) {
         }
         What::Reached | What::Unreachable => {
             said.peer = member(connection);
-            // Clients come from other ports.
+            // Clients connect from other ports.
             if said.peer.address.is_empty() {
                 event.what = if event.failure == Failure::ClusterId { What::Rejected } else { What::Names };
             }
@@ -177,7 +177,7 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
     }
 }
 
-/// A member that was alone comes back with a higher term. It refuses the leader, which then must step down.
+/// Rule: an isolated member rejoined with a higher term and rejected the leader, forcing it to step down.
 fn disrupted<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let (name, term) = (end.name, end.led.term?);
     let own = end.led.own_end.filter(|own| own.what == What::Follower && own.term.is_none() && own.at <= end.over);

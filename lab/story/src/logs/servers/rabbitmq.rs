@@ -1,6 +1,6 @@
-//! RabbitMQ 4.2. Each quorum queue and the metadata store is a Raft group with its own terms.
+//! Log patterns for RabbitMQ 4.2. Each quorum queue and the metadata store is a separate Raft group.
 //!
-//! No line shows a candidate, and a leader never steps down by itself. So a pause and a cut look alike.
+//! Candidates are not logged, and a leader never steps down on its own, so a pause and a partition look the same.
 
 use super::end::{End, FAILOVER};
 use super::rules::{self, HANDOVER};
@@ -44,7 +44,7 @@ pub(in crate::logs) const READER: Reader = Reader {
 };
 
 const METADATA: &str = "RabbitMQ metadata store";
-/// A voter names a leader that it has lost for up to this long.
+/// How long a voter may keep naming a leader that it has lost.
 const STALE: i64 = 5 * SECOND;
 
 #[rustfmt::skip]
@@ -58,7 +58,7 @@ const SENTENCES: &[Sentence] = &[
     (What::Sign(Sign::Joins), "Khepri clustering: Attempt to add node <_>", &[]),
     (What::Unreachable, "node <peer> down: <error>", &[]),
     (What::Reached, "node <peer> up", &[]),
-    // These follow a group.
+    // These messages are prefixed with a group.
     (What::Won, "candidate -> leader in term: <term> <_>", &[]),
     (What::Follower, "leader -> follower in term: <term> <_>", &[]),
     (What::HandsOver, "leader -> await_condition in term: <was> <_>", &[]),
@@ -72,7 +72,7 @@ const SENTENCES: &[Sentence] = &[
     (What::RemovedSelf, "leader not in new cluster - goodbye", &[]),
 ];
 
-/// The text of ` [info] <0.1.0> text`, without the group that it may begin with.
+/// Returns the text of ` [info] <0.1.0> text`, without any leading group.
 pub(super) fn message(after: &str) -> Option<&str> {
     let (pid, text) = after.split_once("] <")?.1.split_once('>')?;
     let text = text.trim_ascii();
@@ -105,7 +105,7 @@ fn amend<'a>(memory: &mut Memory, record: &Record<'a>, said: &mut Said<'a>) {
     }
 }
 
-/// Names the lost leaders. Drops the sightings of them, and the terms of a node before it joined.
+/// Identifies lost leaders. Drops stale reports of them, and the terms that a node led before it joined the cluster.
 fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
     let (mut followed, mut lost, mut alone) = (None::<usize>, None::<usize>, Vec::new());
     let mut has_role = false;
@@ -124,7 +124,7 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
                 let line = &events[n];
                 let is_lost = lost.is_some_and(|m| events[m].leader == line.leader && at < events[m].at + STALE);
                 let mut near = own[position.saturating_sub(4)..].iter().take(9).map(|&m| &events[m]);
-                // The voter names its old leader with the new term, between its vote and the true line.
+                // Between its vote and the correct line, a voter logs its old leader with the new term.
                 let is_corrected = near.any(|other| match other.what {
                     What::Follows => other.at > at && other.term == line.term && other.leader != line.leader,
                     What::Voted => {
@@ -174,7 +174,7 @@ fn drained<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     Some(finding(Cause::Transfer, true, story, [Some(line), end.loss]))
 }
 
-/// Each follower monitors the leader's process, and logs the reason of its end.
+/// Rule: each follower monitors the leader's process and logs its exit reason.
 fn monitored<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let reasons = [
         (Sign::LeaderStopped, Cause::Shutdown, "was stopped. A shutdown and a drain of its node look alike"),
@@ -188,7 +188,7 @@ fn monitored<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     })
 }
 
-/// A leader that gives up on its peers long before it hears of the new term has run in between.
+/// Rule: a leader whose peer connection timed out long before it saw the new term was running, not paused.
 fn cut_off<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let own = end.led.own_end.filter(|own| own.what == What::HigherTerm)?;
     let mut alone = end.own(end.rival()?.from).take_while(|event| event.at < own.at - STALE);

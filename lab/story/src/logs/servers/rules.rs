@@ -1,7 +1,7 @@
-//! The rules for causes that several of these servers share.
+//! Diagnosis rules shared by several of these servers.
 //!
-//! Each server lists the rules that its logs allow. A finding is sure only if the logs rule out the causes that look
-//! alike. `docs/systems.md` describes the rules for their users.
+//! Each server lists the rules that its logs support. A finding is `sure` only if the logs rule out similar causes.
+//! `docs/systems.md` describes the rules for users.
 
 use super::Sign;
 use super::end::{End, FAILOVER, PROMPT};
@@ -12,13 +12,14 @@ use crate::logs::scene::SLACK;
 use crate::logs::stamp::SECOND;
 use crate::time::{duration, of_day};
 
-/// A handover takes less than this.
+/// The maximum duration of a leadership transfer.
 pub(super) const HANDOVER: i64 = 2 * SECOND;
 
-/// MongoDB's heartbeats are the rarest. A leader that still reaches the others learns of an election with the next one.
+/// The longest heartbeat interval, which is MongoDB's. A connected leader learns of an election with its next
+/// heartbeat.
 const HEARTBEAT: i64 = 2 * SECOND;
 
-/// The leader was removed.
+/// Rule: the leader was removed from the cluster.
 pub(super) fn removed<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let line = end.between(end.onset - FAILOVER, end.over + HANDOVER).find(|event| match event.what {
         What::RemovedSelf => event.me == end.leader && event.at <= end.over + SLACK,
@@ -31,7 +32,7 @@ pub(super) fn removed<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     Some(finding(Cause::ConfigurationChange, sure, story, [Some(line)]))
 }
 
-/// The leader was told to stop.
+/// Rule: the leader was shut down.
 pub(super) fn stopped<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let stop = end.own(end.led.from).take_while(|e| e.at <= end.onset + SLACK).find(|e| e.what == What::Stopping)?;
     let handed = end.shortly_before(What::HandsOver, HANDOVER, |who| who == end.leader);
@@ -42,7 +43,7 @@ pub(super) fn stopped<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     Some(finding(Cause::Shutdown, true, story, [Some(stop), handed, back]))
 }
 
-/// The leader handed over, or the winner was told to take over.
+/// Rule: the leader transferred leadership, or the winner was told to take over.
 pub(super) fn transferred<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let (name, own) = (end.name, |who| who == end.leader);
     let winner = |who| end.next.is_some_and(|next| next.leader == who) && who != end.leader;
@@ -69,7 +70,7 @@ pub(super) fn transferred<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     Some(finding(Cause::Transfer, sure, story, [asked, handed, taken, closed]))
 }
 
-/// The others found the leader's process gone, and its own log breaks off.
+/// Rule: the peers found their connections to the leader closed, and its own log ends abruptly.
 pub(super) fn process_ended<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let after = |at| end.own(at - SLACK).find(|event| event.what == What::Started || event.at > at + PROMPT);
     let is_last = |closed: &&Event| match after(closed.at) {
@@ -80,7 +81,7 @@ pub(super) fn process_ended<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
             !end.is_logged(closed.at, closed.at + SECOND) && !later.any(is_back)
         }
     };
-    // An address of no known member counts only if it fails up to the end.
+    // An address of an unknown member counts only if it keeps failing until the leader change.
     let is_current = |closed: &&Event| closed.peer == Some(end.leader) || closed.last > end.onset - HANDOVER;
     let refused =
         end.failures(Failure::Closed, end.onset - FAILOVER, end.over + PROMPT).filter(is_current).find(is_last);
@@ -88,9 +89,9 @@ pub(super) fn process_ended<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let (name, witness, start) = (end.name, end.cluster.name(closed.me), after(closed.at));
     let peer = closed.peer.unwrap_or(end.leader);
     let logged = start.is_some() && end.is_logged(closed.at - SECOND, closed.at);
-    // A server that logs no stop leaves nothing to rule out.
+    // If the server never logs a shutdown, the leader's log cannot rule one out.
     let logs_stop = end.cluster.reader.sentences.iter().any(|sentence| sentence.0 == What::Stopping);
-    // An election waits for a timeout. One that follows at once may be a handover that only the winner logs.
+    // A normal election waits for a timeout. An immediate one may be a transfer that only the winner logs.
     let at_once = end.loss.is_none() && end.won.is_some_and(|won| won < closed.at + SLACK);
     let sure = peer == end.leader && !at_once && (logged || (!logs_stop && refused.is_some()));
     let log = match (logs_stop, logged) {
@@ -109,10 +110,10 @@ pub(super) fn process_ended<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     Some(Finding { fault, ..finding(Cause::ProcessEnded, sure, story, [Some(closed), start]) })
 }
 
-/// The leader's log breaks off and goes on with a start. A host that dies closes no connection.
+/// Rule: the leader's log ends abruptly and resumes with a start. A crashed host does not close its connections.
 pub(super) fn restarted<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let early = end.led.own_end.filter(|own| own.what == What::Started && own.at <= end.over);
-    // A log of many groups is silent about one of them for long, so a later start tells nothing.
+    // A log with many groups may not mention one of them for a long time, so a later start proves nothing.
     let late = || end.own(end.onset - SLACK).next().filter(|e| e.what == What::Started && !end.server.has_groups);
     let start = early.or_else(late).filter(|_| end.is_logged(end.onset - SECOND, end.onset))?;
     let sure = early.is_some() && end.next.is_some_and(|next| next.line.what == What::Won) && !end.server.has_groups;
@@ -125,7 +126,7 @@ pub(super) fn restarted<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     Some(finding(Cause::ProcessEnded, sure && end.won.is_some(), story, [Some(start)]))
 }
 
-/// The leader says that it stood still while the others missed it.
+/// Rule: the leader logged a stall that covers the time at which the followers lost it.
 pub(super) fn stalled<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let woke = end.own(end.onset - PROMPT).next()?;
     let mut waking = end.own(woke.at).take_while(|event| event.at <= woke.at + SECOND);
@@ -137,7 +138,7 @@ pub(super) fn stalled<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     Some(Finding { fault, ..finding(Cause::Paused, false, story, [Some(stall)]) })
 }
 
-/// The leader gave up because the processes of half of the members had ended.
+/// Rule: the leader stepped down because at least half of the members had exited.
 pub(super) fn quorum_lost<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let own = end.led.own_end.filter(|own| own.what == What::SteppedDown)?;
     end.rival().is_none_or(|next| next.from > own.at + end.server.notices_within_us).then_some(())?;
@@ -159,7 +160,7 @@ pub(super) fn quorum_lost<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
         .then(|| finding(Cause::QuorumLost, listed.is_some(), story, gone.into_iter().chain([own]).map(Some)))
 }
 
-/// The leader's own lines of a timeout or a lost quorum, around the end.
+/// Returns the leader's own lines about a timeout or a lost quorum around the leader change.
 fn troubles<'a>(end: &End<'_, 'a>, until: i64) -> impl Iterator<Item = &'a Event> + use<'a> {
     let own_end = end.led.own_end;
     let is_trouble = move |event: &&Event| match event.what {
@@ -170,12 +171,12 @@ fn troubles<'a>(end: &End<'_, 'a>, until: i64) -> impl Iterator<Item = &'a Event
     end.own(end.onset - PROMPT).take_while(move |event| event.at <= until).filter(is_trouble)
 }
 
-/// The leader heard the election at once, and yet connections timed out.
+/// Rule: one-way partition. The leader learned of the election immediately, yet connections timed out.
 pub(super) fn unheard<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let (won, soon) = (end.rival()?.from, end.server.notices_within_us);
     let heard = end.hears(end.onset - SLACK).filter(|heard| heard.at <= won + soon.min(HEARTBEAT + PROMPT))?;
     let woke = end.own(heard.at).take_while(|e| e.at < heard.at + SECOND).any(|e| e.what == What::Sign(Sign::Waited));
-    // A leader that has just woken hears the election too, and then the others reach it.
+    // A leader that has just resumed also learns of the election, but then the peers reconnect to it.
     let is_lasting = |failure: &&Event| {
         let mut later = end.between(failure.at, failure.at.max(heard.at) + SECOND + PROMPT);
         !later.any(|e| e.what == What::Reached && (e.me, e.peer) == (failure.me, failure.peer) && e.last > failure.at)
@@ -190,7 +191,7 @@ pub(super) fn unheard<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
         end.cluster.name(timeout.me),
         of_day(timeout.at),
     );
-    // A cut that has just healed looks the same at first.
+    // A partition that has just healed looks the same at first.
     let mut later = end.failures(Failure::TimedOut, heard.at + SECOND, won + 2 * soon).filter(is_lasting);
     let alone = end.own(heard.at + SECOND).take_while(|event| event.at < won + 2 * soon);
     let sure = end.next.is_some_and(|next| next.line.what == What::Won)
@@ -198,7 +199,7 @@ pub(super) fn unheard<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     Some(finding(Cause::OneWayCut, sure, story, [Some(heard), Some(timeout)]))
 }
 
-/// The leader ran, and heard no other member. One that wakes from a pause hears them at once.
+/// Rule: the leader was running but had no contact with its peers. After a pause it would hear from them immediately.
 pub(super) fn cut_off<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let heard = end.hears(end.onset - SLACK);
     let trouble = troubles(end, end.over + FAILOVER).next()?;
@@ -211,7 +212,7 @@ pub(super) fn cut_off<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
             && end.is_logged(trouble.at, trouble.at.max(next.from) + SECOND)
     });
     let stepped = end.led.own_end.filter(|own| own.what == What::SteppedDown && own.at <= trouble.at + 2 * soon);
-    // A leader that misses one follower has not lost its quorum.
+    // Losing one follower does not cost a leader its quorum.
     stepped.or(apart.map(|_| trouble))?;
     let noticed = match stepped {
         Some(own) => format!("heard no quorum, and stepped down at {}", of_day(own.at)),
@@ -226,7 +227,7 @@ pub(super) fn cut_off<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     Some(finding(Cause::NetworkCut, apart.is_some(), story, [Some(trouble), stepped, theirs]))
 }
 
-/// The leader noticed nothing, and later heard the others at once.
+/// Rule: the leader was paused. It noticed nothing, then heard from its peers as soon as it resumed logging.
 pub(super) fn slept<'a>(end: &End<'_, 'a>) -> Option<Finding<'a>> {
     let (next, woke) = (end.rival()?, end.own(end.onset - SLACK).next()?);
     let heard = end.hears(woke.at).filter(|heard| heard.at <= woke.at + SECOND)?;

@@ -1,57 +1,57 @@
-//! The meanings that only some of these servers have. Their own rules read them.
+//! Server-specific event types, which are used by those servers' own rules.
 
 use crate::MarkKind;
 use crate::logs::event::{Event, Worth};
 use crate::logs::stamp::SECOND;
 use crate::time::{count, duration};
 
-/// The comments name the holes that a meaning fills besides `me`, the writer.
+/// A server-specific event type. "The member" is `me`, the writer. Each variant names the other fields that it sets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::logs) enum Sign {
-    /// Its term is `term`. For Ceph, that is the epoch which its election would have.
+    /// The member's term is `term`. For Ceph, this is the epoch that its election would produce.
     Term,
     /// The leader of `term` has announced itself.
     Announced,
-    /// It has connected to `leader`, and is not yet in step with it.
+    /// The member connected to `leader` but is not yet in sync with it.
     Connected,
-    /// It is in step with its leader.
+    /// The member is in sync with its leader.
     InStep,
-    /// It has closed its connection to `leader`, with which it was in step.
+    /// The member closed its connection to `leader`, with which it was in sync.
     Disconnected,
-    /// It leads, or has led until now, in term `was`.
+    /// The member is, or was until now, leader of term `was`.
     Leading,
-    /// It leads, and hears an election.
+    /// The member is leader and has noticed an election.
     HearsElection,
-    /// It no longer leads, if it did.
+    /// The member is not the leader, although it may have been until now.
     NotLeader,
-    /// In `term`, it has refused the leader `peer` of term `was`.
+    /// In `term`, the member rejected `peer`, the leader of term `was`.
     Ahead,
-    /// It stands because of its higher priority.
+    /// The member campaigns because it has a higher priority.
     Outranks,
-    /// It stands because its log is ahead of the new leader's.
+    /// The member campaigns because its log is ahead of the new leader's.
     FurtherAhead,
-    /// The process stood still for `took`.
+    /// The process stalled for `took`.
     Stalled,
-    /// A request `took` about as long as an election timeout, or longer.
+    /// A request lasted `took`, which is about an election timeout or longer.
     Waited,
-    /// Its connection to `peer` has failed. The next line tells how.
+    /// The member's connection to `peer` failed. The next line gives the reason.
     Failed,
-    /// A reconfiguration gives the leadership to another member.
+    /// A reconfiguration transfers leadership to another member.
     Reconfigured,
-    /// It goes into maintenance.
+    /// The member is entering maintenance mode.
     Draining,
-    /// Its leader's process was stopped in an orderly way.
+    /// The leader's process was shut down gracefully.
     LeaderStopped,
-    /// Its leader's process has left the group.
+    /// The leader's process left the group.
     LeaderLeft,
-    /// It leaves a cluster of its own for another one.
+    /// The member leaves its own single-node cluster to join another.
     Joins,
-    /// It has rolled `index` entries back.
+    /// The member rolled back `index` entries.
     RolledBack,
 }
 
 impl Sign {
-    /// How long like lines are folded into the first one; `None` if each counts.
+    /// Returns the window in microseconds within which similar lines are merged, or `None` if they are never merged.
     pub fn folds_for(self) -> Option<i64> {
         match self {
             Self::Leading | Self::InStep | Self::HearsElection | Self::Waited => Some(SECOND),
@@ -59,7 +59,7 @@ impl Sign {
         }
     }
 
-    /// Which events go first when memory is full.
+    /// Returns the retention priority. Low-priority events are dropped first when memory is full.
     pub fn worth(self) -> Worth {
         match self {
             Self::Leading | Self::InStep | Self::Waited => Worth::Noise,
@@ -68,7 +68,7 @@ impl Sign {
         }
     }
 
-    /// The mark and the sentence of an event, if the picture shows it.
+    /// Returns the mark kind and text for an event, or `None` if the timeline does not show it.
     pub fn sentence(self, event: &Event, me: &str, peer: &str) -> Option<(MarkKind, String)> {
         let took = duration(event.took);
         Some(match self {

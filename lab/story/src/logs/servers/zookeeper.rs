@@ -1,7 +1,7 @@
-//! ZooKeeper 3.8. The term is the epoch: the upper half of a zxid.
+//! Log patterns for ZooKeeper 3.8. The epoch, which is the upper half of a zxid, serves as the term.
 //!
-//! Operators choose the prefix of a line, and the reason of a failure is on the next line, which has no time. A
-//! follower names its leader in its votes, and the epoch only in later zxids.
+//! The line prefix is configurable, and the reason for a failure is on the next line, which has no timestamp. A
+//! follower names its leader in its votes, but the epoch only appears in later zxids.
 
 use std::borrow::Cow;
 
@@ -36,7 +36,7 @@ pub(in crate::logs) const READER: Reader = Reader {
             rules::unheard,
             rules::slept,
         ],
-        // Both sides wait for syncLimit ticks, and the leader counts its followers once in a tick of 2 s.
+        // Both sides wait for syncLimit ticks, and the leader checks its quorum once per tick of 2 s.
         notices_within_us: 2500 * MS,
         elects_within_us: 0,
         named_by_files: true,
@@ -87,13 +87,13 @@ pub(super) fn message(mut stamp: Stamp, mut after: &str) -> Option<(Stamp, &str)
     thread.contains('@').then_some((stamp, message.trim_ascii()))
 }
 
-/// The exception that a line begins, behind any prefix of a collector.
+/// Returns the Java exception that starts on this line, after any collector prefix.
 pub(super) fn exception(line: &str) -> Option<&str> {
     let mut starts = line.match_indices("java").map(|(start, _)| &line[start..]);
     starts.find(|rest| rest.split(':').next().is_some_and(|name| name.ends_with("Exception") && !name.contains(' ')))
 }
 
-/// Gives a failure the reason from its next line.
+/// Sets a failure event's reason from the exception on the following line.
 pub(super) fn explain(event: &mut Event, exception: &str) {
     event.failure = Failure::of(exception);
     event.refused = exception.contains("refused");
@@ -109,7 +109,7 @@ pub(super) fn writer<'a>(record: &Record<'a>) -> Member<'a> {
     member(ids.into_iter().find(|id| !id.is_empty()).unwrap_or_default())
 }
 
-/// An id, `name/IP:PORT`, or `HOST:2888:3888:participant`. The port for elections stands for the one for followers.
+/// Parses an id, `name/IP:PORT` or `HOST:2888:3888:participant`. The election port is mapped to the quorum port.
 fn member(text: &str) -> Member<'_> {
     let text = text.trim_ascii();
     if text.parse::<u32>().is_ok() {
@@ -132,7 +132,7 @@ fn hex(text: &str, key: &str) -> Option<u64> {
     u64::from_str_radix(value(text, key).strip_prefix("0x")?, 16).ok()
 }
 
-/// The memory holds the id of the server that elects, and the id that it votes for.
+/// Extracts epochs and votes. `memory.note` holds the id of the voting server and the id that it votes for.
 fn amend<'a>(memory: &mut Memory, record: &Record<'a>, said: &mut Said<'a>) {
     let (message, event, (voter, choice)) = (record.message, &mut said.event, &mut memory.note);
     let is_voter = said.me.id.is_empty() || said.me.id == *voter;
@@ -151,7 +151,7 @@ fn amend<'a>(memory: &mut Memory, record: &Record<'a>, said: &mut Said<'a>) {
                 ("LEADING", "LOOKING") if from != said.me.id => event.what = What::Sign(Sign::HearsElection),
                 ("LOOKING", "LEADING") if is_voter => *choice = vote.into_owned(),
                 ("LOOKING", "LOOKING") if is_voter && from == *voter => {
-                    // The first vote is for itself, and has the epoch that it last followed.
+                    // A server first votes for itself, with the epoch that it last followed.
                     if choice.is_empty() && vote == from {
                         (event.what, event.term) = (What::Sign(Sign::Term), hex(message, "n.peerEpoch:"));
                     }
@@ -164,7 +164,7 @@ fn amend<'a>(memory: &mut Memory, record: &Record<'a>, said: &mut Said<'a>) {
     }
 }
 
-/// Gives each follower its leader and its epoch.
+/// Assigns a leader and an epoch to each follower event.
 fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
     let (mut connected, mut following, mut lost) = (None, None::<usize>, None::<usize>);
     let (mut has_role, mut reconfigured) = (false, false);
@@ -203,7 +203,7 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
                 events[n].what = What::Names;
             }
             What::Sign(Sign::Reconfigured) => reconfigured = true,
-            // After a reconfiguration it has the same words.
+            // The same message is logged after a reconfiguration, when no quorum was lost.
             What::SteppedDown if reconfigured => events[n].what = What::Follower,
             _ => {}
         }
