@@ -1,6 +1,6 @@
-//! Computes the engine's digest: a hash of the sources that decide what a seed does.
+//! Computes the engine digest: a hash of the sources that determine the run for a given seed.
 //!
-//! The version cannot tell two commits apart, and a hash of the binary differs between platforms.
+//! The crate version does not distinguish commits, and a hash of the binary would differ between platforms.
 
 use std::hash::Hasher as _;
 use std::{fs, io};
@@ -15,7 +15,7 @@ fn main() -> io::Result<()> {
         for entry in WalkDir::new(folder).sort_by_file_name() {
             let entry = entry?;
             if entry.file_type().is_file() && entry.path().extension().is_some_and(|end| end == "rs") {
-                // A checkout may have other line ends.
+                // Normalize line endings, which may differ between checkouts.
                 digest.write(fs::read_to_string(entry.path())?.replace('\r', "").as_bytes());
             }
         }

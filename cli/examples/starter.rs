@@ -1,6 +1,6 @@
-//! The start of a Raft node. It has the messages, a timer and a store, and no consensus yet.
+//! A skeleton for a Raft node, with messaging, a timer and a key-value store, but no consensus yet.
 //!
-//! `docs/own-raft.md` says how to build it and what to add. One task owns the node, so no lock is needed.
+//! `docs/own-raft.md` explains how to build it and what to add. One task owns the node, so no lock is needed.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
-// Error codes that clients understand. Each says that the request has no effect. So does 11, for "no leader".
+// Maelstrom error codes. Each tells the client that the request had no effect, as does code 11 ("no leader").
 const NO_SUCH_KEY: u64 = 20;
 const OTHER_VALUE: u64 = 22;
 
@@ -29,24 +29,24 @@ impl Node {
         node
     }
 
-    /// Runs once after each `set_timer`. Begin an election here, or send the leader's heartbeats.
+    /// Called once after each `set_timer`. Start an election here, or send the leader's heartbeats.
     fn on_timer(&mut self) {
-        // The picture of a run shows the lines on stderr.
+        // Lines written to stderr appear in the visualization of the run.
         eprintln!("the timer has fired, and {:?} have heard nothing", self.peers);
     }
 
-    /// Gets what another node has sent.
+    /// Handles a message from another node.
     fn on_message(&mut self, peer: &str, body: &Value) {
         eprintln!("{peer} sent {}", body["type"]);
     }
 
-    /// Gets a read, a write or a cas. Answering from the own store is right only for a single node.
+    /// Handles a client's read, write or cas. Serving it from the local store is only correct for a single node.
     fn on_request(&mut self, client: &str, request: &Value) {
         let result = self.execute(request);
         self.answer(client, request, result);
     }
 
-    /// Applies a request to the store, and returns the answer.
+    /// Applies a request to the store and returns the response.
     fn execute(&mut self, request: &Value) -> Value {
         let key = request["key"].clone();
         match (request["type"].as_str(), self.store.get(&key)) {
@@ -79,12 +79,12 @@ impl Node {
     }
 }
 
-/// Each `RandomState` hashes in another way, which is random enough for a timeout.
+/// Returns a duration in `least..below` milliseconds. `RandomState`'s keys are random enough for a timeout.
 fn random_millis(least: u64, below: u64) -> Duration {
     Duration::from_millis(least + RandomState::new().hash_one(()) % (below - least))
 }
 
-/// The sender and the body of each message on stdin.
+/// Returns a channel that yields the sender and body of each message on stdin.
 fn messages() -> mpsc::Receiver<(String, Value)> {
     let (sender, receiver) = mpsc::channel(64);
     thread::spawn(move || {

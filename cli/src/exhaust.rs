@@ -1,4 +1,4 @@
-//! `quorumscope exhaust`: visits every state of a small cluster, or finds a shortest counterexample.
+//! `quorumscope exhaust`: model-checks a small cluster and reports a shortest counterexample, if there is one.
 
 use std::fmt::Write as _;
 use std::process::ExitCode;
@@ -17,10 +17,10 @@ use crate::report;
 /// The number of states between two checks of the time limit.
 const PIECE: u32 = 4_096;
 
-/// The maximum of any bound. The laboratory restricts some further.
+/// The maximum value of any bound. The model checker restricts some bounds further.
 const MOST: u64 = 15;
 
-/// No search gets as far as this limit.
+/// The maximum value of the `--max-*` options. No search reaches it in practice.
 const MAX_LIMIT: u64 = 1_000_000_000;
 
 /// Explore every state of a small Raft cluster

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 use std::process::ExitCode;
 
-/// One line for people and a code for scripts.
+/// A command's error: a one-line message and an exit code.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 pub struct Failure {
@@ -13,22 +13,22 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// Bad input: the line says what would be right.
+    /// Invalid input (exit code 2). The message should say what is expected.
     pub fn input(message: impl Into<String>) -> Self {
         Self { code: 2, message: message.into() }
     }
 
-    /// The environment does not allow it.
+    /// An error in the environment, such as an I/O error (exit code 3).
     pub fn environment(message: impl Into<String>) -> Self {
         Self { code: 3, message: message.into() }
     }
 
-    /// A result for which the command's help names an exit code of its own.
+    /// An error with a command-specific exit code, documented in that command's help.
     pub fn with_code(code: u8, message: impl Into<String>) -> Self {
         Self { code, message: message.into() }
     }
 
-    /// A file that cannot be read: a wrong name is bad input, everything else the environment.
+    /// An error reading `path`. A wrong path or invalid UTF-8 is an input error; anything else is an environment error.
     pub fn reading(path: &Path, error: &io::Error) -> Self {
         let path = path.display();
         match error.kind() {
@@ -39,7 +39,7 @@ impl Failure {
         }
     }
 
-    /// A file that cannot be written.
+    /// An error writing `path`. A wrong path is an input error; anything else is an environment error.
     pub fn writing(path: &Path, error: &io::Error) -> Self {
         match error.kind() {
             io::ErrorKind::NotFound => {
@@ -50,7 +50,7 @@ impl Failure {
         }
     }
 
-    /// Says it on standard error.
+    /// Prints the message to standard error and returns the exit code.
     pub fn report(&self) -> ExitCode {
         eprintln!("quorumscope: {}", self.message.replace('\n', "; "));
         ExitCode::from(self.code)

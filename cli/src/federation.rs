@@ -1,4 +1,4 @@
-//! `quorumscope federation`: simulates agents that survive their machines.
+//! `quorumscope federation`: simulates and manages federations, whose agents survive the failure of their hosts.
 
 mod shards;
 
@@ -139,13 +139,13 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Accepts the name of a rule of either simulation.
+/// Validates a rule name from either the agent or the shard simulation.
 fn rule_name(name: &str) -> Result<String, NotARule> {
     Rule::from_str(name).map(drop).or(shard::Rule::from_str(name).map(drop))?;
     Ok(name.to_owned())
 }
 
-/// The rules of one simulation among these names. A rule of the other one has no effect on it.
+/// Parses the rules of one simulation from `names`, skipping those of the other simulation.
 fn rules<R: FromStr>(names: &[String]) -> impl Iterator<Item = R> {
     names.iter().filter_map(|name| name.parse().ok())
 }
@@ -154,7 +154,8 @@ fn options(without: &[String]) -> Options {
     Options { rules: rules(without).fold(Rules::default(), Rules::without), ..Options::default() }
 }
 
-/// The script of a seed: a case of killed moves, numbered from 1, or heavy faults in one cluster or in regions.
+/// Generates the script for `seed`: the migration crash case `case` (1-based) if given, otherwise heavy faults in one
+/// cluster or across regions.
 fn drawn(seed: u64, case: Option<usize>, regions: bool) -> Script {
     match case.and_then(|case| draw::kills().nth(case - 1)) {
         Some(kills) => draw::migration(seed, kills),
@@ -234,7 +235,7 @@ fn totals(report: &agents::Report) -> String {
     format!("{} answers, {} records", report.coverage.answers, report.coverage.records)
 }
 
-/// The last line has the violation, or else the `totals`.
+/// Formats a run as a timeline. The last line shows the violation, or `totals` if there is none.
 fn time_line<C>(report: &Report<impl Display, C, impl Display>, totals: &str) -> String {
     let mut text = String::new();
     let own = (if report.regions.is_empty() { "" } else { "global    " }.to_owned(), &report.lines);
@@ -254,7 +255,7 @@ fn time_line<C>(report: &Report<impl Display, C, impl Display>, totals: &str) ->
     text
 }
 
-/// One run of a sweep: its counters, and what failed.
+/// The result of one run: its coverage counters and its violation, if any.
 type Outcome = (Vec<(String, u64)>, Option<String>);
 
 fn outcome<C, L>(report: &Report<impl Display, C, L>, mut counters: Vec<(String, u64)>) -> Outcome {
@@ -274,7 +275,7 @@ fn sweep(explore: &Explore) -> Result<ExitCode, Failure> {
         let report = agents::run(&drawn(seed, case, explore.regions), &options);
         outcome(&report, report.coverage.counters())
     };
-    // Runs begin in order and none begins after a failed one, so the first failure is found whatever the threads do.
+    // Runs start in order and none starts after a failure, so the first failure is found regardless of scheduling.
     let work = || {
         let mut coverage = Vec::new();
         loop {
@@ -316,7 +317,7 @@ fn sweep(explore: &Explore) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Adds two lists of the same counters. Either may be empty.
+/// Adds two lists of the same counters element-wise. Either may be empty.
 fn sum(mut total: Vec<(String, u64)>, part: Vec<(String, u64)>) -> Vec<(String, u64)> {
     total.iter_mut().zip(&part).for_each(|((_, total), (_, count))| *total += count);
     if total.is_empty() { part } else { total }

@@ -1,4 +1,4 @@
-//! `quorumscope figure`: how does a run become an SVG file?
+//! `quorumscope figure`: renders a run as an SVG file.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -67,7 +67,7 @@ pub struct Arguments {
     out: Option<PathBuf>,
 }
 
-/// Draws the figure, or lists the names.
+/// Renders the figure, or lists the built-in scenarios.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let Some(name) = &arguments.scenario else { return scenario::print_names() };
     if arguments.out.as_deref().and_then(Path::extension).is_some_and(|end| !end.eq_ignore_ascii_case("svg")) {

@@ -1,4 +1,4 @@
-//! `quorumscope lesson`: runs each page of a lesson file, and holds its words against the run.
+//! `quorumscope lesson`: runs each page of a lesson file and checks its claims against the run.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -25,7 +25,7 @@ pub struct Arguments {
     page: String,
 }
 
-/// Prints each page's answer, and what its run does not show.
+/// Prints each page's answer and any claims that its run does not support.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let located = |error: &Error| format!("{}:{}: {}", arguments.file.display(), error.line, error.message);
     let lesson = Lesson::read(&read_text(&arguments.file)?).map_err(|error| Failure::input(located(&error)))?;

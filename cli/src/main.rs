@@ -1,7 +1,7 @@
-//! `quorumscope`: one binary for everything that runs natively.
+//! The `quorumscope` binary, which contains all native commands.
 //!
-//! Exit codes: 0, success; 1, an expectation or a property failed; 2, bad input; 3, an error of the environment; 4,
-//! *undecided*: nothing failed, but a check ran out of its budget or cannot judge the input.
+//! Exit codes: 0, success; 1, an expectation or a property failed; 2, invalid input; 3, environment error; 4,
+//! *undecided* (nothing failed, but a check exhausted its budget or cannot evaluate the input).
 
 mod completions;
 mod exhaust;
@@ -114,7 +114,7 @@ fn main() -> ExitCode {
 fn refuse(error: &clap::Error) -> ExitCode {
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-            // Where nobody reads the help there is nothing to do about it.
+            // Ignore write errors, such as a closed pipe.
             let _ = error.print();
             if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
                 return ExitCode::from(2);

@@ -5,12 +5,12 @@ use percent_encoding::percent_decode_str;
 
 use crate::failure::Failure;
 
-/// A NATS server.
+/// The address of a NATS server.
 #[derive(Clone, Debug)]
 pub struct Url(pub ServerAddr);
 
 impl Url {
-    /// Reads the option's value.
+    /// Parses the value of `--nats`.
     pub fn parse(text: &str) -> Result<Self, Failure> {
         let address = text.parse::<ServerAddr>().ok().filter(|it| !it.is_websocket() && !it.host().is_empty());
         address.map(Self).ok_or_else(|| Failure::input("--nats: write nats://HOST:PORT or tls://HOST:PORT"))
@@ -23,7 +23,7 @@ impl Url {
         format!("{}://{host}:{}", self.0.scheme(), self.0.port())
     }
 
-    /// Options with the URL's credentials. The client does not read them from the URL.
+    /// Returns connect options with the URL's credentials, which the client does not extract by itself.
     pub fn options(&self) -> ConnectOptions {
         let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
         match (self.0.username().map(decoded), self.0.password().map(decoded)) {
@@ -33,7 +33,7 @@ impl Url {
         }
     }
 
-    /// Says why a connection failed, and what helps.
+    /// Converts a connection error into a `Failure` with a suggested fix.
     pub fn failure(&self, error: &ConnectError) -> Failure {
         let advice = match error.kind() {
             ConnectErrorKind::Authentication | ConnectErrorKind::AuthorizationViolation => {

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use clap::Command;
 
-/// Reads a whole number of this range.
+/// Returns a parser for integers in `range`.
 pub fn whole<N: TryFrom<u64> + 'static>(
     range: RangeInclusive<u64>,
 ) -> impl Fn(&str) -> Result<N, String> + Clone + Send + Sync + 'static {
@@ -16,7 +16,7 @@ pub fn whole<N: TryFrom<u64> + 'static>(
     }
 }
 
-/// Takes `-1` for the value of the option before it, which then says what it wants, and not for an unknown option.
+/// Makes clap parse `-1` as an option's value rather than as an unknown flag, so that the error names the valid range.
 pub fn with_negative_numbers(command: Command) -> Command {
     let command = command.mut_args(|option| match option.get_action().takes_values() {
         true => option.allow_negative_numbers(true),

@@ -1,8 +1,8 @@
 //! The report on operator requests.
 //!
-//! It lists membership changes and leadership transfers with their outcomes. In Raft, the node that received the
-//! request answers. In the Byzantine protocols, all honest replicas reach the same result and share one line. The
-//! report also lists nodes that wait for an operator after losing their disk. None of these fails the run.
+//! Lists membership changes and leadership transfers with their outcomes. In Raft, the node that received the request
+//! responds. In the Byzantine protocols, all honest replicas reach the same result and share one line. The report also
+//! lists nodes that wait for an operator after losing their disk. None of these fails the run.
 
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::NodeId;
@@ -13,19 +13,20 @@ use serde::Serialize;
 
 use crate::report;
 
-/// One answer, or one change that came to nothing.
+/// One response to an operator request, or one change that had no effect.
 #[derive(Serialize)]
 pub struct AnswerReport {
-    /// When, at the first node.
+    /// The virtual time of the first node's response, in milliseconds.
     pub at_ms: f64,
-    /// `accepted`, `refused`, `committed`, `rolled back`, `unknown`, `caught up`, `handed over`, `not handed over` or `new disk`.
+    /// The outcome: `accepted`, `refused`, `committed`, `rolled back`, `unknown`, `caught up`, `handed over`,
+    /// `not handed over` or `new disk`.
     pub what: &'static str,
-    /// Who, what and why.
+    /// A sentence that names the node, the request and the reason.
     pub text: String,
 }
 
 impl AnswerReport {
-    /// Whether nothing came of what was asked for.
+    /// Whether the request was rejected.
     pub fn is_refusal(&self) -> bool {
         self.what == REFUSED
     }
@@ -33,7 +34,7 @@ impl AnswerReport {
 
 const REFUSED: &str = "refused";
 
-/// What operators were told, in the order of time. `records` are those of a whole run.
+/// Returns the responses to operator requests in chronological order. `records` must cover a whole run.
 pub fn answers(records: &[Record], protocol: ProtocolName) -> Vec<AnswerReport> {
     let mut groups: Vec<Group<'_>> = Vec::new();
     for record in records {
@@ -46,7 +47,7 @@ pub fn answers(records: &[Record], protocol: ProtocolName) -> Vec<AnswerReport> 
             _ => what == Answer::Invalid && group.record.body == record.body && !group.nodes.contains(&node),
         };
         match groups.iter_mut().find(same) {
-            // It starts once more from that disk.
+            // The node restarted from the same new disk; report it only once.
             Some(_) if what == Answer::NewDisk => {}
             Some(group) => group.nodes.push(node),
             None => groups.push(Group { record, what, nodes: vec![node] }),
@@ -55,15 +56,15 @@ pub fn answers(records: &[Record], protocol: ProtocolName) -> Vec<AnswerReport> 
     groups.iter().map(|group| group.told(protocol)).collect()
 }
 
-/// Whether a leader hands over without being asked, as its disk hangs or another zone should lead: it looks whether it
-/// should when its timer runs out.
+/// Whether the leader initiated a transfer by itself (its disk hangs, or another zone is preferred). Such a transfer is
+/// triggered by a timer rather than by a request.
 fn is_unprompted(what: Answer, record: &Record, records: &[Record]) -> bool {
     let cause = |record: &Record| records.binary_search_by_key(&record.cause?, |cause| cause.id).ok();
     matches!(what, Answer::TransferBegan | Answer::TransferRefused)
         && cause(record).is_some_and(|at| records[at].body == Body::DeadlineReached)
 }
 
-/// The name of an answer in reports.
+/// Returns the label of an outcome in reports.
 fn name(answer: Answer) -> &'static str {
     match answer {
         Answer::Accepted | Answer::TransferBegan => "accepted",
@@ -78,7 +79,7 @@ fn name(answer: Answer) -> &'static str {
     }
 }
 
-/// The same finding of several nodes.
+/// An outcome that one or more nodes reported.
 struct Group<'a> {
     record: &'a Record,
     what: Answer,

@@ -1,25 +1,25 @@
-//! Chooses the page that `serve`, `open` and `watch` serve.
+//! Selects the web assets for `serve`, `open` and `watch`.
 
 use std::path::Path;
 
 use quorumscope_relay::Page;
 
-/// The advice for a binary that finds no page.
+/// The hint to print when no web assets are found.
 pub const GET_A_PAGE: &str =
     "build it with `cargo xtask page`, or install an executable that contains it with `cargo xtask install`";
 
-/// The named folder, or else the default page.
+/// Returns the page in `folder` if given, otherwise the default page.
 pub fn choose(folder: Option<&Path>) -> Page {
     folder.map_or_else(default, |folder| Page::Folder(folder.into()))
 }
 
-/// The folder that `cargo xtask page` builds, seen from the root of the repository.
+/// Returns the output directory of `cargo xtask page`, relative to the repository root.
 #[cfg(not(feature = "embed-page"))]
 fn default() -> Page {
     Page::Folder("dist".into())
 }
 
-/// The page inside this binary.
+/// Returns the page embedded in this binary.
 #[cfg(feature = "embed-page")]
 fn default() -> Page {
     use std::time::{Duration, UNIX_EPOCH};

@@ -1,4 +1,4 @@
-//! `quorumscope reference`: what the documentation site takes from the code, as one JSON object.
+//! `quorumscope reference`: prints the reference data for the documentation site as one JSON object.
 //!
 //! The command is hidden, and only `docs/site/generated.js` reads its output.
 
@@ -45,7 +45,7 @@ fn scenario(built: &Built) -> Result<Value, Failure> {
     }))
 }
 
-/// A lesson, with the answers that its runs give.
+/// Serializes a lesson, including the answers computed from its runs.
 fn lesson(lesson: &Lesson) -> Value {
     let pages = lesson.file.pages.iter().zip(&lesson.slides).zip(lesson.check()).map(|((page, slide), checked)| {
         json!({

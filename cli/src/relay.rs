@@ -1,4 +1,4 @@
-//! `quorumscope relay`: the page and a switch for tabs, without a host and without nodes.
+//! `quorumscope relay`: serves the page and routes messages between browser tabs, without running a host or nodes.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -13,10 +13,10 @@ use crate::native::told_to_stop;
 use crate::number::whole;
 use crate::{page, serve};
 
-/// The default limit on connections: two thousand followers fit twice.
+/// The default connection limit, about twice what 2,000 followers need.
 pub const MAX_CONNECTIONS: usize = 4_096;
 
-/// The files that the process needs beside its connections.
+/// The number of file descriptors reserved for purposes other than connections.
 const OTHER_FILES: u64 = 128;
 
 /// Carry the messages of browser tabs, and serve the page that they run
@@ -53,7 +53,7 @@ pub struct Arguments {
     allow_host: Vec<String>,
 }
 
-/// Serves until it is told to stop.
+/// Serves until SIGINT or SIGTERM.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::environment(format!("cannot start threads: {error}")))?;
@@ -113,11 +113,11 @@ pub fn read_token(file: &Path) -> Result<String, String> {
     }
 }
 
-/// Raises the limit on open files as far as these connections need. Returns how many of them fit.
+/// Tries to raise the open-file limit for `wanted` connections. Returns how many of them the limit allows.
 pub fn allow_connections(wanted: usize) -> usize {
     let (needed, limit) = (wanted as u64 + OTHER_FILES, getrlimit(Resource::Nofile));
     if limit.current.is_some_and(|current| current < needed) {
-        // The next reading shows whether it has worked.
+        // Ignore errors: the limit is read again below.
         let _ =
             setrlimit(Resource::Nofile, Rlimit { current: Some(needed.min(limit.maximum.unwrap_or(needed))), ..limit });
     }

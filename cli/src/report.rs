@@ -15,11 +15,10 @@ use serde::Serialize;
 
 use crate::failure::Failure;
 
-/// Where the page is, unless something else is said.
+/// The default base URL of the page.
 pub const PAGE: &str = "http://127.0.0.1:8080/";
 
-/// How a command ends that has checked something: 0, all is well; 1, something failed; 4, nothing did, and of something
-/// nobody can tell.
+/// Returns the exit code of a checking command: 1 if a check failed, otherwise 4 if one is undecided, otherwise 0.
 pub fn exit_code(failed: bool, undecided: bool) -> ExitCode {
     match (failed, undecided) {
         (true, _) => ExitCode::FAILURE,
@@ -28,7 +27,7 @@ pub fn exit_code(failed: bool, undecided: bool) -> ExitCode {
     }
 }
 
-/// A broken property.
+/// A property violation, as it appears in reports.
 #[derive(Serialize)]
 pub struct ViolationReport {
     property: String,
@@ -49,47 +48,47 @@ impl From<&Violation> for ViolationReport {
 }
 
 impl ViolationReport {
-    /// In one line, for people.
+    /// Formats the violation as one human-readable line.
     pub fn line(&self) -> String {
         let node = self.node.as_ref().map(|node| format!(" at {node}")).unwrap_or_default();
         format!("{} broke at {} ms{node}: {}", self.property, self.at_ms, self.detail)
     }
 }
 
-/// Virtual time as scripts read it.
+/// Converts virtual time to milliseconds.
 pub fn millis(time: Time) -> f64 {
-    // Runs last an hour at most: far below the numbers that a double holds exactly.
+    // The cast is exact: runs last at most an hour, far below 2^53 microseconds.
     time.0 as f64 / 1_000.0
 }
 
-/// How many nodes: those that vote at first, and the spares beside them.
+/// Formats the cluster size, such as "3 nodes and 1 spare".
 pub fn nodes(voters: usize, spares: usize) -> String {
     let of = |count: usize, one: &str| format!("{count} {one}{}", if count == 1 { "" } else { "s" });
     if spares == 0 { of(voters, "node") } else { format!("{} and {}", of(voters, "node"), of(spares, "spare")) }
 }
 
-/// Counters by name.
+/// Returns the coverage counters, keyed by name.
 pub fn counters(coverage: &Coverage) -> BTreeMap<&'static str, u64> {
     coverage.iter().collect()
 }
 
-/// Reads the page's address.
+/// Parses the page's base URL.
 ///
 /// # Errors
-/// Without a scheme no browser opens the link.
+/// Fails unless the scheme is `http`, `https` or `file`, because a browser could not open the link.
 pub fn page(text: &str) -> Result<String, String> {
     let known = ["http://", "https://", "file://"].iter().any(|scheme| text.starts_with(scheme));
     if known { Ok(text.to_owned()) } else { Err(format!("write the whole address, as in {PAGE}")) }
 }
 
-/// The link that opens the page at this instant of the run.
+/// Returns a link that opens the scenario in the page at time `cursor`.
 pub fn link(page: &str, scenario: &Scenario, cursor: Time, digest: Option<Digest>) -> String {
     let link = Link { cursor, digest, ..Link::to(scenario.clone()) };
     let page = page.trim_end_matches('#');
     format!("{page}{}", share::encode(&link))
 }
 
-/// Prints to standard output. A reader that went away is no error.
+/// Prints to standard output, ignoring a broken pipe.
 pub fn print(text: &str) -> Result<(), Failure> {
     match io::stdout().lock().write_all(text.as_bytes()) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {

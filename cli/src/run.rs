@@ -56,9 +56,9 @@ pub struct Arguments {
 struct Report {
     protocol: &'static str,
     nodes: usize,
-    /// How many of them have no vote at first.
+    /// The number of nodes that are initially non-voting.
     spares: usize,
-    /// Which settings the nodes have, before what the scenario says itself. Only Raft has such profiles.
+    /// The settings profile, before the scenario's overrides. Only Raft has profiles.
     profile: Option<&'static str>,
     seed: u64,
     virtual_ms: f64,
@@ -69,13 +69,13 @@ struct Report {
     /// Whether the linearizability check ran out of budget.
     undecided: bool,
     expectations: Vec<ExpectationReport>,
-    /// Changes of members and transfers of leadership that a node accepted, and what became of each.
+    /// The accepted membership changes and leadership transfers, with their outcomes.
     accepted: Vec<AnswerReport>,
-    /// Those that a node refused, or that came to nothing.
+    /// The operator requests that were rejected or had no effect.
     refused: Vec<AnswerReport>,
     /// Why the cluster cannot commit at the end, if it cannot.
     lacks: Option<String>,
-    /// Epoch changes, and moments when the liars exceeded f.
+    /// Epoch changes, and the times at which the number of Byzantine nodes exceeded f.
     voters: Vec<VotersReport>,
     coverage: BTreeMap<&'static str, u64>,
     replay: String,
@@ -93,7 +93,7 @@ struct ExpectationReport {
 #[derive(Serialize)]
 struct VotersReport {
     at_ms: f64,
-    /// Whether nothing is promised any more.
+    /// Whether the fault bound is exceeded, so that the protocol's guarantees no longer hold.
     warning: bool,
     text: String,
 }
@@ -106,12 +106,12 @@ impl From<&ExpectationResult> for ExpectationReport {
     }
 }
 
-/// Reads a seed.
+/// Parses a seed, which must be below 2^53.
 pub fn seed(text: &str) -> Result<u64, &'static str> {
     text.parse().ok().filter(|seed| *seed < 1 << 53).ok_or("a seed is a whole number from 0 and below 2^53")
 }
 
-/// The text of a scenario file.
+/// Reads a scenario file, rejecting trace files.
 pub fn read_text(path: &Path) -> Result<String, Failure> {
     let mut text = String::new();
     let read = File::open(path).and_then(|file| file.take(MAX_DOCUMENT_BYTES as u64 + 1).read_to_string(&mut text));
@@ -123,11 +123,11 @@ pub fn read_text(path: &Path) -> Result<String, Failure> {
     Ok(text)
 }
 
-/// Lets everything up to `until` happen, if that takes no more than `most` events. They are counted one by one: without
-/// latencies any number of them fits into one instant.
+/// Runs the simulation up to `until`, processing at most `most` events. The limit is checked after each event, because
+/// with zero latency any number of events can share one timestamp.
 ///
 /// # Errors
-/// It takes more.
+/// Fails if the run exceeds `most` events.
 pub fn run_within(most: u64, run: &mut Run, until: Time, file: &str) -> Result<(), Failure> {
     while run.next_at().is_some_and(|at| at <= until) {
         run.step();
@@ -173,7 +173,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     Ok(report::exit_code(failed, undecided))
 }
 
-/// Reports the voter changes of a Byzantine protocol, and whether the liars exceed f.
+/// Reports the voter changes of a Byzantine protocol, and whether more than f nodes are Byzantine.
 fn voters_told(records: &[Record]) -> Vec<VotersReport> {
     let told = voters::changes(records).into_iter();
     told.map(|told| VotersReport { at_ms: report::millis(told.at), warning: told.too_many, text: told.text }).collect()
@@ -294,7 +294,7 @@ fn write_trace(out: &Path, run: &Run, records: &[Record]) -> Result<(), Failure>
     let part = PathBuf::from(part);
     let written: io::Result<()> = fs::write(&part, text).and_then(|()| fs::rename(&part, out));
     written.map_err(|error| {
-        // The part is of no use to anybody; where it cannot be removed it was not there.
+        // Best-effort cleanup: the temporary file may not have been created.
         let _ = fs::remove_file(&part);
         Failure::writing(out, &error)
     })

@@ -1,8 +1,8 @@
-//! `quorumscope serve`: the page, the relay and native nodes in one process.
+//! `quorumscope serve`: runs the web server, the relay and native nodes in one process.
 //!
 //! The command binds the port first, so it reports a busy port before it starts any node. The nodes communicate through
-//! the relay. The printed address carries the token in its fragment, which browsers do not send.
-//! `tabs` has the options for browser tabs.
+//! the relay. The printed URL carries the token in its fragment, which browsers do not send. `tabs` defines the options
+//! for browser tabs.
 
 mod tabs;
 
@@ -26,8 +26,8 @@ use crate::number::whole;
 use crate::page::{self, GET_A_PAGE};
 use crate::relay::{MAX_CONNECTIONS, allow_connections, read_token};
 
-/// When native nodes make snapshots: a node's log stays far below what fits into one frame, and a node that was away
-/// for a moment needs none.
+/// Snapshot settings for native nodes. The log stays far below the frame size limit, and a briefly disconnected node
+/// can catch up without a snapshot.
 const SNAPSHOTS: Snapshots = Snapshots {
     threshold: 1_024,
     threshold_bytes: 1 << 20,
@@ -71,12 +71,12 @@ pub struct Serve {
     tabs: tabs::Options,
 }
 
-/// Reads the value of `--listen`.
+/// Parses the value of `--listen`.
 pub fn listen(text: &str) -> Result<SocketAddr, &'static str> {
     text.parse().map_err(|_| "write an IP address and a port, as 127.0.0.1:8080")
 }
 
-/// Why there is nothing to serve.
+/// An error that prevents or stops serving.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
     #[error("{0}")]
@@ -104,7 +104,7 @@ pub enum ServeError {
 }
 
 impl ServeError {
-    /// 2: bad input. 3: the environment.
+    /// Returns the exit code: 2 for invalid input, 3 for an environment error.
     fn code(&self) -> u8 {
         match self {
             Self::Input(_) | Self::NoPage(_) | Self::Config(_) | Self::NoToken(_) | Self::Host(HostError::Data(..)) => {
@@ -121,7 +121,7 @@ impl ServeError {
     }
 }
 
-/// Serves until it is told to stop.
+/// Serves until SIGINT or SIGTERM.
 pub fn run(arguments: &Serve) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(ServeError::Runtime);
     let served = runtime.and_then(|runtime| {
@@ -182,7 +182,7 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
         print!("{}", tabs::printable_code(&link));
     }
     announce(address, &tokens, Some(&link), &what_runs);
-    // It ends with the host.
+    // This task ends when the host stops.
     let mut troubles = tokio::spawn(async move {
         while trouble.changed().await.is_ok() {
             match trouble.borrow_and_update().as_deref() {
@@ -207,7 +207,8 @@ fn relay_on_stdin(settings: Settings) -> Result<Relay, ServeError> {
         .map_err(|error| ServeError::Input(format!("standard input is not a listening TCP socket: {error}")))
 }
 
-/// The token of the tabs' relay, unless this process may choose it. Daemons know only their own.
+/// Returns the token for the tabs' relay, or `None` if this process may generate one. Watched daemons only know their
+/// configured token.
 fn relay_token(options: &tabs::Options, watched: Option<(&NodeConfig, &Tokens)>) -> Result<Option<String>, ServeError> {
     let refuse = |problem: &str| Err(ServeError::Input(problem.into()));
     match (watched, &options.relay_token_file) {
@@ -226,7 +227,7 @@ fn relay_token(options: &tabs::Options, watched: Option<(&NodeConfig, &Tokens)>)
     }
 }
 
-/// A class begins with one native node, which has the timeouts of the phones.
+/// Builds the host settings. Class mode starts with one native node, which uses the same WAN timeouts as the phones.
 fn host_settings(arguments: &Serve, address: SocketAddr, tokens: &Tokens) -> HostSettings {
     let (name, config) = match arguments.tabs.class {
         true => ("a class".into(), config(Profile::Wan, 1)),
@@ -255,7 +256,7 @@ fn token_of(config: &NodeConfig) -> Result<String, ServeError> {
     }
 }
 
-/// Settings of the cluster.
+/// Returns the Raft configuration for a cluster of `nodes` voters.
 fn config(profile: Profile, nodes: u32) -> Config<AllOn> {
     Config { snapshots: SNAPSHOTS, ..Config::of(profile, (1..=nodes).map(NodeId).collect(), AllOn) }
 }
@@ -283,7 +284,7 @@ fn find_page(named: Option<&Path>) -> Result<Page, ServeError> {
     }
 }
 
-/// An address that this machine reaches itself by: "any" is none.
+/// Returns a locally reachable address for a listener, replacing an unspecified IP with loopback.
 pub fn reachable(listens: SocketAddr) -> SocketAddr {
     let ip = match listens.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.into(),

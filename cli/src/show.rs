@@ -57,17 +57,17 @@ fn kind(text: &str) -> Result<&'static str, String> {
     known.iter().copied().find(|kind| *kind == text).ok_or_else(|| unknown("kind of message", text, known))
 }
 
-/// A message: who sends it, to whom, and what it is.
+/// A message's sender, recipient and content.
 struct Message {
     ends: [Endpoint; 2],
     content: Content,
 }
 
 impl Show {
-    /// Refuses a node that is not in the trace.
+    /// Checks that every `--node` occurs in the trace.
     ///
     /// # Errors
-    /// It names the nodes that are.
+    /// Fails for an unknown node. The error lists the trace's nodes.
     pub fn check_nodes(&self, records: &BTreeMap<RecordId, Record>) -> Result<(), Failure> {
         let of = |record: &Record| match &record.body {
             Body::Began(began) => began.nodes.clone(),
@@ -97,7 +97,7 @@ impl Show {
         format!("nothing to show: {file} goes from {first} to {last} ms; its kinds of messages: {kinds}")
     }
 
-    /// The lines for these records.
+    /// Formats the records that match the filters, in the given order.
     pub fn told(&self, order: &[RecordId], records: &BTreeMap<RecordId, Record>, protocol: ProtocolName) -> String {
         let lookup = |id: RecordId| records.get(&id);
         let mut text = String::new();
@@ -115,7 +115,7 @@ impl Show {
             }
             let why = why::explain(record, protocol, lookup);
             let reasons = if self.reasons { reasons(&why) } else { String::new() };
-            // The whole sentence says what the line says, and which values decided.
+            // With `--reasons`, print the full explanation, which adds the deciding values to the short line.
             let told = line.filter(|_| !self.reasons).unwrap_or(why.sentence);
             // Writing to a string cannot fail.
             let _ = writeln!(text, "{:>12.3} ms  {}", report::millis(record.at), told.trim_end_matches('.'));
@@ -126,7 +126,7 @@ impl Show {
         text
     }
 
-    /// Whether a record is told that has no line of its own.
+    /// Whether the options select a record that has no line in the default event list.
     fn is_told(&self, body: &Body) -> bool {
         match body {
             Body::Delivered { .. } => self.arrivals || !self.kind.is_empty(),
@@ -147,7 +147,7 @@ impl Show {
         if self.kind.is_empty() {
             return true;
         }
-        // What a message brings about has its arrival as its cause.
+        // The effects of a message have its delivery record as their cause.
         let cause = || records.get(&record.cause?).filter(|cause| matches!(cause.body, Body::Delivered { .. }));
         let caused = || message_of(records, of_message(cause()?)?);
         let fits = |message: &Message| self.kind.iter().any(|kind| is_kind(kind, &message.content));
@@ -158,7 +158,7 @@ impl Show {
     }
 }
 
-/// What the rule is for, where it is written, and its switch.
+/// Formats the rule's purpose, its source in the paper and its name.
 fn reasons(why: &Explanation) -> String {
     let rules = why.rules.join(", ");
     let sources: Vec<&str> = [why.paper, &rules].into_iter().filter(|source| !source.is_empty()).collect();
@@ -174,7 +174,7 @@ fn message_of(records: &BTreeMap<RecordId, Record>, id: RecordId) -> Option<Mess
     records.get(&id).and_then(message)
 }
 
-/// The record that sent the message of which `record` tells.
+/// Returns the id of the send record for the message that `record` refers to.
 fn of_message(record: &Record) -> Option<RecordId> {
     match &record.body {
         Body::Sent { .. } | Body::Asked { .. } | Body::Answered { .. } => Some(record.id),
@@ -186,7 +186,7 @@ fn of_message(record: &Record) -> Option<RecordId> {
     }
 }
 
-/// The message that a record sent.
+/// Extracts the message from a send record.
 fn message(sent: &Record) -> Option<Message> {
     let node = sent.node.map(Endpoint::Node);
     Some(match &sent.body {

@@ -1,4 +1,4 @@
-//! `quorumscope trace`: looks into a trace file, checks it, or converts another system's file.
+//! `quorumscope trace`: prints or verifies a trace file, or converts another system's file.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -46,7 +46,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     }
 }
 
-/// Reads a file line by line; each record is handed on.
+/// Reads a trace file line by line and passes each record to `take`.
 fn read(path: &Path, mut take: impl FnMut(Record)) -> Result<Summary, Failure> {
     let file = File::open(path).map_err(|error| Failure::reading(path, &error))?;
     let mut lines = BufReader::new(file);
@@ -63,7 +63,7 @@ fn read(path: &Path, mut take: impl FnMut(Record)) -> Result<Summary, Failure> {
     let mut line = String::new();
     loop {
         line.clear();
-        // Of a line that is too long, so much that the reader refuses it.
+        // Read just enough of an overlong line for the reader to reject it.
         let length = lines
             .by_ref()
             .take(MAX_LINE_BYTES as u64 + 2)
@@ -126,8 +126,8 @@ fn replay(path: &Path, summary: &Summary, scenario: &str, records: &[Record]) ->
             ),
         });
     }
-    // The page leaves out steps that cannot be carried out, and saves what it has computed so far; of a very long run the
-    // records behind a gap.
+    // A trace saved by the page skips steps that cannot be executed and may end early. For a very long run, it holds
+    // only the records after a gap.
     run.set_forgiving(true);
     let gap = records.iter().rposition(|record| matches!(record.body, Body::Gap { .. }));
     let (left_out, held) = records.split_at(gap.map_or(0, |gap| gap + 1));

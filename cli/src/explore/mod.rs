@@ -1,8 +1,8 @@
-//! `quorumscope explore`: many seeds with generated faults, each checked.
+//! `quorumscope explore`: runs and checks many seeds with generated faults.
 //!
-//! `search` has the options, `sweep` runs the seeds on threads, `tally` counts, and `report` prints. Many machines
-//! share a sweep in one of two ways: `shard` cuts it into fixed parts and merges their reports, and `queue` hands
-//! ranges of seeds to workers.
+//! `search` defines the options, `sweep` runs the seeds on threads, `tally` aggregates the results, and `report` prints
+//! them. A sweep can be distributed in two ways: `shard` splits it into fixed parts and merges their reports, and
+//! `queue` assigns seed ranges to workers.
 
 #[cfg(feature = "nats")]
 mod queue;
@@ -34,7 +34,7 @@ use shard::{Merge, Shard};
 pub(crate) use sweep::progress;
 use sweep::{Swept, sweep};
 
-/// More threads than any machine has cores for.
+/// The upper bound for `--jobs`, above any realistic core count.
 const MAX_JOBS: u64 = 1_024;
 
 /// A report has about 3 KB, and a file may hold the reports of all shards.
@@ -83,7 +83,7 @@ pub struct Arguments {
     idle: Option<Duration>,
 }
 
-/// The options of [`Search`]. A merge and a worker get them from elsewhere.
+/// The argument ids of [`Search`]. `--merge` and `--worker` take these options from the reports or the coordinator.
 const SEARCH: [&str; 11] = [
     "protocol",
     "nodes",
@@ -153,7 +153,7 @@ fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     Ok(bytes)
 }
 
-/// Describes the first failure, and shortens it if that is asked for. A seed that ran elsewhere is replayed first.
+/// Describes the first failure, shrinking it if requested. A seed that ran in another process is replayed first.
 fn describe(
     arguments: &Arguments,
     plans: &Plans,
@@ -184,7 +184,7 @@ fn describe(
     let cursor = found(&outcome).map_or(Time(0), |finding| finding.at);
     let mut violations: Vec<&Violation> = outcome.violations.iter().collect();
     if let Some(property) = plans.property {
-        // The property that was looked for stands first.
+        // List violations of the requested property first.
         violations.sort_by_key(|found| found.property != property);
     }
     Ok(Failed {

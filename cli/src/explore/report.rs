@@ -14,10 +14,10 @@ use super::shard::Shard;
 use super::tally::{Broken, Tally};
 use crate::report::{self as output, ViolationReport};
 
-/// A sweep this long must raise every counter of its profile.
+/// A sweep with at least this many runs must hit every coverage counter that its profile requires.
 const COVERAGE_FROM: u64 = 100;
 
-/// With fewer nodes not everything that a profile counts can happen.
+/// The minimum cluster size for the coverage check. Some counted events cannot occur with fewer nodes.
 const COVERAGE_NODES: u32 = 3;
 
 #[derive(Serialize)]
@@ -29,14 +29,14 @@ pub(super) struct Report {
     shard: Option<Shard>,
     protocol: &'static str,
     nodes: u32,
-    /// Which settings the nodes have.
+    /// The name of the nodes' settings profile.
     profile: &'static str,
     runs_asked: u64,
-    /// Which rules were switched off on request.
+    /// The rules that the user disabled.
     rules_off: Vec<&'static str>,
-    /// And which beside them, because their own hunt says that they would hide it.
+    /// Additional rules that the targeted search disabled because they would mask the failure.
     also_off: Vec<&'static str>,
-    /// The property that was looked for, if one was named.
+    /// The property given with `--property`, if any.
     property: Option<String>,
     #[serde(flatten)]
     pub(super) tally: Tally,
@@ -48,13 +48,13 @@ pub(super) struct Report {
 #[derive(Serialize)]
 pub(super) struct Failed {
     pub(super) seed: u64,
-    /// How many nodes without a vote at first stand beside those that were asked for.
+    /// The number of spare (initially non-voting) nodes, in addition to `--nodes`.
     pub(super) spares: usize,
     pub(super) violations: Vec<ViolationReport>,
     pub(super) undecided: bool,
     pub(super) command: String,
     pub(super) replay: String,
-    /// The shortened scenario, where that was asked for.
+    /// The shrunk scenario as TOML, if shrinking was requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) shrunk: Option<String>,
 }
@@ -68,9 +68,9 @@ pub(super) fn make_report(
     first_failure: Option<Failed>,
 ) -> Report {
     let seeds = shard.unwrap_or_default().of(&plans.seeds);
-    // Another shard may cover what this one lacks, so the merge judges the coverage.
+    // Check coverage only for a whole sweep, because another shard may cover what this one misses.
     let enough = tally.runs >= COVERAGE_FROM && plans.search.nodes >= COVERAGE_NODES && seeds == plans.seeds;
-    // With a fixed number of liars, runs may fail before they cover every fault.
+    // With a fixed number of Byzantine nodes, runs may fail before they cover every fault.
     let must = plans.profile.filter(|_| plans.rules_off.is_empty() && enough && plans.search.liars.is_none());
     let must = must.filter(|_| plans.property.is_none());
     let must = must.map(|profile| profile.must_cover(plans.protocol)).unwrap_or_default();
@@ -96,7 +96,7 @@ fn count(tally: &Tally, counter: &str) -> u64 {
     tally.coverage.get(counter).copied().unwrap_or(0)
 }
 
-/// The same in words.
+/// Formats the report as human-readable text.
 pub(super) fn for_people(report: &Report, took: Duration) -> String {
     let tally = &report.tally;
     let mut text = report.shard.map(|shard| format!("shard {shard}: ")).unwrap_or_default();
@@ -151,7 +151,7 @@ pub(super) fn for_people(report: &Report, took: Duration) -> String {
     for name in &report.not_covered {
         let _ = writeln!(text, "FAILED  not once in {runs} runs: {name}; the sweep has not tested what it claims to");
     }
-    // A sweep that stops at once has nothing to count.
+    // Per-property counts are meaningless if the sweep stopped at its first failure.
     if tally.runs == report.runs_asked || report.property.is_some() {
         for Broken { property, runs, first_seed } in &tally.broken {
             let times = if *runs == 1 { "run" } else { "runs" };

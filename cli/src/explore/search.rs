@@ -1,4 +1,4 @@
-//! The options that decide what each seed does and counts. All parts of a sweep must have the same ones.
+//! The options that determine each seed's run and what counts as a failure. All parts of a sweep must agree on them.
 
 use std::fmt::Write as _;
 use std::ops::Range;
@@ -15,11 +15,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::number::whole;
 
-/// The version, and the digest that `build.rs` takes of the simulator's sources. Another engine may run a seed
-/// differently.
+/// The crate version plus the digest of the simulator's sources from `build.rs`. A different engine may produce a
+/// different run for the same seed.
 pub(super) const ENGINE: &str = concat!(env!("CARGO_PKG_VERSION"), "+", env!("ENGINE_DIGEST"));
 
-// The options as they are written. Each field has the name of its option.
+// The raw, unvalidated options. Each field is named after its command-line flag.
 #[derive(Clone, Debug, clap::Args, Serialize, Deserialize)]
 pub(super) struct Search {
     #[arg(long, value_name = "P", help = format!("The protocol: {}", ProtocolName::ALL.map(ProtocolName::name).join(", ")))]
@@ -60,7 +60,7 @@ pub(super) struct Search {
 
 /// The validated options.
 pub(super) struct Plans {
-    /// The options, with names in their standard spelling and with the default faults.
+    /// The normalized options, with canonical names and the default fault profile filled in.
     pub(super) search: Search,
     pub(super) protocol: ProtocolName,
     pub(super) seeds: Range<u64>,
@@ -73,24 +73,24 @@ pub(super) struct Plans {
 }
 
 impl Plans {
-    /// The scenario of a seed.
+    /// Generates the scenario for `seed`.
     pub(super) fn scenario(&self, seed: u64) -> Scenario {
         generate(self.protocol, self.search.nodes, seed, &self.plan, self.until, &self.rules_off)
     }
 
-    /// Whether a run is one of those that are looked for.
+    /// Whether the run violates the requested property or, without `--property`, failed in any way.
     pub(super) fn is_failure(&self, outcome: &Outcome) -> bool {
         self.property.map_or_else(|| outcome.failed(), |property| outcome.breaks(property))
     }
 
-    /// The first option that differs, as each side has it.
+    /// Returns the first option that differs, formatted for `self` and for `other`.
     pub(super) fn difference(&self, other: &Self) -> Option<(String, String)> {
         self.options().into_iter().zip(other.options()).find(|(own, other)| own != other)
     }
 
-    /// Every option in words that are equal if the meanings are.
+    /// Formats every option canonically, so that equivalent values compare equal.
     fn options(&self) -> [String; 11] {
-        // Without `..`, a new option cannot be forgotten here.
+        // Destructure exhaustively, so that adding an option causes a compile error here.
         let Search { protocol, nodes, seeds, faults, liars, profile, until: _, signer, rule_off, keep_going, property } =
             &self.search;
         let optional = |name: &str, value: Option<&str>| match value {
@@ -157,7 +157,7 @@ fn faults(name: &str) -> Result<Profile, String> {
     Profile::ALL.into_iter().find(|profile| profile.name() == name).ok_or_else(|| unknown("faults", name, known))
 }
 
-/// The property that is looked for.
+/// Resolves the value of `--property` for `protocol`.
 fn sought(protocol: ProtocolName, word: &str) -> Result<&'static str, String> {
     property(protocol, word).map_err(|_| {
         let known: Vec<String> = properties_of(protocol).collect();
@@ -165,7 +165,7 @@ fn sought(protocol: ProtocolName, word: &str) -> Result<&'static str, String> {
     })
 }
 
-/// The number of liars.
+/// Validates `--liars` and returns the number of Byzantine nodes.
 fn liars(search: &Search, protocol: ProtocolName, plan: &Plan) -> Result<Liars, String> {
     if plan.liars != Liars::None && !protocol.signs() {
         return Err(format!("--faults byzantine: nodes of {} believe each other, one liar breaks it", protocol.name()));
@@ -178,13 +178,13 @@ fn liars(search: &Search, protocol: ProtocolName, plan: &Plan) -> Result<Liars, 
     }
 }
 
-/// The settings that go by this name.
+/// Looks up a Raft settings profile by name.
 pub(crate) fn settings(name: &str) -> Result<raft::Profile, String> {
     let known = raft::Profile::ALL.map(raft::Profile::name);
     raft::Profile::ALL.into_iter().find(|profile| profile.name() == name).ok_or_else(|| unknown("profile", name, known))
 }
 
-/// Reads `A..B`.
+/// Parses a non-empty seed range `A..B` (end exclusive, at most 2^53).
 pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
     let refuse = || format!("--seeds {text}: write a range as 0..100, with the seed after the last at its end");
     let (first, end) = text.split_once("..").ok_or_else(refuse)?;
@@ -192,7 +192,7 @@ pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
     if !digits(first) || !digits(end) {
         return Err(refuse());
     }
-    // Digits that overflow are too large for a seed.
+    // Saturate on overflow; the checks below reject the value.
     let [first, end] = [first, end].map(|text| text.parse().unwrap_or(u64::MAX));
     if first >= end {
         return Err(format!("--seeds {text} is empty: the seed at its end is not part of it"));
@@ -203,7 +203,7 @@ pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
     Ok(first..end)
 }
 
-/// The command that runs this seed alone, and shortens it if that was asked for.
+/// Returns the command line that reproduces `seed`, with `--shrink` if `shrink` is set.
 pub(super) fn command(plans: &Plans, seed: u64, shrink: bool) -> String {
     let search = &plans.search;
     let mut text = format!(

@@ -1,4 +1,4 @@
-//! Cuts a sweep into shards, and joins their reports. It does no I/O.
+//! Splits a sweep into shards and merges their reports. This module does no I/O.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,13 +13,13 @@ use super::search::{ENGINE, Plans, Search, understand};
 use super::sweep::Swept;
 use super::tally::Tally;
 
-/// More shards than a batch system starts at once.
+/// The upper bound for the shard count, above what a batch system would start at once.
 const MAX_SHARDS: u64 = 1_000_000;
 
-/// An error names this many gaps, and counts the others.
+/// The maximum number of missing shards that an error message lists.
 const MAX_NAMED: usize = 20;
 
-/// Part `index` of `count`, from 1.
+/// Shard `index` of `count`. `index` starts at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub(super) struct Shard {
@@ -28,7 +28,7 @@ pub(super) struct Shard {
 }
 
 impl Shard {
-    /// This shard's seeds. The shards follow each other, and their sizes differ by one at most.
+    /// Returns this shard's part of `seeds`. Shards are contiguous, and their sizes differ by at most one.
     pub(super) fn of(self, seeds: &Range<u64>) -> Range<u64> {
         let all = u128::from(seeds.end - seeds.start);
         let border = |index: u64| seeds.start + (all * u128::from(index)).div_ceil(self.count.into()) as u64;
@@ -36,7 +36,7 @@ impl Shard {
     }
 }
 
-/// The whole sweep.
+/// The default shard, 1/1, covers the whole sweep.
 impl Default for Shard {
     fn default() -> Self {
         Self { index: 1, count: 1 }
@@ -90,7 +90,7 @@ struct Part {
 pub(super) struct Merge {
     /// The first report's file, options and shard. All others must agree with it.
     first: Option<(String, Plans, Shard)>,
-    /// The file of each shard.
+    /// The name of the report file for each shard index.
     files: BTreeMap<u64, String>,
     swept: Swept,
     was_shrunk: bool,
@@ -143,7 +143,7 @@ impl Merge {
         if !part.tally.fits(&seeds, plans.search.keep_going) {
             return Err(format!("the counts in {file} do not fit its seeds {seeds:?}; run shard {shard} again"));
         }
-        // Shards run side by side, so the sweep takes as long as the slowest.
+        // Shards run in parallel, so the sweep takes as long as the slowest one.
         let seconds = part.tally.events as f64 / part.events_per_second.max(1) as f64;
         self.swept.took = self.swept.took.max(Duration::try_from_secs_f64(seconds).unwrap_or_default());
         self.swept.tally.add(part.tally);
@@ -152,12 +152,12 @@ impl Merge {
         Ok(())
     }
 
-    /// Whether a shard has shortened its failure.
+    /// Whether any shard's report contains a shrunk scenario.
     pub(super) fn was_shrunk(&self) -> bool {
         self.was_shrunk
     }
 
-    /// The whole sweep, if no shard is missing.
+    /// Returns the merged sweep, or an error if a shard is missing.
     pub(super) fn finish(self) -> Result<(Plans, Swept), String> {
         let (_, plans, Shard { count, .. }) = self.first.ok_or("name the reports of the shards")?;
         let missing = count - self.files.len() as u64;

@@ -1,7 +1,7 @@
 //! Parallel exploration of a range of seeds.
 //!
-//! Threads take seeds in order. After a failure no later seed is begun, so the
-//! lowest failing seed of the range is found whatever the threads do.
+//! Threads take seeds in order and start no higher seed after a failure, so the lowest failing seed is found regardless
+//! of thread scheduling.
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,7 +22,7 @@ pub(super) struct Swept {
     pub(super) tally: Tally,
     /// The outcome of the lowest failing seed, if this process ran it.
     pub(super) failure: Option<Outcome>,
-    /// Wall time.
+    /// The elapsed wall-clock time.
     pub(super) took: Duration,
 }
 
@@ -80,7 +80,7 @@ fn gather(results: &mpsc::Receiver<Message>, bar: &ProgressBar) -> Result<Swept,
     Ok(swept)
 }
 
-/// A bar on standard error. It is hidden if that is no terminal.
+/// Creates a progress bar on standard error, hidden unless that is a terminal.
 pub(crate) fn progress(seeds: u64) -> ProgressBar {
     let style = ProgressStyle::with_template("{bar:40} {pos}/{len} seeds, {per_sec}, {eta} left {msg}");
     ProgressBar::new(seeds).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))

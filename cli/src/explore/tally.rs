@@ -1,4 +1,4 @@
-//! The counts of some runs. Tallies of different seeds add up in any order.
+//! Aggregated statistics for a set of runs. Tallies of disjoint seeds can be merged in any order.
 
 use std::collections::BTreeMap;
 
@@ -6,16 +6,16 @@ use quorumscope_lab::explore::Outcome;
 use quorumscope_lab::scenario::slug;
 use serde::{Deserialize, Serialize};
 
-/// These fields are part of the JSON report.
+/// Aggregated statistics. These fields are part of the JSON report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Tally {
     pub(super) runs: u64,
-    /// In how many runs a spare, which has no vote at first, stood beside the nodes.
+    /// The number of runs that had a spare (initially non-voting) node.
     pub(super) with_spare: u64,
     pub(super) seeds_failed: u64,
     /// The lowest seed that failed.
     pub(super) first_failed: Option<u64>,
-    /// The properties that broke, in the order of their names. It includes those that were not looked for.
+    /// The violated properties, sorted by name. Includes properties other than the one given with `--property`.
     pub(super) broken: Vec<Broken>,
     pub(super) events: u64,
     pub(super) committed: u64,
@@ -25,7 +25,7 @@ pub(super) struct Tally {
     pub(super) coverage: BTreeMap<String, u64>,
 }
 
-/// How often a property broke.
+/// The number of runs that violated a property, and the lowest such seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Broken {
     pub(super) property: String,
@@ -53,7 +53,7 @@ impl Tally {
         }
     }
 
-    /// Adds the runs of other seeds. The numbers may come from a file, so no sum overflows.
+    /// Merges the tally of other seeds. Sums saturate, because the numbers may come from an untrusted file.
     pub(super) fn add(&mut self, other: Self) {
         let add = |sum: &mut u64, more: u64| *sum = sum.saturating_add(more);
         let lowest = |one: Option<u64>, other: Option<u64>| one.into_iter().chain(other).min();
@@ -80,7 +80,7 @@ impl Tally {
         }
     }
 
-    /// Whether a finished sweep of these seeds can have this tally.
+    /// Whether this tally is consistent with a finished sweep of `seeds`.
     pub(super) fn fits(&self, seeds: &std::ops::Range<u64>, keep_going: bool) -> bool {
         let all = seeds.end - seeds.start;
         match self.first_failed {

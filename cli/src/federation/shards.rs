@@ -9,7 +9,7 @@ use super::{Explore, Outcome, Run, outcome, rules, time_line};
 use crate::failure::Failure;
 use crate::report::{exit_code, print};
 
-/// The script that `run` names, if it is one with shards.
+/// Returns the script selected by `run`, if it is a shard script.
 pub fn script(run: &Run) -> Option<shards::Script> {
     let seed = run.seed.unwrap_or(1);
     let script = run.script.as_deref().map_or_else(|| run.shards.then(|| shards::heavy(seed)), shards::named)?;

@@ -133,7 +133,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     })
 }
 
-/// `nodes` are the one to add and the one to remove.
+/// Changes the membership. `nodes` is the pair (node to add, node to remove).
 async fn add_or_remove(
     client: &mut Client,
     nodes: (Option<NodeId>, Option<NodeId>),
@@ -191,7 +191,8 @@ async fn save(client: &mut Client, file: &Path, skipped: &[String]) -> Result<St
     Ok(format!("{}: {content}, {} bytes", file.display(), bytes.len()))
 }
 
-/// The replica that made a signed backup may lie. Say so now, and not on the day of the restore.
+/// Verifies a signed backup. The replica that produced it may be Byzantine, and a forgery should be detected now rather
+/// than at restore time.
 fn verify(client: &Client, bytes: &[u8]) -> Result<(), Failure> {
     if !backup::sort(bytes).is_ok_and(Sort::is_byzantine)
         && trusted(client).is_none_or(|it| !it.cluster.sort().is_byzantine())
@@ -210,7 +211,7 @@ fn trusted(client: &Client) -> Option<backup::Trust> {
     backup::Trust::load(&client.ca()?.with_file_name("cluster.toml")).ok()
 }
 
-/// The name appears only once the content is on disk. Only the owner may read it, because it holds every value.
+/// Writes the file atomically and durably. Only the owner may read it, because a backup contains every value.
 fn write_durably(file: &Path, bytes: &[u8]) -> io::Result<()> {
     let partial = file.with_added_extension(format!("{}.tmp", std::process::id()));
     let mut options = File::options();
@@ -224,13 +225,13 @@ fn write_durably(file: &Path, bytes: &[u8]) -> io::Result<()> {
     File::open(file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new(".")))?.sync_all()
 }
 
-/// What one endpoint answered.
+/// One endpoint's status response.
 struct Row {
     endpoint: String,
     status: Result<Value, String>,
 }
 
-/// Asks the configured endpoints, and then the members that those name.
+/// Queries the configured endpoints, then any other members that they report, and prints the statuses.
 async fn status(client: &Client, as_json: bool) -> Result<ExitCode, Failure> {
     let mut rows = Vec::new();
     for endpoint in client.endpoints() {

@@ -1,4 +1,4 @@
-//! `quorumscope agent`: starts, calls, moves and ends the agents of a running federation.
+//! `quorumscope agent`: starts, calls, migrates and deletes the agents of a running federation.
 
 use std::fmt::Write as _;
 use std::fs::File;
@@ -21,7 +21,7 @@ use super::members::{items, table, text};
 use crate::failure::Failure;
 use crate::report;
 
-/// How often `migrate` looks whether the move has ended. The cluster aborts a move after 30 s.
+/// How often `migrate` polls for completion. The cluster aborts a migration after 30 s.
 const POLL: Duration = Duration::from_millis(50);
 
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
@@ -171,7 +171,7 @@ fn path(agent: &str, action: &str) -> String {
     format!("/federation/agents/{}{action}", utf8_percent_encode(agent, ESCAPED))
 }
 
-/// A region's node redirects a request with this parameter to a gateway.
+/// Appends `?global=true` if `global` is set. A regional node redirects such a request to a gateway.
 fn on_level(path: &str, global: bool) -> String {
     format!("{path}{}", if global { "?global=true" } else { "" })
 }
@@ -255,10 +255,10 @@ fn rows(list: &Value) -> String {
         let mut cells =
             ["id", "name", "program", "state", "epoch", "host", "standbys", "mailbox"].map(|key| text(&agent[key]));
         cells[7] = waiting(&agent["mailbox"]);
-        // Only the global level knows the name of a global agent.
+        // The name may be empty, because only the global group stores a global agent's name.
         cells[1] = if cells[1].is_empty() { "-".into() } else { cells[1].clone() };
         cells[4] = agent["epoch"].as_u64().map(|epoch| Epoch(epoch).number()).unwrap_or_default();
-        // Twelve digits tell digests apart.
+        // Twelve digits are enough to distinguish digests.
         cells[2] = cells[2].chars().take(12).collect();
         cells
     };
@@ -270,7 +270,7 @@ fn mailboxes(list: &Value) -> String {
     table(["NAME", "AGENT", "BYTES", "EFFECTS", "LAST-FAULT"], items(&list["mailboxes"]).map(row))
 }
 
-/// The number of waiting effects, and what is wrong with their mailbox.
+/// Formats a mailbox's number of pending messages and any problems.
 fn waiting(mailbox: &Value) -> String {
     let parts = [
         Some(text(&mailbox["waiting"])),

@@ -1,7 +1,7 @@
-//! `quorumscope cluster`: a whole cluster on this machine, as one `quorumscope node` process for each node.
+//! `quorumscope cluster`: runs a local cluster with one `quorumscope node` process per node.
 //!
 //! Each node's standard input is a pipe from this process, and the node stops when the pipe closes. The kernel closes
-//! it even if this process is killed, so no node outlives it. A node that exits is not restarted.
+//! it even if this process is killed, so no node is orphaned. A node that exits is not restarted.
 
 use std::fs::OpenOptions;
 use std::io::{self, Write as _};
@@ -23,10 +23,10 @@ use super::keys::{Shape, failure, generate};
 use super::{preflight, roles};
 use crate::failure::Failure;
 
-/// Set for a node that this command started.
+/// The environment variable that marks a node as a child of this command.
 const SUPERVISED: &str = "QUORUMSCOPE_SUPERVISED";
 
-/// How often this command looks at its nodes.
+/// How often this command polls its child processes.
 const POLL: Duration = Duration::from_millis(50);
 
 /// A node that has not stopped after this time is killed.
@@ -58,11 +58,11 @@ struct Process {
     child: Child,
 }
 
-/// Dropping it stops the nodes.
+/// The running node processes. Dropping this value stops them.
 #[derive(Default)]
 struct Processes(Vec<Process>);
 
-/// In a node that this command started: turns the end of standard input into SIGTERM.
+/// If this process was started by `quorumscope cluster`, raises SIGTERM when standard input reaches EOF.
 pub fn follow_supervisor() {
     if std::env::var_os(SUPERVISED).is_some() {
         std::thread::spawn(|| {
@@ -72,7 +72,7 @@ pub fn follow_supervisor() {
     }
 }
 
-/// Creates the cluster if the folder holds none, and runs it.
+/// Runs the cluster, creating it first if the directory does not contain one.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let (dir, exists) = (&arguments.dir, arguments.dir.join("cluster.toml").exists());
     if exists {
@@ -82,13 +82,13 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         preflight::options_fit(&arguments.shape, dir, &keys::node_files(dir).map_err(failure)?)?;
         say(&format!("Starting the existing cluster in {}, with its own settings.", dir.display()));
     } else {
-        // Only a new cluster is formatted. A node that lost its folder must not vote again under its old id.
+        // Format only a new cluster. A node that lost its data directory must not vote again under its old id.
         let (plan, is_ours) = (arguments.shape.plan()?, !dir.exists());
         preflight::ports_are_free(&plan)?;
         let files = generate(dir, &plan)?;
         let formatted = files.iter().try_for_each(|file| format(file, arguments.shape.backup.as_deref()));
         if formatted.is_err() && is_ours {
-            // The next attempt would take a half-made cluster for an existing one.
+            // Clean up, or the next attempt would mistake the partial cluster for an existing one.
             drop(std::fs::remove_dir_all(dir));
         }
         formatted?;
@@ -116,7 +116,7 @@ impl Processes {
         for (file, config) in files.iter().zip(configs) {
             self.0.push(Process::spawn(file, config)?);
         }
-        // The operator needs the other nodes to replace one that has lost its disk.
+        // Keep going if a node fails to start: the operator needs the others to replace a node that lost its disk.
         for mut process in std::mem::take(&mut self.0) {
             match process.listening().await {
                 Ok(()) => self.0.push(process),
@@ -124,9 +124,9 @@ impl Processes {
             }
         }
         let federation = self.0.iter().filter(|process| process.config.cluster.agents.is_some());
-        // An agent that starts before the nodes are up would get a poor place.
+        // Wait for readiness, because an agent started before all nodes are up would be placed poorly.
         drop(tokio::time::timeout(GRACE, await_ready(federation)).await);
-        // The log holds each change of the members, and the files hold none.
+        // Query the current roles: membership changes are recorded in the log, not in the configuration files.
         let (mut current, deadline) = (Vec::new(), tokio::time::Instant::now() + GRACE);
         for process in self.0.iter().filter(|_| has_run) {
             current.push(tokio::time::timeout_at(deadline, roles::current(&process.config)).await.ok().flatten());
@@ -141,7 +141,7 @@ impl Processes {
         Err(Failure::environment("all nodes have stopped; their logs say why"))
     }
 
-    /// `current` has the role of each node, unless the cluster is new.
+    /// Prints the nodes and example commands. `current` holds each node's role, and is empty for a new cluster.
     fn announce(&self, dir: &Path, current: &[Option<&str>]) {
         for (at, Process { config, log, child }) in self.0.iter().enumerate() {
             let Some(member) = config.cluster.member(config.node.id) else { continue };
@@ -180,7 +180,7 @@ impl Drop for Processes {
             while matches!(child.try_wait(), Ok(None)) && Instant::now() < deadline {
                 std::thread::sleep(POLL);
             }
-            // Both do nothing to a process that has ended.
+            // This is harmless if the process has already exited.
             let _ = child.kill().and_then(|()| child.wait());
         }
     }
@@ -193,7 +193,7 @@ impl Process {
         let output = output.map_err(|error| Failure::writing(&log, &error))?;
         let mut command = node(file)?;
         command.stdout(output.try_clone().map_err(environment)?).stderr(output);
-        // In its own group the node gets one signal, through the pipe, and none from the terminal.
+        // Use a separate process group, so that the node is stopped once, through the pipe, and not also by Ctrl-C.
         let child = command.env(SUPERVISED, "1").stdin(Stdio::piped()).process_group(0).spawn().map_err(environment)?;
         Ok(Self { config, log, child })
     }
@@ -208,7 +208,7 @@ impl Process {
         Ok(())
     }
 
-    /// Says how the process ended, if it has.
+    /// Returns a description of the process's exit, or `None` if it is still running.
     fn ended(&mut self) -> Option<String> {
         let status = self.child.try_wait().ok()??;
         let log = if status.code().is_some_and(|code| code != 0) { std::fs::read(&self.log).ok() } else { None };
@@ -217,7 +217,7 @@ impl Process {
     }
 }
 
-/// Waits until each of these nodes is ready, or does not answer.
+/// Waits until each node is ready or stops responding.
 async fn await_ready(processes: impl Iterator<Item = &Process>) {
     for process in processes {
         let Ok(mut node) = Connection::open(&format!("http://{}", process.config.node.listen_api), None).await else {
@@ -229,7 +229,7 @@ async fn await_ready(processes: impl Iterator<Item = &Process>) {
     }
 }
 
-/// Loads a node's configuration, and checks that no other process would answer in its place.
+/// Loads a node's configuration and checks that its ports are free.
 fn prepare(file: &Path) -> Result<NodeConfig, Failure> {
     let config = NodeConfig::load(file).map_err(|error| Failure::input(error.to_string()))?;
     for address in [config.node.listen_api, config.node.listen_peer] {
@@ -264,7 +264,7 @@ fn last_line(output: &[u8]) -> String {
     String::from_utf8_lossy(output).lines().last().unwrap_or_default().trim_start_matches("quorumscope: ").to_owned()
 }
 
-/// The cluster keeps running if its output is closed.
+/// Prints a line, ignoring errors so that the cluster keeps running if standard output is closed.
 fn say(line: &str) {
     let _ = writeln!(io::stdout(), "{line}");
 }

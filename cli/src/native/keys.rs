@@ -125,7 +125,7 @@ impl Shape {
     pub fn plan(&self) -> Result<Plan, Failure> {
         let (observers, latency) = (self.observers.unwrap_or(0), self.latency);
         let (protocol, port) = (self.protocol.unwrap_or_default(), self.port.unwrap_or(Plan::default().port));
-        // Four is the smallest cluster that tolerates one liar.
+        // Four nodes is the smallest cluster that tolerates one Byzantine node.
         let nodes = self.nodes.unwrap_or(if protocol.is_byzantine() { 4 } else { 3 });
         let (cpu_milli, memory_mib) = (self.cpu_milli.unwrap_or(4_000), self.memory_mib.unwrap_or(4_096));
         let agents = self.federation.then_some(Capacity { cpu_milli, memory_mib });
@@ -145,7 +145,7 @@ impl Shape {
         Ok(Plan { backup, ..plan })
     }
 
-    /// Checks that a cluster of this sort may begin from the backup, and returns the backup's name.
+    /// Checks that a cluster of kind `sort` can be restored from the backup, and returns the backup's name.
     fn admit(&self, file: &Path, sort: Sort) -> Result<String, Failure> {
         let bytes = std::fs::read(file).map_err(|error| Failure::reading(file, &error))?;
         let refused = |error| Failure::input(format!("{}: {error}", file.display()));
@@ -194,7 +194,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Writes a new cluster, and warns if it tolerates no fault.
+/// Generates the files of a new cluster, and warns if it cannot tolerate any fault.
 pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, Failure> {
     let files = keys::generate(dir, plan).map_err(failure)?;
     if let Some(warning) = plan.warning() {
@@ -203,7 +203,7 @@ pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, Failure> {
     Ok(files)
 }
 
-/// How the node of a new `node.toml` becomes a member.
+/// Returns instructions for adding the node configured in `file` to the cluster.
 fn next_steps(dir: &Path, file: &Path) -> Result<String, Failure> {
     let NodeConfig { cluster, node, .. } =
         NodeConfig::load_with(file, []).map_err(|error| Failure::input(error.to_string()))?;
@@ -231,7 +231,7 @@ fn start(file: &Path, backup: Option<&Path>) -> String {
     format!("  quorumscope node --config {0} {first} && quorumscope node --config {0}\n", file.display())
 }
 
-/// Gives an error its exit code.
+/// Converts a `KeysError` into a `Failure` with the appropriate exit code.
 pub fn failure(error: KeysError) -> Failure {
     match error {
         KeysError::Input(_) | KeysError::Exists(_) | KeysError::Config(_) | KeysError::Key(_) => {

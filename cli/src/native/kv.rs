@@ -200,7 +200,7 @@ impl Target {
     }
 }
 
-/// Runs `work` with a client that gives each request up to `timeout`.
+/// Runs `work` with a client whose requests time out after `timeout`.
 pub fn with_client<T>(
     config: &ClientConfig,
     timeout: Duration,
@@ -285,7 +285,7 @@ async fn perform(client: &mut Client, command: &Command) -> Result<(), Failure> 
     print(format!("{line}\n").as_bytes()).map(drop)
 }
 
-/// Prints page after page, and returns the cursor of the first.
+/// Prints the matching keys page by page, and returns the cursor of the first page.
 async fn list(
     client: &mut Client,
     prefix: &str,

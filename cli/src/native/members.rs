@@ -141,7 +141,7 @@ pub fn run(command: &Command) -> Result<ExitCode, Failure> {
     report::print(&format!("{output}\n")).map(|()| ExitCode::SUCCESS)
 }
 
-/// Asks for a change, and waits until the status names the node's vote as `wanted`.
+/// Requests a promotion or demotion, and polls the status until the node's `vote` field equals `wanted`.
 fn change_vote(target: &Target, path: &str, node: NodeId, wanted: &str) -> Result<(), Failure> {
     let (name, deadline) = (node.to_string(), Instant::now() + target.timeout);
     target.with_client(async |mut client| {
@@ -193,7 +193,7 @@ fn invitation(file: &Path) -> Result<Invitation, Failure> {
     text.parse().map_err(|error| Failure::input(format!("{}: {error}", file.display())))
 }
 
-/// Whether a gateway has given this status.
+/// Whether this status came from a gateway.
 fn is_global(status: &Value) -> bool {
     status["gateway"] == status["node"]
 }
@@ -234,7 +234,7 @@ pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-/// A JSON value as a person reads it.
+/// Formats a JSON value for a table cell.
 pub(super) fn text(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
@@ -244,7 +244,7 @@ pub(super) fn text(value: &Value) -> String {
     }
 }
 
-/// Rows in aligned columns.
+/// Formats rows as a table with aligned columns.
 pub(super) fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
     let rows: Vec<_> = [head.map(str::to_owned)].into_iter().chain(rows).collect();
     let widths: [usize; N] = std::array::from_fn(|column| rows.iter().map(|row| row[column].len()).max().unwrap_or(0));

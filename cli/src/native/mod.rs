@@ -44,12 +44,12 @@ pub fn run(command: &Command) -> Result<ExitCode, Failure> {
     }
 }
 
-/// Ready once the user presses Ctrl-C, or asks the process to end.
+/// Completes when the process receives SIGINT or SIGTERM.
 pub async fn told_to_stop() {
     let listen = |kind| async move {
         match signal(kind) {
             Ok(mut signal) => drop(signal.recv().await),
-            // Without a handler, the system ends the process.
+            // Without a handler, the signal's default action terminates the process.
             Err(_) => std::future::pending().await,
         }
     };

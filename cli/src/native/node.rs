@@ -1,6 +1,6 @@
-//! `quorumscope node`: one native node.
+//! `quorumscope node`: runs one native node.
 //!
-//! One thread runs the protocol, the links and the API. The node's own threads write the log and the snapshots.
+//! One thread runs the protocol, the peer connections and the API. Background threads write the log and the snapshots.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -57,8 +57,10 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The first signal stops the node in order. A second one ends it at once, for a disk that hangs.
-/// A federation's node ends at the first, because its peers need no handover. A sharded node does too.
+/// Runs the node until it fails or receives a signal.
+///
+/// The first signal starts a graceful shutdown. A second one exits immediately, in case the disk hangs. Federated and
+/// sharded nodes exit on the first signal, because they do not transfer leadership first.
 async fn serve(config: NodeConfig) -> Result<(), Failure> {
     let own = config.clone();
     let stopped = |fact: String| Failure::environment(format!("the node stopped: {fact}"));
@@ -81,14 +83,14 @@ async fn serve(config: NodeConfig) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Opens the file first, so that a bad path retires nothing.
+/// Retires the node and writes its backup. Opens `path` first, so that an invalid path leaves the node untouched.
 fn retire(config: &NodeConfig, lost: &[NodeId], path: &Path) -> Result<(), Failure> {
     let mut options = std::fs::File::options();
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     let mut file = options.write(true).create_new(true).open(path).map_err(|error| Failure::writing(path, &error))?;
     let Retired { backup, last, survivors } = Daemon::retire(config, lost).map_err(|error| {
-        // The file is ours, and empty.
+        // Remove the empty file created above.
         drop(std::fs::remove_file(path));
         failure(config, &error)
     })?;

@@ -1,4 +1,4 @@
-//! The checks of `quorumscope cluster` before it writes or starts anything.
+//! Preflight checks that `quorumscope cluster` runs before it writes or starts anything.
 
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use quorumscope_node::keys::Plan;
 use super::keys::Shape;
 use crate::failure::Failure;
 
-/// A cluster keeps its ports, so they must be free before its folder exists.
+/// Checks that the plan's ports are free. A cluster's ports are fixed once its directory is created.
 pub fn ports_are_free(plan: &Plan) -> Result<(), Failure> {
     for port in plan.ports() {
         TcpListener::bind(("127.0.0.1", port)).map_err(|error| {
@@ -20,7 +20,7 @@ pub fn ports_are_free(plan: &Plan) -> Result<(), Failure> {
     Ok(())
 }
 
-/// An existing cluster keeps its shape. So each given option must describe it, as the command that made it does.
+/// Checks that every given option matches the existing cluster, whose settings cannot be changed.
 pub fn options_fit(shape: &Shape, dir: &Path, files: &[PathBuf]) -> Result<(), Failure> {
     let Some(file) = files.first() else { return Ok(()) };
     let config = NodeConfig::load_with(file, []).map_err(|error| Failure::input(error.to_string()))?;
@@ -28,7 +28,7 @@ pub fn options_fit(shape: &Shape, dir: &Path, files: &[PathBuf]) -> Result<(), F
     let mut founders = Vec::from_iter(cluster.members.iter().chain(&cluster.others));
     founders.retain(|member| member.role != Role::Joining && !regions.is_gateway(member.id));
     founders.sort_by_key(|member| member.id);
-    // All regions have one shape, and their nodes take the ids in turn.
+    // All regions have the same layout and ids are assigned round-robin, so check only the first region.
     let founders = Vec::from_iter(founders.into_iter().step_by(regions.0.len().max(1)));
     let count = |role| founders.iter().filter(|member| member.role == role).count();
     let port = u32::from(config.node.listen_api.port()).checked_sub(config.node.id.0);

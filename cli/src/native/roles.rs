@@ -1,4 +1,4 @@
-//! The part of a node in its cluster now. Its configuration and its own view may both be out of date.
+//! Determines a node's current role. Both its configuration and its own view of the membership may be stale.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use serde_json::Value;
 
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Each list of members in a status, with the role of its nodes.
+/// The member lists in a status response, each with the role of its nodes.
 const LISTS: [(&str, &str); 3] = [("voters", "voter"), ("learners", "learner"), ("observers", "observer")];
 
 /// The role of `node` according to `status`, if it is a member.
@@ -16,7 +16,7 @@ pub fn member(status: &Value, node: &Value) -> Option<&'static str> {
     LISTS.iter().find(|(list, _)| status[list].as_array().is_some_and(|all| all.contains(node))).map(|(_, role)| *role)
 }
 
-/// The role of a node that is no member, from its own status. A federation's hosts need no membership.
+/// Returns the role of a non-member, based on its own status. A federation's hosts need not be members.
 pub fn outsider(own: &Value) -> &'static str {
     match own["applied"].as_u64() {
         None => "host",

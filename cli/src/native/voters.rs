@@ -11,12 +11,14 @@ use serde_json::Value;
 
 use crate::failure::Failure;
 
-/// A replica may still report the epoch before the last change, so a command tries this often.
+/// The maximum number of attempts. A replica may still report the epoch before the last change.
 const ATTEMPTS: u32 = 3;
 
-/// The status of a replica that is neither behind nor lies about a later epoch. `None`: no endpoint has epochs.
+/// Returns the status of a voter that is neither stale nor falsely reporting a later epoch, or `None` if no endpoint
+/// reports epochs.
 ///
-/// A liar could keep a change that is signed for a later epoch, and use it then. So the highest third does not count.
+/// A Byzantine replica could save a change signed for a future epoch and replay it then, so the f highest reported
+/// epochs are ignored.
 pub async fn status(client: &Client) -> Option<Value> {
     let mut all = Vec::new();
     for endpoint in client.endpoints() {
@@ -34,12 +36,12 @@ pub async fn status(client: &Client) -> Option<Value> {
     all.into_iter().nth(liars as usize)
 }
 
-/// Whether a status names this node as a voter.
+/// Whether `status` lists `node` as a voter.
 pub fn has_vote(status: &Value, node: &str) -> bool {
     status["voters"].as_array().is_some_and(|voters| voters.iter().any(|voter| voter == node))
 }
 
-/// Signs the change with the key in `key_file`, and returns the members after it.
+/// Signs and submits a membership change with the key in `key_file`, and returns the new membership.
 pub async fn change(
     client: &mut Client,
     mut now: Value,

@@ -1,4 +1,4 @@
-//! The options of `serve` for browser tabs and for a class.
+//! The `serve` options for browser tabs and class mode.
 
 use std::io::IsTerminal as _;
 use std::net::{SocketAddr, UdpSocket};
@@ -12,10 +12,10 @@ use quorumscope_node::{TabSettings, qr_code};
 use super::{ServeError, reachable};
 use crate::number::whole;
 
-/// The live view draws every tab beside native nodes, so they are few.
+/// The default and maximum number of tabs outside class mode. These are small because the live view draws every tab.
 const PLACES: (usize, usize) = (8, 32);
 
-/// The default and the most phones of a class. A phone that leads must write to all others.
+/// The default and maximum number of phones in class mode. A phone that is the leader must send to all others.
 const CLASS_PLACES: (usize, usize) = (100, 200);
 
 #[derive(Debug, clap::Args)]
@@ -52,24 +52,24 @@ fn lasting(text: &str) -> Result<Span, String> {
     if span >= Span::from_secs(1) { Ok(span) } else { Err("write 1s or more".into()) }
 }
 
-/// Reads a URL without a path.
+/// Parses an HTTP or HTTPS origin (a URL without a path).
 fn origin(text: &str) -> Result<String, &'static str> {
     let origin = text.parse::<Uri>().ok().and_then(|uri| {
         let scheme = uri.scheme_str().filter(|scheme| ["http", "https"].contains(scheme))?;
         Some(format!("{scheme}://{}{}", uri.host()?, uri.port_u16().map(|port| format!(":{port}")).unwrap_or_default()))
     });
-    // The parser passes over a fragment, a user and a port that is too high.
+    // Compare with the input, because the parser silently drops a fragment, user info and an out-of-range port.
     let origin = origin.filter(|origin| origin.eq_ignore_ascii_case(text.trim_end_matches('/')));
     origin.ok_or("write a URL without a path, as https://relay.example.org or http://192.168.1.7:8081")
 }
 
 impl Options {
-    /// Whether an option is set that means nothing without tabs.
+    /// Whether any option is set that only applies to tabs.
     pub fn are_set(&self) -> bool {
         self.places.is_some() || self.invitation_lasts.is_some() || self.public_url.is_some() || self.relay.is_some()
     }
 
-    /// The name in `--public-url`, which this process must answer to.
+    /// Returns the host name of `--public-url`, which the server must accept in the `Host` header.
     pub fn public_name(&self) -> Option<String> {
         Some(self.public_url.as_ref()?.parse::<Uri>().ok()?.host()?.into())
     }
@@ -103,7 +103,7 @@ impl Options {
         })
     }
 
-    /// The address of this machine on its network. Connecting a UDP socket asks the routing table, and sends nothing.
+    /// Returns this machine's LAN address. Connecting a UDP socket consults the routing table without sending a packet.
     fn own_address(&self, listens: SocketAddr) -> Result<SocketAddr, ServeError> {
         let routed = || {
             let socket = UdpSocket::bind("0.0.0.0:0").ok()?;
@@ -116,7 +116,7 @@ impl Options {
         }
     }
 
-    /// The line that says what a class needs.
+    /// Returns the startup message for class mode.
     pub fn what_runs(&self) -> String {
         format!(
             "A class with {} seats. Open the live cluster on the projector, and let the phones scan the code.",
@@ -125,7 +125,8 @@ impl Options {
     }
 }
 
-/// A link's QR code for a terminal, two rows in each line. Scanners need dark modules in a light margin.
+/// Renders a link as a QR code for the terminal, two module rows per line. Scanners need dark modules on a light
+/// background with a margin.
 pub fn printable_code(link: &str) -> String {
     const MARGIN: usize = 2;
     let rows = qr_code(link);

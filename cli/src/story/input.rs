@@ -1,4 +1,4 @@
-//! Feeds files, folders and standard input to the reader, in chunks.
+//! Feeds files, directories and standard input to the reader in chunks.
 
 use std::fs::{self, File};
 use std::io::{self, IsTerminal as _, Read};
@@ -12,7 +12,7 @@ use crate::failure::Failure;
 /// A chunk is large enough to make system calls rare, and small enough for the processor's cache.
 const CHUNK_BYTES: usize = 256 << 10;
 
-/// The name that stands for standard input.
+/// The path argument that denotes standard input.
 const STDIN: &str = "-";
 
 /// The name of the built-in sample: the logs of three etcd 3.4 members whose leader has a slow disk.
@@ -29,12 +29,12 @@ fn is_sample(path: &Path) -> bool {
     path == Path::new(SAMPLE) && path.symlink_metadata().is_err()
 }
 
-/// Reads all inputs. Also returns a sentence for each file that could not be read.
+/// Reads all inputs. Also returns an error message for each file that could not be read.
 pub fn read(paths: &[PathBuf]) -> Result<(Reader, Vec<String>), Failure> {
     if paths.is_empty() && io::stdin().is_terminal() {
         return Err(Failure::input("name the log of each member, or their folder, or pipe a log in"));
     }
-    // A wrong name is reported before a gigabyte is read.
+    // Check all paths first, so that a typo is reported before gigabytes are read.
     for path in paths.iter().filter(|path| *path != Path::new(STDIN) && !is_sample(path)) {
         fs::metadata(path).map_err(|error| Failure::reading(path, &error))?;
     }
@@ -63,7 +63,8 @@ struct Input {
 }
 
 impl Input {
-    /// Follows links, as Kubernetes keeps its logs behind them. Skips hidden entries, and pipes, which may never end.
+    /// Reads a directory recursively. Follows symlinks, which Kubernetes uses for logs. Skips hidden entries, and
+    /// pipes, which may never end.
     fn feed_folder(&mut self, folder: &Path) {
         let is_shown = |entry: &DirEntry| entry.depth() == 0 || !entry.file_name().as_encoded_bytes().starts_with(b".");
         let mut is_empty = true;

@@ -1,4 +1,4 @@
-//! The commands that read other systems: `open`, `watch` and `trace convert`.
+//! The commands that analyze other systems: `open`, `watch` and `trace convert`.
 
 pub mod convert;
 mod input;
@@ -17,7 +17,7 @@ fn json(story: &Story) -> Result<String, Failure> {
     Ok(text + "\n")
 }
 
-/// Runs a command's asynchronous part. It does not wait for name lookups that are still under way at the end.
+/// Runs `work` on a new single-threaded runtime. Does not wait for DNS lookups that are still pending at the end.
 pub fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::environment(format!("cannot start the event loop: {error}")))?;

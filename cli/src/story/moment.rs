@@ -1,14 +1,14 @@
-//! Reads a moment of a story, written as the report writes it.
+//! Parses a point in time on a `Story`'s axis, in the format that the report uses.
 
 use quorumscope_lab::scenario::read_span;
 use quorumscope_story::{At, Axis, Story, time};
 
 const DAY_US: At = 86_400_000_000;
 
-/// How many days are searched for a date. No log is thirty years long.
+/// The maximum number of days to search for a date (about 30 years).
 const MAX_DAYS: usize = 11_000;
 
-/// The moment that `text` names, or a sentence that says which ones there are.
+/// Parses `text` as a time within `story`. The error message states the valid range.
 pub fn read(story: &Story, text: &str) -> Result<At, String> {
     let at = match story.axis {
         _ if text == "end" => Some(story.end),
@@ -22,15 +22,15 @@ pub fn read(story: &Story, text: &str) -> Result<At, String> {
     })
 }
 
-/// The report rounds times down to milliseconds, so the first moment may be written too early.
+/// Checks that `at` is in range. The report truncates to milliseconds, so allow up to 999 µs before the start.
 fn within(story: &Story, at: At) -> Option<At> {
     let slack = if story.axis == Axis::Step { 0 } else { 999 };
     (story.begin.saturating_sub(slack)..=story.end).contains(&at).then_some(at.max(story.begin))
 }
 
-/// `2026-12-18 23:28:44.203` in UTC. A time without a date is its first occurrence in the story.
+/// Parses a UTC time such as `2026-12-18 23:28:44.203`. A time without a date means its first occurrence in `story`.
 fn wall(story: &Story, text: &str) -> Option<At> {
-    // A time from a quoted line has its own zone.
+    // A timestamp copied from a log line may have its own UTC offset.
     if text.get(19..).is_some_and(|rest| rest.contains(['+', '-'])) {
         return time::wall_time(text);
     }

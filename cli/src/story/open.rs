@@ -1,4 +1,4 @@
-//! `quorumscope open`: tells the story of other systems' logs, traces and histories.
+//! `quorumscope open`: analyzes the logs, traces and histories of other systems.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -85,7 +85,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     Ok(verdict(&story))
 }
 
-/// One line, also for a folder of a thousand wrong files.
+/// Summarizes `problems` in one line, even if a directory holds thousands of unreadable files.
 fn nothing_read(problems: &[String]) -> Failure {
     Failure::input(match problems {
         [] => "the input is empty; name the log of each member".to_owned(),

@@ -1,4 +1,4 @@
-//! Serves the built page and one story. The relay does it, so its checks of `Host` and `Origin` protect the story.
+//! Serves the page and one analysis. The relay acts as the server, so its `Host` and `Origin` checks protect the data.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -28,7 +28,7 @@ pub struct Page {
 }
 
 impl Page {
-    /// Whether the page is asked for. It is an error if it is, and has not been built.
+    /// Returns whether `--page` is set. Fails if it is set but the page has not been built.
     pub fn is_wanted(&self) -> Result<bool, Failure> {
         if self.page && page::choose(self.page_dir.as_deref()).text(PAGE).is_none() {
             let place = self.page_dir.as_ref().map_or("this binary or in dist".into(), |dir| dir.to_string_lossy());

@@ -1,4 +1,4 @@
-//! Asks one running server for its status. No request changes anything.
+//! Queries the status of one running server. All requests are read-only.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -18,10 +18,10 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 use crate::failure::Failure;
 
-/// A server that takes longer to answer is unknown. This is twice etcd's default election timeout.
+/// The request timeout, twice etcd's default election timeout. A slower server's status is treated as unknown.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// The longest answer. NATS lists all streams of an account, with under a kilobyte each.
+/// The maximum response size. NATS lists all streams of an account, at under a kilobyte each.
 const MAX_ANSWER_BYTES: usize = 32 << 20;
 
 /// The files for https, under the names that etcdctl gives them.
@@ -39,7 +39,8 @@ pub struct Tls {
 }
 
 impl Tls {
-    /// `None` without an authority. Unlike our nodes it allows TLS 1.2, the newest that etcd 3.5.1 speaks.
+    /// Builds a TLS connector, or returns `None` without `--cacert`. Unlike our own nodes, it allows TLS 1.2, the
+    /// newest version that etcd 3.5.1 supports.
     pub fn connector(&self) -> Result<Option<TlsConnector>, Failure> {
         let Some(cacert) = &self.cacert else { return Ok(None) };
         let mut roots = RootCertStore::empty();
@@ -58,10 +59,10 @@ impl Tls {
     }
 }
 
-/// The file's objects of one kind; at least one.
+/// Reads all PEM objects of type `T` from a file. Fails if there are none.
 fn pem<T: PemObject>(path: &Path, kind: &str) -> Result<Vec<T>, Failure> {
     let text = std::fs::read(path).map_err(|error| Failure::reading(path, &error))?;
-    // The parser's error may quote the file, and the file may be a key.
+    // Discard the parser's error, which could quote part of a private key.
     let found: Vec<T> = T::pem_slice_iter(&text).collect::<Result<_, _>>().unwrap_or_default();
     if found.is_empty() {
         return Err(Failure::input(format!("{} holds no PEM {kind}", path.display())));
@@ -69,7 +70,7 @@ fn pem<T: PemObject>(path: &Path, kind: &str) -> Result<Vec<T>, Failure> {
     Ok(found)
 }
 
-/// Completes an address, and drops its user, password and query. An error does not quote the address.
+/// Adds a default scheme to an address and strips its credentials and query. Errors never quote the address.
 pub fn base_url(text: &str, has_tls: bool) -> Result<String, Failure> {
     let (scheme, rest) = text.split_once("://").unwrap_or((if has_tls { "https" } else { "http" }, text));
     let rest = rest.rsplit_once('@').map_or(rest, |(_, rest)| rest);
@@ -81,31 +82,31 @@ pub fn base_url(text: &str, has_tls: bool) -> Result<String, Failure> {
     }
 }
 
-/// What is watched.
+/// The Raft group to watch.
 #[derive(Clone, Debug)]
 pub enum Group {
-    /// A cluster of etcd.
+    /// An etcd cluster.
     Etcd,
-    /// A stream of NATS JetStream, or else its meta group.
+    /// A NATS JetStream stream, or the meta group if `None`.
     Nats(Option<nats::Stream>),
 }
 
-/// One server.
+/// A client for one server's status endpoints.
 pub struct Source {
     url: String,
     tls: Option<TlsConnector>,
     connection: Option<Connection>,
-    /// The answer that names the server. It is asked for again after each failure, because the server may be new.
+    /// The cached response that identifies the server. Fetched again after a failure, in case the server was replaced.
     identity: Option<Bytes>,
 }
 
 impl Source {
-    /// Connects only when it is asked.
+    /// Creates a client that connects lazily.
     pub fn new(url: String, tls: Option<TlsConnector>) -> Self {
         Self { url, tls, connection: None, identity: None }
     }
 
-    /// The server's status, or why there is none.
+    /// Fetches the server's status.
     pub async fn ask(&mut self, group: &Group) -> Result<Status, String> {
         let known = self.identity.take();
         let (status, identity) = match group {
@@ -133,10 +134,10 @@ impl Source {
         status.map_err(|error| error.to_string())
     }
 
-    /// The body of the answer. It is empty if the server does not know the path.
+    /// Sends a request and returns the response body, which is empty for a 404.
     async fn call(&mut self, method: Method, path: &str) -> Result<Bytes, String> {
         let exchange = async {
-            // A connection that fails or is late is dropped with this future.
+            // On an error or timeout, the connection is dropped with this future.
             let mut connection = match self.connection.take().filter(Connection::is_open) {
                 Some(connection) => connection,
                 None => Connection::open(&self.url, self.tls.as_ref()).await?,
@@ -157,7 +158,7 @@ impl Source {
     }
 }
 
-/// hyper's own text is only "connection error"; its source says what happened.
+/// Returns the root cause's message. hyper's own message is just "connection error".
 fn innermost(error: &dyn std::error::Error) -> String {
     error.source().map_or_else(|| error.to_string(), innermost)
 }

@@ -1,6 +1,6 @@
-//! `quorumscope watch`: asks the members of a running cluster who leads, and records their answers as a story.
+//! `quorumscope watch`: polls the members of a running cluster for their status and records the responses.
 //!
-//! Each member has a task of its own, so one that is silent does not delay the others.
+//! Each member is polled by its own task, so an unresponsive member does not delay the others.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -22,10 +22,10 @@ use super::{block_on, json};
 use crate::failure::Failure;
 use crate::native::told_to_stop;
 
-/// How often the file and the page get the story. The page asks as often.
+/// How often the output file and the page are updated. The page polls at the same interval.
 const PUBLISH_EVERY: Duration = Duration::from_secs(1);
 
-/// Each question makes etcd collect memory statistics, which briefly stops it.
+/// The minimum polling interval. Each request makes etcd collect memory statistics, which briefly pauses it.
 const LEAST_INTERVAL: Duration = Duration::from_millis(50);
 
 const EXAMPLES: &str = "Examples:
@@ -83,7 +83,7 @@ fn parse_interval(text: &str) -> Result<Duration, String> {
     every.ok_or_else(|| format!("write at least {}ms", LEAST_INTERVAL.as_millis()))
 }
 
-/// A member's place among the URLs, and what it said.
+/// A member's index in the URL list, and its response.
 type Answer = (usize, Result<Status, String>);
 
 /// Runs the command.
@@ -131,13 +131,14 @@ async fn poll(index: usize, mut source: Source, group: Group, every: Duration, a
     }
 }
 
-/// Waits until a member answers, and returns the lines to print. If none does, an address or a certificate is wrong.
+/// Waits for the first successful response and returns the lines to print. Fails if no member responds, which suggests
+/// a wrong address or certificate.
 async fn first_answer(recording: &mut Recording, answers: &mut mpsc::Receiver<Answer>) -> Result<String, Failure> {
     let mut lines = String::new();
     while !recording.has_answer() {
         let answer = if recording.has_asked_all() { None } else { answers.recv().await };
         let Some(answer) = answer else {
-            // The members mostly fail for one reason, so the first stands for all.
+            // Members usually fail for the same reason, so report only the first error.
             let first = recording.story().problems.into_iter().next().unwrap_or_default();
             let hint = "No member answers; check each URL, and for https the certificates.";
             return Err(Failure::environment(format!("{first} {hint}")));
@@ -147,7 +148,7 @@ async fn first_answer(recording: &mut Recording, answers: &mut mpsc::Receiver<An
     Ok(lines)
 }
 
-/// Records until the time is over, a signal comes, or the output is closed.
+/// Records responses until `--for` elapses, a signal arrives or standard output is closed.
 async fn follow(
     options: &Options,
     mut recording: Recording,
@@ -168,7 +169,7 @@ async fn follow(
     publish(&recording).map(|()| ExitCode::SUCCESS)
 }
 
-/// Records an answer, and returns a line for each change. A server's words may not steer the terminal.
+/// Records a response and returns one line per change. Control characters are replaced to prevent terminal injection.
 fn take(recording: &mut Recording, (source, result): Answer) -> String {
     let at = now();
     let line =
@@ -176,12 +177,12 @@ fn take(recording: &mut Recording, (source, result): Answer) -> String {
     recording.take(source, at, result).into_iter().map(line).collect()
 }
 
-/// Returns whether the output is still open.
+/// Prints `lines` and returns whether standard output is still open.
 fn print(lines: &str) -> bool {
     io::stdout().write_all(lines.as_bytes()).is_ok()
 }
 
-/// Replaces the file in one step, so a reader never sees half a story.
+/// Replaces the file atomically, so that readers never see a partial write.
 fn save(path: &Path, json: &str) -> Result<(), Failure> {
     // Renaming would replace a device such as /dev/null with a file.
     if path.exists() && !path.is_file() {

@@ -1,7 +1,7 @@
-//! `quorumscope test`: runs the user's own program as a cluster, and finds, repeats and shrinks a failure.
+//! `quorumscope test`: runs the user's program as a cluster, and finds, reproduces and shrinks failures.
 //!
 //! `runner` starts the nodes of one run, in virtual time (`supervisor`) or in `real_time`. `sweep` runs the seeds on
-//! all cores, and `report` prints.
+//! all cores, and `report` prints the results.
 
 mod real_time;
 mod report;
@@ -109,7 +109,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     if let Some(checked) = &swept.kept {
         let seed = checked.ran.scenario.seed;
         let name = if file.is_some() { "scenario".into() } else { format!("seed-{seed}") };
-        // The failure comes first. The user reads it during the shrink, and also if no file can be written.
+        // Print the failure first, so that the user sees it during shrinking and even if writing a file fails.
         if let Some(finding) = checked.verdict.failure.as_ref().filter(|_| !arguments.json) {
             crate::report::print(&finding.to_string())?;
         }
@@ -172,7 +172,7 @@ fn write(arguments: &Arguments, name: &str, text: &str) -> Result<PathBuf, Failu
     Ok(path)
 }
 
-/// The command that runs this scenario, or else this seed.
+/// Returns the command line that reruns `scenario` if given, otherwise `seed`.
 fn command(arguments: &Arguments, scenario: Option<&Path>, seed: u64) -> String {
     let Arguments { nodes, until, faults, .. } = arguments;
     let options = match scenario {

@@ -1,4 +1,4 @@
-//! A node in real time: pipes and the wall clock. It works on every system, and no run repeats.
+//! Runs a node in real time, using pipes and the wall clock. This is portable, but runs are not reproducible.
 
 use std::io::{self, Read, Write as _};
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
@@ -11,24 +11,25 @@ use quorumscope_core::types::{Span, Time};
 use quorumscope_lab::guest::{Guest, Input, Output, Trouble};
 use rustix::process::{Pid, Signal, kill_process_group};
 
-/// How often the run looks for a node's output.
+/// How often a node's output is polled.
 const POLL: Span = Span::from_millis(1);
 
-/// How long a node has for its last output, once it has exited or its stdin has ended.
+/// How long to wait for remaining output after a node has exited or its stdin was closed.
 const LAST_WORDS: Duration = Duration::from_secs(1);
 
-/// A stream waits in at most so many chunks of so many bytes. Then the node's writes block.
+/// The buffer limit per output stream: (number of chunks, bytes per chunk). When it is full, the node's writes block.
 const CHUNKS: (usize, usize) = (64, 64 << 10);
 
-/// The keeper leads the node's process group, and kills it when its own stdin ends. So the node ends with this command,
-/// even after SIGKILL. The kernel sends SIGHUP and SIGCONT to a paused group that has lost its parent.
+/// A shell script that leads the node's process group and kills the group when its stdin closes. The node therefore
+/// dies with this command, even after SIGKILL. SIGHUP is ignored because the kernel sends it, with SIGCONT, to a
+/// stopped group that has been orphaned.
 const KEEPER: &str = "trap '' HUP; read -r line; kill -s KILL 0";
 
-/// One node in real time.
+/// A node process that runs in real time.
 pub struct RealTime {
     keeper: Child,
     node: Child,
-    /// Time 0 of the run.
+    /// The start of the run.
     began: Instant,
     stdin: Option<Sender<String>>,
     stdout: Receiver<Vec<u8>>,
@@ -55,7 +56,7 @@ impl RealTime {
     }
 
     fn signal(&self, signal: Signal) {
-        // A group that is gone needs no signal.
+        // Ignore the error if the process group has already exited.
         let _ = kill_process_group(Pid::from_child(&self.keeper), signal);
     }
 }
@@ -87,12 +88,12 @@ impl Guest for RealTime {
 impl Drop for RealTime {
     fn drop(&mut self) {
         self.signal(Signal::KILL);
-        // The node may have left its group.
+        // Also kill the node directly, in case it left its process group.
         let _ = (self.node.kill(), self.node.wait(), self.keeper.wait());
     }
 }
 
-/// Reads a pipe on a thread of its own.
+/// Spawns a thread that reads `pipe` in chunks.
 fn chunks(mut pipe: impl Read + Send + 'static) -> io::Result<Receiver<Vec<u8>>> {
     let (sender, receiver) = mpsc::sync_channel(CHUNKS.0);
     thread::Builder::new().spawn(move || {

@@ -1,4 +1,4 @@
-//! What `quorumscope test` prints after the failure itself. The JSON shape is a contract: fields are never renamed.
+//! The summary that `quorumscope test` prints after any failure. The JSON shape is stable: fields are never renamed.
 
 use std::borrow::Cow;
 use std::path::Path;
@@ -17,15 +17,15 @@ pub struct Report {
     time: &'static str,
     runs: u64,
     seeds_failed: u64,
-    /// How many runs broke nothing, but left the check of linearizability without a verdict.
+    /// The number of runs with no violation but an undecided linearizability check.
     seeds_undecided: u64,
-    /// The checks that held in a run without a failure.
+    /// The checks that passed in at least one successful run.
     checks: Vec<String>,
-    /// The time that passed in all runs together.
+    /// The total duration of all runs.
     simulated_ms: f64,
-    /// The digest of the first failure, or of the only run. Real time has none.
+    /// The digest of the first failing run, or of the only run. `None` in real time.
     digest: Option<String>,
-    /// The file with the journal of that run.
+    /// The path of that run's journal.
     pub journal: Option<String>,
     pub first_failure: Option<Failed>,
 }
@@ -154,8 +154,8 @@ fn counted(count: u64, one: &str) -> String {
     format!("{count} {one}{}", if count == 1 { "" } else { "s" })
 }
 
-/// A word as a shell reads it.
+/// Quotes `word` for a POSIX shell.
 pub fn quoted(word: &str) -> Cow<'_, str> {
-    // Only a NUL cannot be quoted, and no argument holds one.
+    // Quoting only fails for NUL, which cannot occur in an argument.
     shlex::try_quote(word).unwrap_or(Cow::Borrowed(word))
 }

@@ -1,4 +1,4 @@
-//! Starts the nodes of one run, plays it, and checks its journal.
+//! Starts the nodes of one run, executes the scenario and checks the journal.
 
 use std::io;
 use std::process::ExitCode;
@@ -14,7 +14,7 @@ use super::real_time::RealTime;
 use super::supervisor;
 use crate::failure::Failure;
 
-/// The random bytes of node 0 have this stream, and those of the other nodes the following ones.
+/// The RNG stream id for node 0's random bytes. Node `n` uses `CONCERN + n`.
 const CONCERN: u64 = 0x_B17E_0000;
 
 /// Runs the user's program.
@@ -36,7 +36,8 @@ pub struct BecomeNode {
 }
 
 impl Runner {
-    /// Chooses virtual time if the system allows it, and says so if it does not.
+    /// Uses virtual time unless `wants_real_time` is set. Warns and falls back to real time if the system lacks
+    /// support.
     pub fn new(command: &[String], wants_real_time: bool) -> Self {
         let warn = |reason: &io::Error| {
             eprintln!("quorumscope: {reason}, so the nodes run in real time, and a run cannot be repeated or shrunk");
@@ -51,14 +52,14 @@ impl Runner {
         self.is_virtual
     }
 
-    /// Prepares the calling thread for runs. Each thread that runs at the same time needs another number.
+    /// In virtual time, pins the calling thread to a core. Concurrent threads must pass distinct values of `number`.
     pub fn settle(&self, number: usize) {
         if self.is_virtual {
             supervisor::pin(number);
         }
     }
 
-    /// Runs a scenario with further faults drawn on top.
+    /// Runs a scenario with additional randomly generated faults.
     pub fn run(&self, scenario: &Scenario, faults: Faults) -> Result<Checked, Failure> {
         let ran = if self.is_virtual {
             let rng = |node| Rng::new(scenario.seed, CONCERN + u64::from(node));
@@ -93,7 +94,7 @@ pub fn become_node(arguments: &BecomeNode) -> Result<ExitCode, Failure> {
     Err(Failure::input(error.to_string()))
 }
 
-/// Other systems have no supervisor.
+/// A stub for platforms that do not support the supervisor.
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
 mod supervisor {
     use std::convert::Infallible;

@@ -1,6 +1,6 @@
 //! Runs a range of seeds on several threads.
 //!
-//! Threads take seeds in order. After a failure no later seed begins, so the sweep finds the lowest failing seed.
+//! Threads take seeds in order and start no higher seed after a failure, so the sweep finds the lowest failing seed.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -20,11 +20,11 @@ pub struct Swept {
     pub runs: u64,
     pub seeds_failed: u64,
     pub seeds_undecided: u64,
-    /// The checks that held in a run without a failure.
+    /// The checks that passed in at least one successful run.
     pub held: BTreeSet<String>,
-    /// The time that passed in all runs together.
+    /// The total duration of all runs.
     pub simulated: Time,
-    /// The lowest failing run, or the only run.
+    /// The failing run with the lowest seed, or the only run.
     pub kept: Option<Checked>,
 }
 

@@ -1,4 +1,4 @@
-//! `keys` and `cluster`, as processes.
+//! End-to-end tests of `keys` and `cluster`.
 
 use std::io::{BufRead as _, BufReader};
 use std::net::{TcpListener, TcpStream};
@@ -9,7 +9,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::{folder, quorumscope, refused, text};
 
-/// A running `quorumscope cluster`. Dropping it kills it.
+/// A running `quorumscope cluster`, killed on drop.
 struct Cluster {
     child: Child,
     output: BufReader<ChildStdout>,
@@ -50,7 +50,7 @@ fn ports(base: u16) -> impl Iterator<Item = (&'static str, u16)> {
     [1, 2, 3, 4, 101, 102, 103, 104].into_iter().map(move |offset| ("127.0.0.1", base + offset))
 }
 
-/// The range lies below the ports that the kernel hands out, and no other test uses it.
+/// Finds a free base port. The range is below the ephemeral ports, and no other test uses it.
 fn free_base() -> u16 {
     let bases = (0..20).map(|step| 9_400 + 4 * ((std::process::id() + step) % 20) as u16);
     bases.into_iter().find(|base| ports(*base).all(|address| TcpListener::bind(address).is_ok())).expect("free ports")
@@ -66,6 +66,7 @@ fn eventually(what: &str, holds: impl Fn() -> bool) {
     assert!(tries.is_some(), "{what}");
 }
 
+/// The cluster keeps its data and membership, survives the loss of a node, and stops with its supervisor.
 #[test]
 fn a_cluster_keeps_its_data_outlives_a_node_and_leaves_no_process() {
     let (dir, port) = (folder("cluster").display().to_string(), free_base());
@@ -109,7 +110,7 @@ fn a_cluster_keeps_its_data_outlives_a_node_and_leaves_no_process() {
 
     let mut cluster = Cluster::start(&dir, port);
     let told = &cluster.announcement;
-    // On a starved machine the command stops waiting for a leader.
+    // On an overloaded machine, the command may time out waiting for a leader and print "unknown".
     assert!(has(told, "n4", "voter") && has(told, "n3", "removed") || told.contains("unknown"), "{told}");
     eventually("n3 is still removed", || has(&admin(&["status"]), "n3", "removed"));
     kill_process(cluster.nodes[0], Signal::KILL).expect("it runs");

@@ -1,4 +1,4 @@
-//! Does `figure` draw what its arguments say?
+//! Tests of `quorumscope figure`.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! The coordinator's I/O: it fills the queue and answers the workers.
+//! The coordinator's I/O: publishes jobs and responds to workers.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -15,19 +15,19 @@ use crate::explore::sweep::{Swept, progress};
 use crate::failure::Failure;
 use crate::story::block_on;
 
-/// How often the coordinator looks whether the queue has lost its jobs.
+/// How often the coordinator checks whether the queue has lost its jobs.
 const CHECK_EVERY: Duration = Duration::from_secs(2);
 
 struct Coordinator<'a> {
     server: Server,
     plans: &'a Plans,
     ledger: Ledger,
-    /// The subject of this sweep's jobs.
+    /// The NATS subject for this sweep's jobs.
     subject: String,
     bar: ProgressBar,
 }
 
-/// Hands out all seeds, and waits for their results.
+/// Distributes all seeds to workers and waits for the results.
 pub(in crate::explore) fn coordinate(url: &str, plans: &Plans) -> Result<Swept, Failure> {
     block_on(async {
         let began = Instant::now();
@@ -43,7 +43,7 @@ pub(in crate::explore) fn coordinate(url: &str, plans: &Plans) -> Result<Swept, 
         };
         let outcome = coordinator.serve(format!("{COORDINATORS}{id}")).await;
         coordinator.bar.finish_and_clear();
-        // This only tidies up: workers drop the jobs of a coordinator that has ended.
+        // Best-effort cleanup: workers also drop the jobs of a coordinator that has exited.
         let _ = timeout(CHECK_EVERY, queue.purge().filter(&coordinator.subject)).await;
         outcome.map(|()| Swept { tally: coordinator.ledger.tally().clone(), failure: None, took: began.elapsed() })
     })
@@ -52,7 +52,7 @@ pub(in crate::explore) fn coordinate(url: &str, plans: &Plans) -> Result<Swept, 
 impl Coordinator<'_> {
     async fn serve(&mut self, address: String) -> Result<(), Failure> {
         let mut requests = self.server.client.subscribe(address).await.map_err(|error| self.server.refused(&error))?;
-        // A server that refuses the first job will refuse the others too.
+        // Fail early: a server that rejects the first job will reject the others too.
         if let Some(seeds) = self.ledger.offer() {
             self.publish(seeds).await?;
         }
@@ -62,7 +62,7 @@ impl Coordinator<'_> {
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while !self.ledger.is_finished() {
             while let Some(seeds) = self.ledger.offer() {
-                // A later check offers the job again.
+                // If publishing fails, `offer_lost_jobs` retries later.
                 let _ = self.publish(seeds).await;
             }
             tokio::select! {
@@ -72,7 +72,7 @@ impl Coordinator<'_> {
                         continue;
                     };
                     let answer = self.on_request(request)?;
-                    // Without an answer, the worker leaves the job in the queue.
+                    // If the response is lost, the worker leaves the job in the queue.
                     let _ = self.server.client.publish(reply, encode(&answer).into()).await;
                 }
                 _ = checks.tick() => self.offer_lost_jobs().await,
@@ -103,7 +103,8 @@ impl Coordinator<'_> {
         }
     }
 
-    /// A job stays in the queue until its result is counted. So if the queue is empty, all open jobs are lost.
+    /// Republishes all open jobs if the queue is empty. A job stays queued until its result is counted, so an empty
+    /// queue means that they were lost.
     async fn offer_lost_jobs(&self) {
         if !self.server.is_connected() {
             return;

@@ -1,6 +1,6 @@
-//! The coordinator's decisions: which range to offer, which result to count, and when the sweep is over.
+//! The coordinator's state machine: assigns seed ranges, deduplicates results and detects the end of the sweep.
 //!
-//! It does no I/O. The queue may lose a job or deliver it twice, so only this ledger tells what is done.
+//! This module does no I/O. The queue may lose or duplicate jobs, so the ledger is the source of truth for progress.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -8,27 +8,27 @@ use std::time::Duration;
 
 use crate::explore::tally::Tally;
 
-/// A job lasts about this long: a killed worker loses little, and the server has little to do.
+/// The target duration of a job: short enough that a killed worker loses little, long enough to keep server load low.
 const JOB: Duration = Duration::from_secs(10);
 
-/// The size of a job before any worker has told its speed, and of the last jobs.
+/// The job size, in seeds, before the workers' speed is known and near the end of the sweep.
 const SMALL_JOB_SEEDS: u64 = 8;
 
-/// The jobs that wait for a worker. Each claim makes room for another, so any number of workers stays busy.
+/// The number of unclaimed jobs to keep queued. Each claim frees a slot, so any number of workers stays busy.
 const WAITING_JOBS: usize = 8;
 
-/// A range that this many workers took without a result probably ends each worker that runs it.
+/// The maximum number of claims per job. A job claimed this often without a result probably crashes its workers.
 pub(super) const MAX_CLAIMS: u32 = 10;
 
 /// The state of one sweep.
 pub(super) struct Ledger {
-    /// The seeds that no job has had yet.
+    /// The seeds not yet assigned to a job.
     fresh: Range<u64>,
     keep_going: bool,
-    /// The jobs without a result, by their first seed.
+    /// The jobs without a result, keyed by their first seed.
     open: BTreeMap<u64, Open>,
     tally: Tally,
-    /// The time that the workers spent on the runs of the tally.
+    /// The total time that workers spent on the runs in `tally`.
     worked: Duration,
 }
 
@@ -37,13 +37,13 @@ struct Open {
     claims: u32,
 }
 
-/// The answer to a worker that has fetched a job.
+/// The outcome of a worker's attempt to claim a job.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Claim {
     Granted,
     /// The range has a result, or the sweep no longer needs one.
     Needless,
-    /// See [`MAX_CLAIMS`].
+    /// The job has exceeded [`MAX_CLAIMS`].
     TooOften,
 }
 
@@ -52,7 +52,7 @@ impl Ledger {
         Self { fresh: seeds, keep_going, open: BTreeMap::new(), tally: Tally::default(), worked: Duration::ZERO }
     }
 
-    /// The next job for the queue, unless enough are waiting.
+    /// Returns the next job to enqueue, or `None` if no seeds are left or enough jobs are unclaimed.
     pub(super) fn offer(&mut self) -> Option<Range<u64>> {
         if self.fresh.is_empty() || self.open.values().filter(|job| job.claims == 0).count() >= WAITING_JOBS {
             return None;
@@ -70,7 +70,7 @@ impl Ledger {
         Some(job)
     }
 
-    /// A worker wants to run these seeds.
+    /// Records a worker's claim on `seeds` and decides whether it may run them.
     pub(super) fn claim(&mut self, seeds: &Range<u64>) -> Claim {
         let Some(job) = self.job(seeds) else { return Claim::Needless };
         job.claims += 1;
@@ -92,7 +92,7 @@ impl Ledger {
         }
     }
 
-    /// The jobs without a result.
+    /// Returns the jobs that have no result yet.
     pub(super) fn open(&self) -> Vec<Range<u64>> {
         self.open.iter().map(|(first, job)| *first..job.end).collect()
     }
@@ -130,6 +130,7 @@ mod tests {
         tally
     }
 
+    /// The final tally equals that of a sweep on a single machine.
     #[test]
     fn results_that_come_twice_late_or_never_give_the_tally_of_one_machine() {
         for (round, keep_going) in (0..100).zip([true, false].into_iter().cycle()) {

@@ -1,10 +1,11 @@
-//! Spreads a sweep over workers that come and go, through a JetStream work queue.
+//! Distributes a sweep over a changing set of workers through a JetStream work queue.
 //!
-//! The coordinator puts ranges of seeds into the queue. A worker fetches one, claims it from the coordinator, runs it,
-//! hands in the result, and only then acknowledges the job. The server gives the job of a silent worker to another one.
-//! Claims and results are plain requests, so a worker notices a coordinator that has ended and drops its jobs.
+//! The coordinator enqueues seed ranges. A worker fetches one, claims it from the coordinator, runs it, submits the
+//! result, and only then acknowledges the job. The server redelivers the job of an unresponsive worker. Claims and
+//! results are plain NATS requests, so a worker detects that a coordinator has exited and drops its jobs.
 //!
-//! Read `ledger` first: it decides. `coordinator` and `worker` do the I/O. A sweep does not outlive its coordinator.
+//! Start with `ledger`, which holds the logic. `coordinator` and `worker` do the I/O. A sweep does not outlive its
+//! coordinator.
 
 mod coordinator;
 mod ledger;
@@ -28,16 +29,16 @@ pub(super) use worker::work;
 /// All sweeps share this stream.
 const STREAM: &str = "QUORUMSCOPE_EXPLORE";
 
-/// A sweep's jobs have this subject, followed by the sweep's id.
+/// The subject prefix for jobs. The sweep's id is appended.
 const JOBS: &str = "quorumscope.explore.jobs.";
 
-/// A sweep's coordinator listens on this subject, followed by the sweep's id.
+/// The subject prefix on which coordinators listen. The sweep's id is appended.
 const COORDINATORS: &str = "quorumscope.explore.coordinators.";
 
-/// The server forgets a job after this time. A coordinator that still needs it offers it again.
+/// The server expires a job after this time. A coordinator that still needs the job republishes it.
 const JOB_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
 
-/// The client's default of a minute would hide a dead server for three minutes.
+/// The ping interval. With the client's default of one minute, detecting a dead server would take three minutes.
 const PING_EVERY: Duration = Duration::from_secs(5);
 
 /// A message in the queue.
@@ -51,21 +52,21 @@ struct Job {
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Request {
-    /// The worker has fetched this job. It names its own engine.
+    /// Claims a fetched job. `engine` is the worker's own engine version.
     Claim(Job),
-    /// The worker has run these seeds, or tells why they cannot run.
+    /// Reports the result for `seeds`, or the error that prevented running them.
     Result { seeds: Range<u64>, tally: Result<Tally, String>, took: Duration },
 }
 
-/// The coordinator's answer.
+/// The coordinator's response to a worker.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Answer {
-    /// The worker is to run the job with these options.
+    /// The worker should run the job with these options.
     Run(Box<Search>),
     /// The job needs no more work.
     Done,
-    /// The worker has another engine, and must leave the job to others.
+    /// The worker's engine version differs, so it must leave the job to other workers.
     OtherEngine,
 }
 
@@ -78,7 +79,7 @@ struct Server {
 }
 
 impl Server {
-    /// Fails if the first connection does. Later the client reconnects for as long as it takes.
+    /// Connects to the server. Fails if the first attempt fails; after that, the client reconnects indefinitely.
     async fn connect(url: &str) -> Result<Self, Failure> {
         let url = Url::parse(url)?;
         let (name, options) = (url.name(), url.options());
@@ -91,7 +92,7 @@ impl Server {
         });
         let client = options.connect(url.0.clone()).await.map_err(|error| url.failure(&error))?;
         let jetstream = jetstream::new(client.clone());
-        // Other errors of this call come from fields that old servers lack.
+        // Ignore `Other` errors, which are caused by fields that old servers omit.
         if let Err(error) = jetstream.query_account().await
             && error.kind() != AccountErrorKind::Other
         {
@@ -101,7 +102,7 @@ impl Server {
         Ok(Self { name, client, jetstream })
     }
 
-    /// The work queue. It is created if it is missing, also after the server has lost its store.
+    /// Returns the work queue, creating it if it is missing (for example after the server has lost its storage).
     async fn queue(&self) -> Result<stream::Stream, Failure> {
         let config = stream::Config {
             name: STREAM.into(),
@@ -118,13 +119,13 @@ impl Server {
         Failure::environment(format!("{} refuses the queue {STREAM} ({error}); {advice}", self.name))
     }
 
-    /// While this is false, the client keeps messages and sends them late.
+    /// Whether the client is connected. While disconnected, it buffers outgoing messages.
     fn is_connected(&self) -> bool {
         self.client.connection_state() == async_nats::connection::State::Connected
     }
 }
 
 fn encode(message: &impl Serialize) -> Vec<u8> {
-    // These types have only strings as keys, so they always have a JSON form.
+    // Serialization cannot fail, because all map keys in these types are strings.
     serde_json::to_vec(message).unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! A worker: it runs one job at a time on all its threads.
+//! The worker side of a distributed sweep. A worker runs one job at a time on all its threads.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -21,16 +21,16 @@ use crate::story::block_on;
 /// All workers share this consumer.
 const CONSUMER: &str = "workers";
 
-/// The server gives a job to another worker after this time without a sign of progress.
+/// The server redelivers a job after this long without a progress acknowledgement.
 const SILENCE: Duration = Duration::from_secs(10);
 
-/// Several signs fit into [`SILENCE`], so one may be lost.
+/// The interval between progress acknowledgements. Several fit into [`SILENCE`], so losing one is harmless.
 const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 
-/// How long one fetch waits for a job, and the pause after one that failed.
+/// The timeout of one fetch, and the delay after a failed one.
 const FETCH: Duration = Duration::from_secs(1);
 
-/// Runs jobs until a signal ends the process, or until none has come for `idle`.
+/// Runs jobs until a signal terminates the process, or until no job has arrived for `idle`.
 pub(in crate::explore) fn work(url: &str, threads: usize, idle: Option<Duration>) -> Result<(), Failure> {
     block_on(async {
         let server = Server::connect(url).await?;
@@ -42,7 +42,7 @@ pub(in crate::explore) fn work(url: &str, threads: usize, idle: Option<Duration>
                 sleep(FETCH).await;
                 continue;
             }
-            // Without a job, the server may have lost the consumer.
+            // Recreate the consumer after an empty fetch, because the server may have lost it.
             let known = if jobs.is_some() { jobs.take() } else { consumer(&server).await.ok() };
             let pause = sleep(FETCH);
             let Some(message) = fetch(known.as_ref()).await else {
@@ -52,7 +52,7 @@ pub(in crate::explore) fn work(url: &str, threads: usize, idle: Option<Duration>
             run(&server, &message, threads).await?;
             (jobs, last_job) = (known, Instant::now());
         }
-        // The last acknowledgement may still be in the client.
+        // The last acknowledgement may still be in the client's buffer.
         let _ = timeout(FETCH, server.client.flush()).await;
         Ok(())
     })
@@ -68,12 +68,12 @@ async fn consumer(server: &Server) -> Result<PullConsumer, Failure> {
     server.queue().await?.get_or_create_consumer(CONSUMER, config).await.map_err(|error| server.refused(&error))
 }
 
-/// Takes one job. A stream of messages would fetch ahead, and those jobs would time out while they wait here.
+/// Fetches a single job. A message stream would prefetch jobs, which would then time out in the local buffer.
 async fn fetch(jobs: Option<&PullConsumer>) -> Option<Message> {
     jobs?.batch().max_messages(1).expires(FETCH).messages().await.ok()?.next().await?.ok()
 }
 
-/// A job that is not acknowledged here comes back after [`SILENCE`], so a lost message needs no other care.
+/// Runs one job. An unacknowledged job is redelivered after [`SILENCE`], so lost messages need no extra handling.
 async fn run(server: &Server, message: &Message, threads: usize) -> Result<(), Failure> {
     let Ok(Job { engine, seeds }) = serde_json::from_slice(&message.payload) else {
         eprintln!("quorumscope: a message on {} is no job, and is dropped", message.subject.escape_debug());
@@ -83,7 +83,7 @@ async fn run(server: &Server, message: &Message, threads: usize) -> Result<(), F
     let coordinator = message.subject.replacen(JOBS, COORDINATORS, 1);
     let ask = async |request| match server.client.request(coordinator.clone(), encode(&request).into()).await {
         Ok(answer) => serde_json::from_slice(&answer.payload).ok(),
-        // The coordinator has ended. If it has only lost its connection, it offers the job again.
+        // No responders means that the coordinator has exited. If it was only disconnected, it republishes the job.
         Err(error) => (error.kind() == RequestErrorKind::NoResponders).then_some(Answer::Done),
     };
     let mut answer = ask(Request::Claim(Job { engine: ENGINE.into(), seeds: seeds.clone() })).await;

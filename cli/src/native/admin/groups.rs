@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::names;
 use crate::failure::Failure;
 
-/// Repeats a change of members until no group is pending, and returns the last answer.
+/// Retries a membership change until no group is pending, and returns the last response.
 pub(super) async fn change(client: &mut Client, change: &Value) -> Result<Value, Failure> {
     let deadline = Instant::now() + client.patience();
     loop {
@@ -27,7 +27,7 @@ pub(super) async fn change(client: &mut Client, change: &Value) -> Result<Value,
     }
 }
 
-/// Adds the part of each region to a gateway's backup, except for the `skipped` ones.
+/// Adds each region's backup to a gateway's backup, except for the `skipped` regions.
 pub(super) async fn complete(client: &Client, saved: &mut Option<Saved>, skipped: &[String]) -> Result<(), Failure> {
     let (parts, lacking) = match saved {
         Some(Saved::Federation { parts, lacking }) => (parts, lacking),

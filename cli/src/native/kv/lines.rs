@@ -1,6 +1,6 @@
-//! The lines of `kv list` and `kv watch`.
+//! Output formatting for `kv list` and `kv watch`.
 //!
-//! Another client chooses the keys and the values. So they are escaped: none can forge a line or steer a terminal.
+//! Keys and values come from other clients, so they are escaped to prevent forged lines and terminal escape injection.
 
 use std::io::{self, Write as _};
 
@@ -21,7 +21,7 @@ pub(super) fn change(Change { key, revision, effect }: &Change) -> String {
     }
 }
 
-/// Writes to standard output at once. Returns whether it still has a reader.
+/// Writes to standard output and flushes. Returns `false` on a broken pipe.
 pub(super) fn print(bytes: &[u8]) -> Result<bool, Failure> {
     let mut output = io::stdout().lock();
     match output.write_all(bytes).and_then(|()| output.flush()) {
@@ -31,7 +31,7 @@ pub(super) fn print(bytes: &[u8]) -> Result<bool, Failure> {
     }
 }
 
-/// Bash's `printf %b` reverses it.
+/// Escapes control characters, backslashes and invalid UTF-8. Bash's `printf %b` reverses the escaping.
 fn escape(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {

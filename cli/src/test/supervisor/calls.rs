@@ -1,4 +1,4 @@
-//! The system calls that the supervisor answers, or holds back until they would not block.
+//! The system calls that the supervisor emulates, or delays until they would not block.
 
 use std::os::fd::OwnedFd;
 
@@ -14,7 +14,7 @@ use super::memory::Memory;
 use super::tree::Tree;
 use super::wait::{Thread, Wait};
 
-/// The calls at which the filter stops a thread.
+/// The system calls that the seccomp filter traps.
 #[rustfmt::skip]
 pub const TRAPPED: &[i64] = &[
     libc::SYS_clock_gettime, libc::SYS_gettimeofday, libc::SYS_time,
@@ -29,31 +29,31 @@ pub const TRAPPED: &[i64] = &[
 /// The monotonic clock at the start of a run.
 const MONOTONIC_NS: u64 = 1_000_000_000_000;
 
-/// How far a reading moves the clock, so that no two readings are equal.
+/// How far each clock read advances the clock, so that no two reads return the same value.
 const READING_NS: u64 = 100;
 
-/// Deadlines are rounded up to this, so that a very short sleep in a loop does not cost a step each time.
+/// Deadlines are rounded up to a multiple of this, so that a loop of very short sleeps does not cost a step each.
 const GRAIN_NS: u64 = 100_000;
 
-/// A thread spins if it reads a clock this often without waiting. It then sleeps for [`SPIN_NS`].
+/// After this many clock reads without blocking, a thread is considered spinning and sleeps for [`SPIN_NS`].
 const SPIN_READS: u32 = 300;
 
-/// A thread spins if it polls this often in vain.
+/// After this many unsuccessful polls, a thread is considered spinning.
 const SPIN_POLLS: u32 = 4;
 
-/// A thread spins if it yields this often.
+/// After this many yields, a thread is considered spinning.
 const SPIN_YIELDS: u32 = 50;
 
-/// How long a thread that spins waits.
+/// How long a spinning thread is put to sleep.
 const SPIN_NS: u64 = 5_000_000;
 
-/// The most descriptors of a `poll` or a `select` that are watched.
+/// The maximum number of descriptors watched in one `poll` or `select`.
 const MAX_DESCRIPTORS: u64 = 1_024;
 
-/// The most random bytes of one call. A caller must expect fewer than it asked for.
+/// The maximum number of random bytes per call. Callers must handle short reads anyway.
 const MAX_RANDOM_BYTES: u64 = 1 << 20;
 
-/// Whether a thread keeps its turn after a stop.
+/// Whether a thread keeps running after a ptrace stop.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Turn {
     GoesOn,
@@ -62,29 +62,29 @@ pub enum Turn {
 
 /// An armed `timerfd`.
 pub struct Timer {
-    /// The process and its descriptor.
+    /// The owning process and its descriptor number.
     owner: (nix::unistd::Pid, u64),
     copy: OwnedFd,
     pub deadline_ns: u64,
     interval_ns: u64,
 }
 
-/// What becomes of a system call.
+/// How the supervisor handles a trapped system call.
 enum Reply {
-    /// The kernel carries it out.
+    /// Let the kernel execute the call.
     Pass,
-    /// It returns this at once.
+    /// Skip the call and return this value immediately.
     Answer(i64),
-    /// It returns 0, and other threads run first.
+    /// Return 0 and let other threads run first.
     Yield,
-    /// It waits, at most for so many nanoseconds.
+    /// Block the thread, with an optional timeout in nanoseconds.
     Wait(Wait, Option<u64>),
-    /// The node does this, which virtual time cannot follow.
+    /// Virtual time cannot emulate the call. The string describes what the node did.
     Unsupported(String),
 }
 
 impl Tree {
-    /// Handles a thread that stands at a trapped call.
+    /// Handles a thread that is stopped at a trapped system call.
     pub fn on_call(&mut self, thread: &mut Thread) -> Result<Turn, Trouble> {
         let Ok(registers) = ptrace::getregs(thread.id) else { return Ok(Turn::GoesOn) };
         thread.registers = registers;
@@ -170,15 +170,15 @@ impl Tree {
                 }
                 Reply::Pass
             }
-            // All processes of a node stay in its group, where the supervisor waits for them and kills them.
+            // Keep all of a node's processes in one process group, which the supervisor waits on and kills.
             libc::SYS_setsid | libc::SYS_setpgid => Reply::Answer(0),
             libc::SYS_wait4 if blocks(third) => Reply::Wait(child(first), None),
             libc::SYS_waitid if blocks(fourth) => {
                 Reply::Wait(child(if first as u32 == libc::P_PID { second } else { 0 }), None)
             }
-            // A shell waits like this for SIGCHLD.
+            // Shells use this call to wait for SIGCHLD.
             libc::SYS_rt_sigsuspend => Reply::Wait(Wait::Child(None), None),
-            // The kernel would report the end of a first thread only after all others.
+            // Park an exiting main thread, because the kernel would report its exit only after all other threads.
             libc::SYS_exit if thread.id == process && self.threads.iter().any(|other| other.process == process) => {
                 Reply::Wait(Wait::Sleep, None)
             }
@@ -190,7 +190,7 @@ impl Tree {
         })
     }
 
-    /// What a clock showed at the start of the run.
+    /// Returns the value of `clock` at the start of the run, in nanoseconds.
     fn start_of(&self, clock: u64) -> u64 {
         match clock as i32 {
             libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE | libc::CLOCK_TAI => self.wall_ns,
@@ -198,7 +198,8 @@ impl Tree {
         }
     }
 
-    /// Turns a time into a timeout. It is absolute if the start of its clock is given.
+    /// Converts `time_ns` to a timeout. If `start_ns` is given, `time_ns` is an absolute time on the clock with that
+    /// start.
     fn relative(&self, time_ns: u64, start_ns: Option<u64>) -> u64 {
         start_ns.map_or(time_ns, |start_ns| time_ns.saturating_sub(start_ns + self.now_ns))
     }
@@ -212,7 +213,7 @@ impl Tree {
         Ok(if thread.clock_reads < SPIN_READS { Reply::Answer(0) } else { Reply::Wait(Wait::Sleep, Some(SPIN_NS)) })
     }
 
-    /// Writes seeded bytes, and returns how many.
+    /// Writes deterministic random bytes to `address` and returns their count.
     pub fn fill_random(&mut self, memory: Memory, address: u64, length: u64) -> nix::Result<i64> {
         let words = std::iter::repeat_with(|| self.rng.bits().to_le_bytes());
         let bytes: Vec<u8> = words.flatten().take(length.min(MAX_RANDOM_BYTES) as usize).collect();
@@ -234,7 +235,7 @@ impl Tree {
                 Reply::Wait(Wait::Futex { address, value }, timeout_ns)
             }
             libc::FUTEX_WAKE | libc::FUTEX_WAKE_BITSET => self.wake_futex(thread, address, number),
-            // Each waiter has to expect a wake-up without cause, so waking all can stand for moving them.
+            // Waiters must tolerate spurious wake-ups, so waking all of them is a valid substitute for requeueing.
             libc::FUTEX_REQUEUE | libc::FUTEX_CMP_REQUEUE => self.wake_futex(thread, address, u32::MAX),
             _ => Reply::Unsupported(format!("uses futex operation {operation}")),
         })
@@ -270,7 +271,7 @@ impl Tree {
     fn poll(&self, thread: &Thread, list: u64, count: u64, timeout_ns: Option<u64>) -> nix::Result<Reply> {
         let (mut copies, mut results) = (Vec::new(), Vec::new());
         for entry in (list..).step_by(8).take(count.min(MAX_DESCRIPTORS) as usize) {
-            // A `pollfd` has four bytes of descriptor, two of events and two of results.
+            // The layout of `pollfd`: `fd` (4 bytes), `events` (2) and `revents` (2).
             let word = thread.memory().word(entry)?;
             let (descriptor, events) = (word as i32, PollFlags::from_bits_truncate((word >> 32) as u16));
             results.push((entry + 6, 2));
@@ -299,7 +300,8 @@ impl Tree {
         Ok(Reply::Wait(Wait::Descriptors { copies, results }, timeout_ns))
     }
 
-    /// Keeps the deadline of a `timerfd`, and leaves the kernel's timer off. An absolute time tells its clock by its size.
+    /// Records a `timerfd`'s virtual deadline and disarms the kernel timer. The clock of an absolute time is inferred
+    /// from its magnitude.
     fn set_timer(&mut self, thread: &Thread, descriptor: u64, flags: u64, setting: u64) -> nix::Result<Reply> {
         let (memory, owner) = (thread.memory(), (thread.process, descriptor));
         let (interval_ns, time_ns) = (memory.time_ns(setting, 1)?, memory.time_ns(setting.wrapping_add(16), 1)?);
@@ -315,7 +317,7 @@ impl Tree {
         Ok(Reply::Answer(0))
     }
 
-    /// Makes each `timerfd` readable whose time has come.
+    /// Makes every expired `timerfd` readable.
     pub fn fire_timers(&mut self) {
         let now_ns = self.now_ns;
         self.timers.retain_mut(|timer| {
@@ -335,7 +337,7 @@ fn until_readable(copy: OwnedFd, timeout_ns: Option<u64>) -> Reply {
     Reply::Wait(Wait::Descriptors { copies: vec![(copy, PollFlags::IN)], results: Vec::new() }, timeout_ns)
 }
 
-/// Lets the kernel's timer fire once after so many nanoseconds. 0 turns it off.
+/// Arms the kernel timer to fire once after `tv_nsec` nanoseconds, or disarms it if that is 0.
 fn arm(timer: &OwnedFd, tv_nsec: i64) -> rustix::io::Result<()> {
     let setting = Itimerspec { it_interval: Timespec::default(), it_value: Timespec { tv_sec: 0, tv_nsec } };
     timerfd_settime(timer, TimerfdTimerFlags::empty(), &setting).map(drop)

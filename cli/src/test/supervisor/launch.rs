@@ -1,8 +1,8 @@
-//! How does a program come under the supervisor?
+//! Starts a program under the supervisor.
 //!
-//! The supervisor starts its own binary as a launcher, attaches to it, and sends it one byte. The launcher then installs
-//! the filter and becomes the program. So no code runs between fork and exec, and nothing here is `unsafe`. The kernel
-//! kills every tracee when the supervisor ends, even by SIGKILL. A launcher that gets no byte exits.
+//! The supervisor starts its own binary as a launcher, attaches to it, and sends it one byte. The launcher then
+//! installs the seccomp filter and execs the program. No code runs between fork and exec, so nothing here is `unsafe`.
+//! The kernel kills every tracee when the supervisor exits, even on SIGKILL. A launcher that receives no byte exits.
 
 use std::convert::Infallible;
 use std::io::{self, Read as _, Write as _};
@@ -20,10 +20,10 @@ use seccompiler::{BpfProgram, SeccompAction, SeccompFilter, TargetArch};
 use super::Supervised;
 use super::calls::TRAPPED;
 
-/// This binary, even if its file has been replaced.
+/// A path to this binary that stays valid if its file is replaced.
 const OWN_BINARY: &str = "/proc/self/exe";
 
-/// A traced launcher. It leads a process group of its own.
+/// A traced launcher process, which leads its own process group.
 pub struct Launched {
     pub root: Pid,
     pub stdin: ChildStdin,
@@ -37,7 +37,7 @@ pub fn launch(command: &[String]) -> io::Result<Launched> {
     launcher.args(["become-node", "--"]).args(command).process_group(0);
     let mut child = launcher.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     let root = Pid::from_raw(child.id().cast_signed());
-    // `spawn` returns during the launcher's exec. Its first byte shows that the next exec is the program's.
+    // `spawn` returns during the launcher's exec. Wait for its first byte, so that the next exec is the program's.
     child.stdout.as_mut().map(|stdout| stdout.read_exact(&mut [0])).transpose()?;
     let options = Options::PTRACE_O_TRACESECCOMP
         | Options::PTRACE_O_TRACECLONE
@@ -58,13 +58,13 @@ pub fn launch(command: &[String]) -> io::Result<Launched> {
     Ok(Launched { root, stdin, stdout, stderr })
 }
 
-/// The launcher's part. It returns only if it fails.
+/// Runs in the launcher: installs the filter and execs the program. Returns only on failure.
 pub fn become_node(command: &[String]) -> io::Result<Infallible> {
     rustix::io::write(io::stdout(), b"\n")?;
     let (Some((program, arguments)), 1) = (command.split_first(), rustix::io::read(io::stdin(), &mut [0])?) else {
         return Err(io::Error::other("only quorumscope test starts this command"));
     };
-    // Some containers forbid these two. Most programs repeat without them, and the second run of a seed tells.
+    // Some containers forbid these two calls. Most programs are deterministic without them, and a rerun checks that.
     let _ = personality::set(Persona::ADDR_NO_RANDOMIZE);
     let _ = set_time_stamp_counter_readability(TimeStampCounterReadability::RaiseSIGSEGV);
     let rules = TRAPPED.iter().map(|call| (*call, Vec::new())).collect();
@@ -74,14 +74,14 @@ pub fn become_node(command: &[String]) -> io::Result<Infallible> {
     Err(Command::new(program).args(arguments).exec())
 }
 
-/// Tries all that the supervisor needs from the kernel. The error says what this system forbids.
+/// Checks that the kernel allows everything the supervisor needs. The error names the forbidden feature.
 pub fn probe() -> io::Result<()> {
     Supervised::start(&[OWN_BINARY.into()], Rng::new(0, 0))?.tree.probe()
 }
 
-/// Keeps the calling thread and its nodes on one core, which is `offset` cores after that of the first caller.
+/// Pins the calling thread and its nodes to one core, `offset` cores after that of the first caller.
 ///
-/// A stop then needs no wake-up of another core, and the program sees one core on every machine.
+/// This avoids a cross-core wake-up for each ptrace stop, and the program sees one core on every machine.
 pub fn pin(offset: usize) {
     static FIRST: std::sync::OnceLock<usize> = std::sync::OnceLock::new();
     let Ok(allowed) = sched_getaffinity(None) else { return };
@@ -89,6 +89,6 @@ pub fn pin(offset: usize) {
     let cores = (first..CpuSet::MAX_CPU).chain(0..first).filter(|core| allowed.is_set(*core));
     let mut one = CpuSet::new();
     cores.cycle().skip(offset).take(1).for_each(|core| one.set(core));
-    // Without it the run is only slower.
+    // Ignore errors: an unpinned run is only slower.
     let _ = sched_setaffinity(None, &one);
 }

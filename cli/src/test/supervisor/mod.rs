@@ -1,11 +1,11 @@
-//! Virtual time for an unchanged program, on Linux x86-64.
+//! Virtual time for an unmodified program, on Linux x86-64.
 //!
-//! The program runs under ptrace. A seccomp filter stops each system call that reads a clock, waits, or asks for random
-//! bytes, and `calls` answers it. Only one thread runs at a time, until it would block. A step ends when all threads of
-//! all its processes wait. Read `launch` for the start of a node, then `tree` for its threads.
+//! The program runs under ptrace. A seccomp filter traps each system call that reads a clock, blocks or requests random
+//! bytes, and `calls` emulates it. Only one thread runs at a time, until it would block. A step ends when all threads
+//! of all the node's processes are blocked. Read `launch` for how a node starts, then `tree` for scheduling.
 //!
-//! This is no sandbox: every other system call reaches the kernel. Threads are never preempted, so races between them
-//! stay hidden.
+//! This is not a sandbox: every other system call reaches the kernel. Threads are never preempted, so races between
+//! them are not detected.
 
 mod calls;
 mod launch;
@@ -31,12 +31,12 @@ pub struct Supervised {
     tree: Tree,
     watchdog: Watchdog,
     stdin: Option<ChildStdin>,
-    /// Input for which the pipe had no room yet.
+    /// Input that did not fit into the pipe yet.
     unsent: VecDeque<u8>,
 }
 
 impl Supervised {
-    /// Starts the program and holds it before its first instruction. `rng` gives all its random bytes.
+    /// Starts the program and stops it before its first instruction. `rng` supplies all its random bytes.
     pub fn start(command: &[String], rng: Rng) -> io::Result<Self> {
         let launch::Launched { root, stdin, stdout, stderr } = launch::launch(command)?;
         let mut tree = Tree::new(root, rng);
@@ -48,7 +48,7 @@ impl Supervised {
         Ok(Self { tree, watchdog, stdin: Some(stdin), unsent: VecDeque::new() })
     }
 
-    /// Moves input into the pipe. Returns whether any fitted.
+    /// Writes pending input to the pipe. Returns whether any bytes were written.
     fn feed(&mut self) -> bool {
         let Some(stdin) = self.stdin.as_mut().filter(|_| !self.unsent.is_empty()) else { return false };
         let written = stdin.write(self.unsent.make_contiguous()).unwrap_or(0);

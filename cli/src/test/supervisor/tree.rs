@@ -1,6 +1,6 @@
-//! The processes and threads of one node, and which thread runs next.
+//! Tracks the processes and threads of one node, and schedules the threads.
 //!
-//! Threads take turns in the order in which they stopped. So the order depends on the program and its input alone.
+//! Threads run in the order in which they stopped, so the schedule depends only on the program and its input.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -23,29 +23,30 @@ use super::memory::Memory;
 use super::wait::{Thread, Wait, is_any_ready};
 use super::watchdog::Pulse;
 
-/// The most stops in one step. The start of an interpreter takes a few thousand.
+/// The maximum number of ptrace stops per step. Starting an interpreter takes a few thousand.
 const MAX_STOPS: u64 = 500_000;
 
 /// The earliest start of a node's wall clock, in November 2023.
 const WALL_NS: u64 = 1_700_000_000_000_000_000;
 
-/// The kernel gives no process an id from here on.
+/// The kernel's `PID_MAX_LIMIT`. All real process ids are below it.
 const PID_LIMIT: i32 = 1 << 22;
 
-/// All that runs of one node.
+/// The process tree of one node.
 pub struct Tree {
     /// The first process. Its id is also that of the process group.
     root: Pid,
     pub threads: VecDeque<Thread>,
     pub processes: BTreeMap<Pid, Process>,
-    /// Processes that have ended, each with its parent.
+    /// Exited processes, as (child, parent) pairs.
     ended: Vec<(Pid, Pid)>,
-    /// New threads whose first stop came before their parent's.
+    /// New threads whose first stop was reported before their parent's clone event.
     early: Vec<Pid>,
     pub timers: Vec<Timer>,
-    /// The time of the run. Each reading of a clock moves it a little.
+    /// The virtual time since the start of the run. Each clock read advances it slightly.
     pub now_ns: u64,
-    /// The wall clock at the start. With equal clocks, nodes that seed from the time would split every vote.
+    /// The initial wall-clock time. It is randomized, or nodes that seed their RNG from the time would split every
+    /// vote.
     pub wall_ns: u64,
     pub rng: Rng,
     pub pulse: Arc<Pulse>,
@@ -55,7 +56,7 @@ pub struct Tree {
 /// One process of a node.
 pub struct Process {
     parent: Option<Pid>,
-    /// What `getpid` tells it. Programs seed their random numbers with that.
+    /// The deterministic value that `getpid` returns. Programs often seed their RNG with it.
     pub alias: i32,
     handle: Option<OwnedFd>,
 }
@@ -79,7 +80,7 @@ impl Tree {
         tree
     }
 
-    /// Lets the launcher run until it has become the program. Returns false if it ended instead.
+    /// Runs the launcher until it execs the program. Returns `false` if it exited instead.
     pub fn run_to_exec(&mut self) -> bool {
         loop {
             let signal = match waitpid(self.root, Some(WaitPidFlag::__WALL)) {
@@ -104,7 +105,7 @@ impl Tree {
         self.copy_descriptor(self.root, 0).map(drop).map_err(forbidden("pidfd_getfd"))
     }
 
-    /// Runs threads until all wait. Returns the earliest deadline.
+    /// Runs threads until all are blocked. Returns the earliest deadline.
     pub fn run_until_idle(&mut self, now: Time) -> Result<Option<Time>, Trouble> {
         (self.now_ns, self.stops) = (self.now_ns.max(now.0 * 1_000), 0);
         while let Some(thread) = self.next_thread() {
@@ -117,7 +118,8 @@ impl Tree {
         Ok(earliest.map(|deadline_ns| Time(deadline_ns.div_ceil(1_000))))
     }
 
-    /// Takes the next thread that can run. It has to run at once, before another takes what it waited for.
+    /// Dequeues the next runnable thread. The caller must run it immediately, before another consumes what it waited
+    /// for.
     fn next_thread(&mut self) -> Option<Thread> {
         if let Some(place) = self.threads.iter().position(|thread| matches!(thread.wait, Wait::Nothing)) {
             return self.threads.remove(place);
@@ -137,7 +139,7 @@ impl Tree {
         Some(thread)
     }
 
-    /// Whether the kernel would end this wait at once.
+    /// Whether the kernel would complete this wait immediately.
     pub fn is_ready(&self, process: Pid, wait: &Wait) -> bool {
         match wait {
             Wait::Nothing => true,
@@ -145,14 +147,14 @@ impl Tree {
             Wait::Descriptors { copies, .. } => is_any_ready(copies),
             Wait::Child(wanted) => {
                 let is_meant = |child: &Pid, parent| parent == Some(process) && wanted.is_none_or(|id| id == *child);
-                // A child that has ended exists until its parent has waited for it.
+                // An exited child remains a zombie until its parent reaps it.
                 self.ended.iter().any(|(child, parent)| is_meant(child, Some(*parent)) && kill(*child, None).is_ok())
                     || !self.processes.iter().any(|(child, known)| is_meant(child, known.parent))
             }
         }
     }
 
-    /// Runs one thread until it waits or ends.
+    /// Runs one thread until it blocks or exits.
     fn run(&mut self, mut thread: Thread) -> Result<(), Trouble> {
         let mut signal = None;
         loop {
@@ -216,7 +218,7 @@ impl Tree {
                 thread.id = thread.process;
                 self.threads.retain(|other| other.process != thread.process);
                 self.end_vfork(thread.process);
-                // It fails only for a process that was killed.
+                // This only fails if the process was killed.
                 let _ = self.prepare_program(thread.id);
             }
             libc::PTRACE_EVENT_CLONE | libc::PTRACE_EVENT_FORK | libc::PTRACE_EVENT_VFORK => {
@@ -258,7 +260,8 @@ impl Tree {
             self.ended.extend(process.parent.map(|parent| (id, parent)));
             self.end_vfork(id);
         }
-        // The kernel clears a word of a thread that ends, and wakes those who join it. It does not know our waiters.
+        // When a thread exits, the kernel clears its TID word and wakes its joiners. Do the same for our emulated
+        // waiters.
         for thread in &mut self.threads {
             if matches!(thread.wait, Wait::Futex { address, value } if thread.memory().read(address) != Ok(value)) {
                 thread.answer(0);
@@ -272,16 +275,17 @@ impl Tree {
         parents.for_each(Thread::wake);
     }
 
-    /// A descriptor of our own for the same open file.
+    /// Duplicates one of `process`'s file descriptors into the supervisor.
     pub fn copy_descriptor(&self, process: Pid, descriptor: i32) -> nix::Result<OwnedFd> {
         let handle = self.processes.get(&process).and_then(|process| process.handle.as_ref()).ok_or(Errno::ENOSYS)?;
         pidfd_getfd(handle, descriptor, PidfdGetfdFlags::empty()).map_err(|error| Errno::from_raw(error.raw_os_error()))
     }
 
-    /// Edits the auxiliary vector of a new program. Without the vDSO, each reading of a clock is a system call.
+    /// Patches a new program's auxiliary vector: hides the vDSO, so that clock reads are system calls, and seeds
+    /// `AT_RANDOM`.
     fn prepare_program(&mut self, id: Pid) -> nix::Result<()> {
         let (memory, stack) = (Memory(id), ptrace::getregs(id)?.rsp);
-        // The stack holds the count of arguments, the arguments, the environment and the vector. Each list ends with 0.
+        // The stack holds `argc`, `argv`, `envp` and the auxiliary vector. Each list is null-terminated.
         let mut address = stack + 8 * (memory.word(stack)? + 2);
         while memory.word(address)? != 0 {
             address += 8;
@@ -297,7 +301,8 @@ impl Tree {
         Ok(())
     }
 
-    /// Carries out `rdtsc` or `rdtscp`, if the thread has faulted at one. The counter runs at 1 GHz.
+    /// Emulates `rdtsc` or `rdtscp` if the thread faulted on one, and returns whether it did. The counter runs at 1
+    /// GHz.
     fn answer_rdtsc(&mut self, id: Pid) -> nix::Result<bool> {
         let mut registers = ptrace::getregs(id)?;
         match Memory(id).read(registers.rip)? {

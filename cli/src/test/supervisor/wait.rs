@@ -1,4 +1,4 @@
-//! What does a thread wait for, and how does its system call end?
+//! The state of a traced thread: its wait condition and the completion of its system call.
 
 use std::os::fd::OwnedFd;
 
@@ -9,36 +9,36 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::memory::Memory;
 
-/// One thread of a node. It is stopped, unless the supervisor runs it right now.
+/// One thread of a node. The thread is stopped unless the supervisor is currently running it.
 pub struct Thread {
     pub id: Pid,
     pub process: Pid,
     pub wait: Wait,
-    /// When its wait ends at the latest, in nanoseconds of the run.
+    /// The timeout of the current wait, in nanoseconds since the start of the run.
     pub deadline_ns: Option<u64>,
-    /// Its registers at its last system call.
+    /// The registers at the thread's last system call.
     pub registers: user_regs_struct,
-    /// How often it has found nothing to do since it last waited.
+    /// The number of unsuccessful polls and yields since the thread last blocked.
     pub empty_polls: u32,
-    /// How often it has read a clock since it last waited.
+    /// The number of clock reads since the thread last blocked.
     pub clock_reads: u32,
-    /// Whether it ends alone, and its process goes on.
+    /// Whether the thread is exiting while its process keeps running.
     pub is_leaving: bool,
 }
 
-/// Why a thread does not run.
+/// The condition that a thread is blocked on.
 pub enum Wait {
-    /// It only waits for its turn.
+    /// The thread is runnable.
     Nothing,
-    /// For its deadline alone.
+    /// The thread waits only for its deadline.
     Sleep,
-    /// For a wake-up at this address, which held this value.
+    /// The thread waits on the futex at `address`, which held `value`.
     Futex { address: u64, value: [u8; 4] },
-    /// For one of these descriptors, which are copies of its own. A timeout clears the given ranges of its memory.
+    /// The thread waits for any descriptor in `copies`. A timeout zeroes the (address, length) ranges in `results`.
     Descriptors { copies: Vec<(OwnedFd, PollFlags)>, results: Vec<(u64, usize)> },
-    /// For the end of this child, or of any child.
+    /// The thread waits for the given child to exit, or for any child if `None`.
     Child(Option<Pid>),
-    /// For the child of its `vfork` to exec or exit.
+    /// The thread waits for its `vfork` child to exec or exit.
     Vfork(Pid),
 }
 
@@ -52,7 +52,7 @@ impl Thread {
         Memory(self.id)
     }
 
-    /// Skips the system call at which the thread stands, and gives it this result.
+    /// Skips the thread's pending system call and sets its return value.
     pub fn answer(&mut self, result: i64) {
         self.registers.orig_rax = u64::MAX;
         self.registers.rax = result.cast_unsigned();
@@ -64,16 +64,16 @@ impl Thread {
         let _ = ptrace::setregs(self.id, self.registers);
     }
 
-    /// Ends the wait. The kernel carries out the system call, unless it has been answered.
+    /// Unblocks the thread. The kernel executes the system call unless `answer` has skipped it.
     pub fn wake(&mut self) {
         (self.wait, self.deadline_ns) = (Wait::Nothing, None);
     }
 
-    /// Ends the wait as its timeout does.
+    /// Unblocks the thread and completes its system call as timed out.
     pub fn time_out(&mut self) {
         if let Wait::Descriptors { results, .. } = &self.wait {
             for (address, length) in results {
-                // The call has read these addresses.
+                // These addresses are valid, because they were read when the call was trapped.
                 let _ = self.memory().write(*address, &vec![0; *length]);
             }
         }

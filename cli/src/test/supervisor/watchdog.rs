@@ -1,7 +1,8 @@
-//! Watches a node while the supervisor waits for its running thread.
+//! Monitors a node while the supervisor waits for its running thread.
 //!
-//! It empties the node's pipes, so that a long write ends. It kills a node that floods, loops, or blocks in a call that
-//! the filter does not stop. A loop is measured in CPU time, so a busy machine does not make a node fail.
+//! The watchdog drains the node's pipes, so that large writes complete. It kills a node that floods its output, loops
+//! forever, or blocks in a call that the filter does not trap. Loops are measured in CPU time, so a busy machine does
+//! not cause false failures.
 
 use std::fs;
 use std::io::{self, PipeReader, Read as _};
@@ -25,10 +26,10 @@ const LOOP_SECONDS: u64 = 5;
 /// How long a thread may sleep in the kernel.
 const BLOCKED_SECONDS: u64 = 10;
 
-/// What a pipe holds. A writer that fills it waits for the next tick.
+/// The pipe capacity. A writer that fills the pipe blocks until the next tick.
 const PIPE_BYTES: usize = 256 << 10;
 
-/// What the supervisor tells its watchdog.
+/// The heartbeat that the supervisor sends to its watchdog.
 #[derive(Default)]
 pub struct Pulse {
     beats: AtomicU64,
@@ -37,26 +38,26 @@ pub struct Pulse {
 }
 
 impl Pulse {
-    /// This thread is about to run.
+    /// Records that `thread` is about to run.
     pub fn beat(&self, thread: Pid) {
         self.beats.fetch_add(1, Relaxed);
         self.running.store(thread.as_raw(), Relaxed);
     }
 
-    /// No thread runs.
+    /// Records that no thread is running.
     pub fn rest(&self) {
         self.running.store(0, Relaxed);
     }
 }
 
-/// The watchdog's thread ends when this is dropped.
+/// A handle to the watchdog thread, which exits when the handle is dropped.
 pub struct Watchdog {
     shared: Arc<Mutex<Shared>>,
     _alive: mpsc::Sender<()>,
 }
 
 struct Shared {
-    /// Stdout and stderr, each with what has been read from it.
+    /// The stdout and stderr pipes, each with the bytes read so far.
     pipes: [(PipeReader, Vec<u8>); 2],
     verdict: Option<Trouble>,
 }
@@ -66,7 +67,7 @@ impl Watchdog {
         let pipes = [OwnedFd::from(stdout), OwnedFd::from(stderr)].map(|pipe| (PipeReader::from(pipe), Vec::new()));
         for (pipe, _) in &pipes {
             rustix::io::ioctl_fionbio(pipe, true)?;
-            // A smaller pipe is only slower.
+            // Ignore errors: a smaller pipe is only slower.
             let _ = rustix::pipe::fcntl_setpipe_size(pipe, PIPE_BYTES);
         }
         let shared = Arc::new(Mutex::new(Shared { pipes, verdict: None }));
@@ -88,7 +89,7 @@ impl Watchdog {
         Ok(Self { shared, _alive: alive })
     }
 
-    /// What the node has written to stdout and stderr since the last call.
+    /// Returns the node's stdout and stderr output since the last call.
     pub fn take(&self) -> (Vec<u8>, Vec<u8>) {
         let mut shared = lock(&self.shared);
         shared.drain();
@@ -104,7 +105,7 @@ impl Watchdog {
 impl Shared {
     fn drain(&mut self) {
         for (pipe, bytes) in &mut self.pipes {
-            // An empty pipe ends the read with an error, and what was read stays.
+            // The read ends with `WouldBlock` once the pipe is empty; the bytes read so far are kept.
             let _ = pipe.take((FLOOD_BYTES + 1 - bytes.len()) as u64).read_to_end(bytes);
             if bytes.len() > FLOOD_BYTES {
                 self.verdict = Some(Trouble::Floods);
@@ -117,7 +118,7 @@ fn lock(shared: &Mutex<Shared>) -> MutexGuard<'_, Shared> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// How long the running thread has not stopped.
+/// Tracks how long the current thread has run without a ptrace stop.
 #[derive(Default)]
 struct Stall {
     beats: u64,

@@ -1,4 +1,4 @@
-//! Does a sweep on many machines give the report of one machine?
+//! Tests that a distributed sweep produces the same report as a single machine.
 
 #[cfg(feature = "nats")]
 mod nats;
@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::{folder, quorumscope, refused, text};
 
-/// Seed 0 breaks another property than the one that is looked for, so the first failure lies further on.
+/// Seed 0 violates a property other than the requested one, so the first failure is at a later seed.
 const LIARS: &str = "explore --protocol hotstuff --nodes 4 --faults byzantine --liars 2 --property agreement";
 
 const QUIET: &str = "explore --protocol raft --nodes 1 --faults none";
@@ -51,7 +51,7 @@ fn four_shards_merged_equal_one_run() {
 #[test]
 fn one_file_may_hold_all_reports_and_a_shard_may_have_no_seed() {
     let all = folder("shards-in-one").join("all.json");
-    // The default faults and another unit of time are the same options.
+    // Spelling out the default faults or using another time unit must count as the same options.
     let hunt = "explore --protocol raft --nodes 1 --seeds 0..2 --json --shard";
     let parts = ["1/3", "2/3 --faults heavy", "3/3 --until 30000ms"];
     fs::write(&all, parts.map(|part| quorumscope(&words(&format!("{hunt} {part}"))).stdout).concat()).unwrap();

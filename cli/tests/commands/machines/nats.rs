@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::{LIARS, QUIET, folder, quorumscope, result, text, words};
 
-/// Only a test that hangs waits this long.
+/// A generous timeout that only expires if a test hangs.
 const PATIENCE: Duration = Duration::from_secs(300);
 
 /// A process that is killed when the test ends.
@@ -53,7 +53,7 @@ impl Drop for Process {
     }
 }
 
-/// Waits for a line with these words, and returns the text after them.
+/// Waits for a line that contains `words`, and returns the text after them.
 #[track_caller]
 fn after(lines: &Receiver<String>, words: &str) -> String {
     loop {
@@ -63,7 +63,7 @@ fn after(lines: &Receiver<String>, words: &str) -> String {
     }
 }
 
-/// Starts a server, and returns its address. Port -1 is a free one.
+/// Starts a server and returns its address. Port -1 selects a free port.
 fn server(port: &str, options: &[&str]) -> (Process, String) {
     let arguments = [&["-a", "127.0.0.1", "-p", port], options].concat();
     // Debian installs it outside an ordinary user's PATH.
@@ -86,6 +86,7 @@ fn worker(address: &str) -> Process {
     start(&format!("explore --worker --jobs 1 --nats {address}"))
 }
 
+/// With one of three workers killed, the report equals that of a single machine.
 #[test]
 fn three_workers_of_which_one_is_killed_equal_one_run() {
     let (_server, address) = jetstream("nats-killed", "-1");
@@ -100,6 +101,7 @@ fn three_workers_of_which_one_is_killed_equal_one_run() {
     assert_eq!((alone.0, &alone.1["runs"]), (Some(1), &20.into()));
 }
 
+/// A distributed sweep stops at its first failure, and its worker then serves another sweep.
 #[test]
 fn a_sweep_stops_at_the_first_failure_and_its_worker_serves_the_next_sweep() {
     let (_server, address) = jetstream("nats-first", "-1");
@@ -134,7 +136,7 @@ fn a_worker_drops_the_jobs_of_a_killed_coordinator_and_stops_when_it_is_idle() {
     assert!(!text(&output.stdout).contains("running"), "{}", text(&output.stdout));
 }
 
-/// The test speaks the NATS protocol itself, first as a worker and then as a coordinator of another engine.
+/// The test speaks the NATS protocol directly, first as a worker and then as a coordinator with a different engine.
 #[test]
 fn coordinator_and_worker_of_different_engines_refuse_each_other() {
     let (_server, address) = jetstream("nats-engine", "-1");
