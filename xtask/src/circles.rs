@@ -1,4 +1,4 @@
-//! Do top-level modules import each other in a circle, or against the order of their layers?
+//! Detects import cycles and layering violations between top-level modules.
 //!
 //! The check reads the `crate::` and `super::` paths of production code. It relies on rustfmt's layout to skip items
 //! under `#[cfg(test)]`.
@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::{fs, io};
 
-/// The modules of the laboratory that must form layers. In core, all must.
+/// The modules of `lab` that must not be part of a cycle. In `core`, this applies to all modules.
 const LAB_LAYERS: [&str; 4] = ["check", "scenario", "sim", "trace"];
 
 /// The top-level modules of the node. Each may import only those before it.
@@ -16,7 +16,7 @@ const NODE_LAYERS: [&str; 7] = ["os", "storage", "setup", "net", "node", "groups
 /// For each pair of importer and imported module, one file that shows the import.
 type Imports = BTreeMap<(String, String), String>;
 
-/// One line for each import that is part of a circle, or that runs upwards in the node.
+/// Returns one message for each import that is part of a cycle or violates the layer order of `node`.
 pub fn find(root: &Path) -> io::Result<Vec<String>> {
     let (mut core, mut lab, mut node) = (Imports::new(), Imports::new(), Imports::new());
     read(root, "core/src", &mut core)?;
@@ -59,7 +59,7 @@ fn production(source: &str) -> String {
     code
 }
 
-/// The top-level names that a module uses, `depth` levels below the crate's root.
+/// Returns the top-level names imported by a module that is `depth` levels below the crate root.
 fn imported(source: &str, depth: usize) -> BTreeSet<String> {
     let code = production(source).replace(&"super::".repeat(depth), "crate::");
     let name = |path: &str| path.trim_start().chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect();
@@ -85,7 +85,7 @@ fn circles(imports: &Imports) -> Vec<String> {
     closing.map(|((from, to), file)| format!("{file} imports `{to}`, which depends on `{from}`")).collect()
 }
 
-/// A name that is no layer counts too: a re-export of the crate's root could hide any import.
+/// Reports imports of higher layers. Names outside `layers` count too, because a root re-export could hide any import.
 fn upwards(imports: &Imports, layers: &[&str]) -> Vec<String> {
     let rank = |name: &str| layers.iter().position(|layer| *layer == name);
     let wrong = imports.iter().filter(|((from, to), _)| rank(to).is_none() || rank(to) > rank(from));

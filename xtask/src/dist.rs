@@ -1,7 +1,7 @@
-//! Builds the files of a release into `target/dist/`, and checks the executable.
+//! Builds the release artifacts into `target/dist/` and tests the executable.
 //!
-//! The documentation site takes its reference from an unoptimised binary. So the release binary, which contains the
-//! site, is linked once. Read next: `docs/releasing.md`.
+//! The documentation site generates its reference with a debug binary, so the release binary, which embeds the site, is
+//! linked only once. Read next: `docs/releasing.md`.
 
 use crate::{package, place, site, size, tools};
 use anyhow::Result;

@@ -1,7 +1,7 @@
-//! Builds and tests the element `<quorum-scope>`.
+//! Builds and tests the `<quorum-scope>` custom element.
 //!
-//! The caller compiles the engine. This module makes its glue and runs `wasm/package/element/build.mjs`, which bundles the
-//! scripts. Read next: `docs/element.md` for the files that come out.
+//! The caller compiles the engine. This module generates its JavaScript bindings and runs
+//! `wasm/package/element/build.mjs`, which bundles the scripts. Read next: `docs/element.md` for the output files.
 
 use crate::{package, place, tools};
 use anyhow::Result;
@@ -16,7 +16,7 @@ pub fn engine() -> PathBuf {
     place::target().join("wasm32-unknown-unknown/wasm-page").join(ENGINE)
 }
 
-/// Writes the loader, the player, the engine and the standalone script into a folder.
+/// Writes the loader, the player, the engine and the standalone script into `out`.
 pub fn build(out: &Path) -> Result<()> {
     place::run(&mut bundler(out)?)
 }

@@ -1,7 +1,8 @@
-//! Measures the simulator's events a second: natively, and in the npm package under Node and in Chromium.
+//! Measures simulator throughput in events per second: natively, and with the npm package in Node and Chromium.
 //!
-//! All three run the same heavy seeds, with checks on and records off, and must give the same digests. They take turns,
-//! so that a busy minute slows all alike. [`against`] compares the native speed with that of an older commit.
+//! All three run the same heavy-fault seeds, with checks on and recording off, and must produce the same digests. Runs
+//! are interleaved, so that background load affects all equally. [`against`] compares native speed with an older
+//! commit.
 
 use crate::median::median;
 use crate::{package, place};
@@ -11,10 +12,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Wasm may take at most this many times native's time.
+/// The maximum allowed ratio of wasm time to native time.
 const RATIO_MAX: f64 = 1.35;
 
-/// Scenarios that are run before the clock counts: wasm engines compile twice, and a user's run outlives that.
+/// The number of untimed warm-up scenarios. Wasm engines use tiered compilation, and real runs outlast the first tier.
 const WARM_UP: usize = 20;
 
 const PLACES: [&str; 3] = ["native", "node", "chromium"];
@@ -54,9 +55,10 @@ pub fn run(seeds: u64, rounds: u32) -> Result<()> {
     Ok(())
 }
 
-/// Runs the heavy seeds of an older commit natively, by that commit and by this tree in turn, and prints the medians.
+/// Compares this tree's native speed with that of `commit` in interleaved runs, and prints the medians.
 ///
-/// The older commit is built in target/against. Its seeds are taken since newer ones may ask for what it does not know.
+/// The older commit is built in `target/against`. It generates the scenarios, because newer ones may use features that
+/// it lacks.
 pub fn against(commit: &str, seeds: u64, rounds: u32) -> Result<()> {
     let root = place::root();
     let (commit, source) = check_out(commit)?;
@@ -75,7 +77,7 @@ pub fn against(commit: &str, seeds: u64, rounds: u32) -> Result<()> {
     Ok(())
 }
 
-/// Checks a commit out in target/against. Returns its short name and that folder.
+/// Checks out `commit` in `target/against`. Returns its short hash and that directory.
 pub fn check_out(commit: &str) -> Result<(String, PathBuf)> {
     let root = place::root();
     let git = |folder: &Path| {
@@ -93,7 +95,7 @@ pub fn check_out(commit: &str) -> Result<(String, PathBuf)> {
     Ok((commit, source))
 }
 
-/// Builds the native side of the tree at `root`; returns its program.
+/// Builds the native benchmark of the tree at `root` and returns the path of the executable.
 fn build(root: &Path, target: &Path) -> Result<PathBuf> {
     let example = ["build", "--locked", "--release", "-p", "quorumscope-wasm", "--example", "events"];
     place::run(place::cargo(&example).current_dir(root).env("CARGO_TARGET_DIR", target))?;
@@ -109,7 +111,7 @@ fn in_package(place: &str, scenarios: &Path) -> Result<Value> {
     seen(Command::new("node").arg(package::sources().join("bench/replay.mjs")).arg(place).arg(scenarios))
 }
 
-/// Writes the scenarios of the first heavy seeds, as this program draws them. Returns their file.
+/// Has `binary` generate the scenarios for the first `seeds` seeds, and returns the path of the resulting file.
 fn write_scenarios(binary: &Path, seeds: u64) -> Result<PathBuf> {
     let scenarios = seen(Command::new(binary).args(["write", &seeds.to_string()]))?;
     let file = place::target().join("bench-events.json");

@@ -1,8 +1,8 @@
-//! Does the house keep to its own rules?
+//! Checks the repository's architecture rules.
 //!
-//! Only what no compiler and no lint can see: which crate or module may use which, how
-//! long a file may be, and that STATUS.md exists. Clocks, hash maps and
-//! printing in core and lab are refused by their `clippy.toml`.
+//! Covers only what the compiler and lints cannot: allowed dependencies between crates and modules, the maximum file
+//! length, and the existence of STATUS.md. Clocks, hash maps and printing in core and lab are banned by their
+//! `clippy.toml`.
 
 use crate::{circles, place};
 use anyhow::{Context as _, Result, bail};
@@ -10,7 +10,7 @@ use serde_json::Value;
 use std::fs;
 use std::path::Path;
 
-/// Who may use whom. A crate that is not listed may use every other.
+/// The workspace crates that each crate may depend on. Unlisted crates are unrestricted.
 const ARROWS: [(&str, &[&str]); 16] = [
     ("quorumscope-core", &[]),
     ("quorumscope-lab", &["quorumscope-core"]),
@@ -43,10 +43,10 @@ const ARROWS: [(&str, &[&str]); 16] = [
     ("xtask", &[]),
 ];
 
-/// A longer file is usually two.
+/// The maximum number of lines in a Rust file. A longer file usually has more than one responsibility.
 const LINES_MAX: usize = 500;
 
-/// Reports every broken rule at once.
+/// Reports all rule violations at once.
 pub fn check() -> Result<()> {
     let metadata = place::output(&mut place::cargo(&["metadata", "--locked", "--no-deps", "--format-version", "1"]))?;
     let metadata: Value = serde_json::from_slice(&metadata)?;

@@ -1,14 +1,14 @@
-//! May everything that is compiled be given away under our own licence?
+//! Checks that all dependencies can be distributed under the project's licence.
 //!
-//! The licences in the manifests of all dependencies for this machine and for
-//! wasm are held against a list; a package outside it needs a reason here.
+//! The declared licences of all dependencies for the host and wasm targets are compared with an allowlist. Any other
+//! package needs an exception with a reason.
 
 use crate::place;
 use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
 use spdx::{Expression, ParseMode};
 
-/// Licences that ask for no more than their own text.
+/// Permissive licences, which require at most that their text is included.
 const ALLOWED: [&str; 11] = [
     "0BSD",
     "Apache-2.0",
@@ -23,14 +23,14 @@ const ALLOWED: [&str; 11] = [
     "Zlib",
 ];
 
-/// Packages with another licence, and why they may stay.
+/// Packages whose licence is not on the allowlist, each with the reason for the exception.
 const EXCEPTIONS: [(&str, &str); 3] = [
     ("option-ext", "MPL-2.0, unchanged, and only in a build tool that nobody is given"),
     ("sailing-proto", "MPL-2.0, unchanged, and only in the benchmark beside other crates"),
     ("webdriver", "MPL-2.0, unchanged, and only in the tests that drive a browser"),
 ];
 
-/// Reports every package with another licence.
+/// Reports every package with a disallowed licence.
 pub fn check() -> Result<()> {
     let host = String::from_utf8(place::output(std::process::Command::new("rustc").arg("-vV"))?)?;
     let host = host.lines().find_map(|line| line.strip_prefix("host: ")).context("rustc -vV names no host")?;

@@ -1,4 +1,4 @@
-//! Measures how long the page takes to load, beside an older commit. `tests/bench/node/load.mjs` drives the browser.
+//! Compares the page's load time with that of an older commit. `tests/bench/node/load.mjs` drives the browser.
 
 use crate::{events, page, place};
 use anyhow::Result;

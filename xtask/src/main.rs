@@ -1,11 +1,9 @@
-//! Recipes that build, test, serve and install the project.
+//! Tasks that build, test, serve and install the project.
 //!
-//! `cargo xtask page` builds the page, `./run` serves it with live
-//! nodes, `./test` runs the tests. The same program also answers to the
-//! names `wasm-pack`, `wasm-bindgen` and `wasm-bindgen-test-runner`: they are
-//! libraries of this package, so that `Cargo.lock` pins them to the
-//! `wasm-bindgen` of the workspace and nothing has to be installed. Read next:
-//! `gate.rs` for what is tested, `page.rs` for what a browser downloads.
+//! `cargo xtask page` builds the page, `./run` serves it with live nodes, and `./test` runs the tests. This is a
+//! multi-call binary that also acts as `wasm-pack`, `wasm-bindgen` and `wasm-bindgen-test-runner`. They are linked as
+//! libraries, so `Cargo.lock` pins them to the workspace's `wasm-bindgen` and nothing has to be installed. Read next:
+//! `gate.rs` for the test steps, `page.rs` for the web assets.
 
 mod circles;
 mod dist;

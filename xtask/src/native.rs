@@ -1,7 +1,8 @@
-//! The long runs of the native program: `bench-node`, `bench-federation`, `chaos`, `faults`, `bench-logs` and
+//! Long-running tasks for the native binary: `bench-node`, `bench-federation`, `chaos`, `faults`, `bench-logs` and
 //! `etcd-causes`.
 //!
-//! Each task builds the optimised `quorumscope`, unless `--binary` names one. Their programs are in `tests/`.
+//! Each task builds `quorumscope` in release mode, unless `--binary` is given. The programs that they run are in
+//! `tests/`.
 
 use crate::place;
 use anyhow::Result;
@@ -26,7 +27,7 @@ pub struct Faults {
 }
 
 impl Faults {
-    /// Runs the cells and writes them into the page.
+    /// Runs the selected cells of the fault matrix and updates `docs/faults.md`.
     pub fn run(self) -> Result<()> {
         if self.binary.is_none() {
             place::run(&mut place::cargo(&["build", "--locked", "--release", "-p", "quorumscope"]))?;
@@ -48,7 +49,7 @@ pub fn bench(program: &str, arguments: &[OsString]) -> Result<()> {
     run(command, arguments)
 }
 
-/// Runs the fault schedule. Its load is light, so the clients are not optimised.
+/// Runs the chaos test. Its load is light, so the clients are built without optimisation.
 pub fn chaos(arguments: &[OsString]) -> Result<()> {
     run(place::cargo(&["run", "--locked", "-p", "quorumscope-tests", "--example", "chaos", "--"]), arguments)
 }

@@ -1,9 +1,8 @@
-//! How does the npm package come into being?
+//! Builds and tests the npm package.
 //!
-//! `target/package` is what would be published: the module, its glue and its
-//! declarations as `wasm-bindgen` writes them, and what `wasm/package/build.mjs` adds.
-//! Its version is the workspace's. Left out: publishing. Read next:
-//! `events.rs`, which measures what is packed here.
+//! `target/package` holds the publishable package: the wasm module, the bindings and type declarations from
+//! `wasm-bindgen`, and the files that `wasm/package/build.mjs` adds. Its version is the workspace's. This module does
+//! not publish. Read next: `events.rs`, which benchmarks the package.
 
 use crate::{element, page, place, tools};
 use anyhow::{Context as _, Result, ensure};
@@ -11,12 +10,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The finished package.
+/// The output directory of the package.
 pub fn folder() -> PathBuf {
     place::root().join("target/package")
 }
 
-/// Where the sources of the package are.
+/// The source directory of the package.
 pub fn sources() -> PathBuf {
     place::root().join("wasm/package")
 }
@@ -50,7 +49,7 @@ pub fn matrix(names: &[String]) -> Result<()> {
     place::run(Command::new("node").arg(sources().join("matrix/run.mjs")).args(names))
 }
 
-/// Builds the package and uses it in Node under its own name, as its users would.
+/// Builds the package and runs its tests in Node, importing it by name as a user would.
 pub fn test() -> Result<()> {
     build()?;
     let user = place::root().join("target/package-user");
@@ -62,7 +61,7 @@ pub fn test() -> Result<()> {
     place::run(Command::new("node").arg("--test").current_dir(&user))
 }
 
-/// Copies the files of one folder; folders in it stay behind.
+/// Copies the files of one directory, without recursing into subdirectories.
 pub fn copy_files(from: &Path, to: &Path) -> Result<()> {
     for entry in fs::read_dir(from).with_context(|| format!("cannot read {}", from.display()))? {
         let entry = entry?;

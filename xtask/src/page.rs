@@ -11,10 +11,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The page's own module.
+/// The wasm module of the main page.
 const PAGE: &str = "quorumscope_web";
 
-/// The module that is fetched with the first trace file.
+/// The wasm module for trace files, which is loaded on first use.
 pub const TRACES: &str = "quorumscope_traces";
 
 /// The module of `story.html`.
@@ -29,21 +29,21 @@ const MAP: &str = "map_engine";
 /// The samples that `story.html` offers as its example.
 const EXAMPLE: [&str; 3] = ["hashicorp-raft-1.log", "hashicorp-raft-2.log", "hashicorp-raft-3.log"];
 
-/// How much time the build may take for a smaller and faster page.
+/// The build profile of the page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Build {
-    /// Quick to build.
+    /// Unoptimised and quick to build.
     Dev,
-    /// What users get.
+    /// Optimised, as shipped to users.
     Release,
 }
 
-/// Compiles all modules. Returns their folder.
+/// Compiles all wasm modules and returns their directory.
 pub fn compile(build: Build) -> Result<PathBuf> {
     compile_only(build, &["--bins"])
 }
 
-/// Always names all packages. Their libraries then have the same features in each call, and are compiled once.
+/// Compiles `targets`. Always selects all packages, so that feature unification is stable and libraries compile once.
 fn compile_only(build: Build, targets: &[&str]) -> Result<PathBuf> {
     let (profile, folder) = match build {
         Build::Dev => ("dev", "debug"),
@@ -109,7 +109,7 @@ pub fn build_laboratory(build: Build, out: &Path) -> Result<()> {
 /// Writes the laboratory into an empty staging directory for `out`, and returns that directory.
 fn stage_laboratory(modules: &Path, build: Build, out: &Path) -> Result<PathBuf> {
     let web = place::root().join("web");
-    // A rename does not cross file systems, and `CARGO_TARGET_DIR` may be on another one than `dist/`.
+    // A rename cannot cross file systems, and `CARGO_TARGET_DIR` may be on a different one than `dist/`.
     let staging = if out == place::dist() { place::root().join("target/page.new") } else { out.with_extension("new") };
     place::empty(&staging)?;
     copy_static(&staging, |file| !is_page(file))?;
@@ -118,7 +118,7 @@ fn stage_laboratory(modules: &Path, build: Build, out: &Path) -> Result<PathBuf>
         index = index.replace(&format!("{{{picture}}}"), &fs::read_to_string(web.join("still").join(picture))?);
     }
     fs::write(staging.join("index.html"), index)?;
-    // The page fetches a rule's witness if its search finds no run.
+    // The page fetches a rule's witness scenario if its own search finds no failing run.
     fs::create_dir(staging.join("witness"))?;
     for entry in fs::read_dir(place::root().join("tests/scenarios/witness"))? {
         let entry = entry?;
@@ -148,7 +148,7 @@ pub fn has_node() -> bool {
     tools::has("npm") && place::output(Command::new("node").args(["--eval", check])).is_ok()
 }
 
-/// Writes a module and its glue into a folder.
+/// Runs wasm-bindgen on `module` and writes the output into `folder`.
 pub fn bind(module: &Path, name: &str, build: Build, folder: &Path) -> Result<()> {
     let dev = build == Build::Dev;
     tools::bindgen(module, name).web(true)?.debug(dev).demangle(dev).remove_name_section(!dev).generate(folder)
@@ -164,7 +164,7 @@ fn replace(out: &Path, staging: &Path) -> Result<()> {
     Ok(fs::remove_dir_all(&old)?)
 }
 
-/// Runs a build of the page, and builds the binary `quorumscope` beside it. An optimised wasm build uses one core.
+/// Runs `page` in parallel with a build of the `quorumscope` binary, since an optimised wasm build uses only one core.
 pub fn with_server(page: impl FnOnce() -> Result<()> + Send) -> Result<()> {
     let server = || place::run(&mut place::cargo(&["build", "--locked", "--quiet", "-p", "quorumscope"]));
     let (page, server) = place::join(page, server);

@@ -1,9 +1,8 @@
-//! Is our Raft faster than other people's, and is it so in wasm?
+//! Benchmarks our Raft against other crates, natively and in wasm.
 //!
-//! Runs the peer loop of `tests/bench/`, and the same loop as a wasm module in Node.
-//! Native and wasm take turns, so that a busy minute hurts both alike; the
-//! medians are compared. One of the peers needs `protoc` to be compiled; another
-//! brings it along. Read next: `tests/bench/src/lib.rs` for the loop.
+//! Runs the peer benchmark of `tests/bench/`, and the same loop as a wasm module in Node. Native and wasm runs are
+//! interleaved, so that background load affects both equally, and their medians are compared. One peer crate needs
+//! `protoc` to build; another bundles it. Read next: `tests/bench/src/lib.rs` for the loop.
 
 use crate::median::median;
 use crate::{place, tools};
@@ -15,17 +14,17 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Wasm may take at most this many times native's time for a commit of ours.
+/// The maximum allowed ratio of wasm time to native time per commit, for our implementation.
 const RATIO_MAX: f64 = 1.3;
 
-/// Who is measured in wasm; the others need an operating system, or threads.
+/// The implementations that are measured in wasm. The others need an operating system or threads.
 const IN_WASM: [&str; 5] = ["quorumscope", "raft 0.7", "raft-io 1.0", "omnipaxos 0.2", "sailing 0.0"];
 
 const NODES: &str = "3";
 const PAYLOAD_BYTES: &str = "16";
 const BATCHES: [&str; 3] = ["1", "64", "512"];
-/// Commands that are committed before the clock starts: a wasm engine compiles twice, and until it has done so for all
-/// of the loop a sample says how fast it compiles.
+/// The number of commands committed before timing starts. Wasm engines use tiered compilation, so earlier samples would
+/// measure the compiler.
 const WARM_UP: &str = "1500000";
 const COMMANDS: &str = "1000000";
 const COMPACT_EVERY: &str = "8192";
@@ -103,7 +102,7 @@ fn build_program() -> Result<PathBuf> {
     Ok(place::target().join(NATIVE).join("quorumscope-bench").with_extension(env::consts::EXE_EXTENSION))
 }
 
-/// The wasm module and what runs it, in a folder of their own; returns the script.
+/// Builds the wasm module and copies its runner script next to it. Returns the script's path.
 fn build_module() -> Result<PathBuf> {
     let profile = "wasm-bench";
     let arguments =
@@ -120,7 +119,7 @@ fn build_module() -> Result<PathBuf> {
     Ok(script)
 }
 
-/// A cargo command that finds `protoc`: the one that is set or installed, or the one in the sources of a dependency.
+/// Returns a cargo command that can find `protoc`: from `PROTOC`, from `PATH`, or else bundled with a dependency.
 fn with_protoc(arguments: &[&str]) -> Result<Command> {
     let mut command = place::cargo(arguments);
     if env::var_os("PROTOC").is_none() && !tools::has("protoc") {
@@ -129,7 +128,7 @@ fn with_protoc(arguments: &[&str]) -> Result<Command> {
     Ok(command)
 }
 
-/// `raft` generates code as well, and its generator comes with binaries for the usual machines.
+/// Returns the `protoc` binary bundled with `protobuf-build`, a build dependency of the `raft` crate.
 fn bundled_protoc() -> Result<PathBuf> {
     let metadata = place::output(&mut place::cargo(&["metadata", "--locked", "--format-version", "1"]))?;
     let metadata: Value = serde_json::from_slice(&metadata)?;

@@ -1,7 +1,6 @@
-//! Where is everything, and how is another program run from there?
+//! Repository paths and helpers for running commands.
 //!
-//! Every command is printed before it runs, in a form that can be pasted into a
-//! shell at the root of the repository.
+//! `run` prints each command first, in a form that can be pasted into a shell at the repository root.
 
 use anyhow::{Context as _, Result, bail};
 use std::env;
@@ -14,22 +13,22 @@ pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask is a folder of the repository").to_path_buf()
 }
 
-/// Where cargo puts what it builds.
+/// Cargo's target directory.
 pub fn target() -> PathBuf {
     env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), |folder| root().join(folder))
 }
 
-/// The binary `quorumscope`, as the profiles `dev` and `test` build it.
+/// The path of the `quorumscope` binary for the `dev` and `test` profiles.
 pub fn binary() -> PathBuf {
     target().join("debug/quorumscope").with_extension(env::consts::EXE_EXTENSION)
 }
 
-/// The finished page.
+/// The output directory of the page.
 pub fn dist() -> PathBuf {
     root().join("dist")
 }
 
-/// Creates a folder, or empties it.
+/// Creates a directory, deleting any existing contents.
 pub fn empty(folder: &Path) -> Result<()> {
     if folder.exists() {
         fs::remove_dir_all(folder)?;
@@ -37,11 +36,11 @@ pub fn empty(folder: &Path) -> Result<()> {
     fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))
 }
 
-/// The cargo that started this program, run at the root with the locked versions.
+/// Returns a command that runs the cargo that started this program, in the repository root.
 pub fn cargo(arguments: &[&str]) -> Command {
     let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.args(arguments).current_dir(root());
-    // `cargo run` sets these for this program. ring's build script watches them, and would be built again.
+    // `cargo run` sets these variables. ring's build script tracks them, so inheriting them would trigger a rebuild.
     for (name, _) in env::vars_os() {
         if name.to_str().is_some_and(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_")) {
             command.env_remove(name);
@@ -50,7 +49,7 @@ pub fn cargo(arguments: &[&str]) -> Command {
     command
 }
 
-/// Runs two jobs side by side and returns both results.
+/// Runs two closures in parallel and returns both results.
 pub fn join<T: Send>(first: impl FnOnce() -> T + Send, second: impl FnOnce() -> T) -> (T, T) {
     std::thread::scope(|scope| {
         let (first, second) = (scope.spawn(first), second());
@@ -58,7 +57,7 @@ pub fn join<T: Send>(first: impl FnOnce() -> T + Send, second: impl FnOnce() -> 
     })
 }
 
-/// Prints a command, runs it, and says how it failed.
+/// Prints and runs a command. Fails if it cannot start or exits unsuccessfully.
 pub fn run(command: &mut Command) -> Result<()> {
     let line = shown(command);
     eprintln!("$ {line}");
@@ -69,7 +68,7 @@ pub fn run(command: &mut Command) -> Result<()> {
     Ok(())
 }
 
-/// Runs a command and returns what it printed.
+/// Runs a command and returns its standard output.
 pub fn output(command: &mut Command) -> Result<Vec<u8>> {
     let line = shown(command);
     let output = command.output().with_context(|| format!("cannot start `{line}`"))?;

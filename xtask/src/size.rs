@@ -1,4 +1,4 @@
-//! Splits the figure's engine, compresses what a browser downloads, and checks the budgets.
+//! Splits the figure engine's wasm module, compresses the web assets and checks the size budgets.
 //!
 //! The scripts in `xtask/split` do the work. Read next: `docs/decisions/download-size.md`.
 
@@ -8,10 +8,10 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-/// Whether a file of this name is part of a download.
+/// A predicate that selects the files of one download by name.
 type Files = fn(&str) -> bool;
 
-/// Each download and its limit in bytes of brotli.
+/// The size budget of each download, in brotli-compressed bytes.
 const BUDGETS: [(&str, u64, Files); 8] = [
     ("the page", 1_060_000, opens_the_page),
     ("trace files", 236_000, |name| name.starts_with(crate::page::TRACES)),
@@ -23,7 +23,7 @@ const BUDGETS: [(&str, u64, Files); 8] = [
     ("the rest of a figure", 495_000, |name| name == "quorum-scope.rest.wasm"),
 ];
 
-/// A new file counts here unless it belongs to something else.
+/// Whether a file counts towards the main page. This is the default for files that belong to no other download.
 fn opens_the_page(name: &str) -> bool {
     let others = [crate::page::TRACES, "quorum-scope.", "embed.", "snippet", "map"];
     !others.iter().any(|other| name.starts_with(other)) && !shows_a_story(name) && !is_of_a_tab(name)
@@ -47,9 +47,9 @@ fn script(name: &str) -> Command {
     command
 }
 
-/// Writes `name.js`, the whole `name_bg.wasm`, and its parts `name.first.wasm` and `name.rest.wasm` into a folder.
+/// Writes `name.js`, the complete `name_bg.wasm`, and its parts `name.first.wasm` and `name.rest.wasm` into `folder`.
 ///
-/// The first part holds what `xtask/split/visit-figure.mjs` runs.
+/// The first part contains the code that `xtask/split/visit-figure.mjs` executes.
 pub fn split(module: &Path, name: &str, folder: &Path) -> Result<()> {
     tools::npm()?;
     let mut bindgen = tools::bindgen(module, name);
@@ -57,12 +57,12 @@ pub fn split(module: &Path, name: &str, folder: &Path) -> Result<()> {
     place::run(script("main.mjs").arg(module).arg(folder.join(name)))
 }
 
-/// Writes `.br` and `.gz` files beside the texts and modules below a folder.
+/// Writes `.br` and `.gz` variants of the text and wasm files under `folder`.
 pub fn compress(folder: &Path) -> Result<()> {
     place::run(script("compress.mjs").arg(folder))
 }
 
-/// Prints the downloads of the built page, checks their budgets, and tests the split.
+/// Prints the download sizes of the built page, checks the budgets, and tests the wasm split.
 pub fn test() -> Result<()> {
     let mut files = Vec::new();
     for entry in fs::read_dir(place::dist())? {

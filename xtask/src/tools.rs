@@ -1,8 +1,7 @@
-//! Where do the wasm tools come from?
+//! Provides the wasm tools and npm packages that the build needs.
 //!
-//! From this very program: it links itself under their names into a folder of
-//! the target directory, and that folder comes first in the PATH of what it
-//! starts. Left out: `wasm-opt` (docs/decisions/build-time.md).
+//! This binary hard-links itself under the tools' names into a subdirectory of the target directory, and prepends that
+//! to the PATH of the tools it starts. `wasm-opt` is not used (see `docs/decisions/build-time.md`).
 
 use crate::place;
 use anyhow::{Context as _, Result, ensure};
@@ -37,7 +36,7 @@ pub fn answer_to_another_name() -> Option<std::process::ExitCode> {
     })
 }
 
-/// A command of one of the tools, with the others in its PATH.
+/// Returns a command for one of the tools, with the others on its PATH.
 pub fn command(name: &str) -> Result<Command> {
     ensure!(cfg!(feature = "wasm-pack"), "this build has no {name}; run ./test wasm-node wasm-browser");
     let folder = link()?;
@@ -76,7 +75,7 @@ pub fn npm() -> Result<()> {
     npm_in("xtask")
 }
 
-/// Does the same for the lock file of another folder.
+/// Like `npm`, for the lock file in `folder`.
 pub fn npm_in(folder: &str) -> Result<()> {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     let _turn = ONE_AT_A_TIME.lock();
