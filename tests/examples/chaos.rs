@@ -1,6 +1,6 @@
-//! Runs native nodes under a drawn schedule of faults: `cargo xtask chaos`.
+//! Runs native nodes under a random fault schedule: `cargo xtask chaos`.
 //!
-//! `quorumscope_tests::chaos` describes the run. A failure keeps the logs and data folders.
+//! `quorumscope_tests::chaos` describes the run. On failure, the logs and data directories are kept.
 
 use std::path::PathBuf;
 use std::process::ExitCode;

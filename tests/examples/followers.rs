@@ -58,7 +58,7 @@ async fn follow(mut socket: Socket, began: Instant, delays: mpsc::UnboundedSende
     }
 }
 
-/// The processor seconds and the resident mebibytes of a process.
+/// Returns a process's CPU time in seconds and its resident memory in MiB.
 fn usage(process: u32) -> (f64, f64) {
     let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap();
     let field = |at| stat.rsplit(')').next().unwrap().split_whitespace().nth(at).unwrap().parse::<f64>().unwrap();

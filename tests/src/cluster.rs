@@ -19,29 +19,29 @@ pub const PROTOCOLS: [&str; 5] = ["raft", "paxos", "pbft", "hotstuff", "hybrid"]
 /// How long a status request or one attempt of a retried request may take.
 const ATTEMPT: Duration = Duration::from_secs(3);
 
-/// What to start.
+/// The parameters of a test cluster.
 #[derive(Clone, Debug)]
 pub struct Plan {
     /// The `quorumscope` program.
     pub binary: PathBuf,
-    /// The cluster's folder is made in this one.
+    /// The directory in which the cluster's directory is created.
     pub parent: PathBuf,
     /// One of [`PROTOCOLS`].
     pub protocol: String,
     /// The number of voters.
     pub nodes: u16,
-    /// Makes it a federation, with these further options of `keys generate`.
+    /// If set, the cluster is a federation, generated with these extra `keys generate` options.
     pub federation: Option<String>,
-    /// Gives a federation these regions, each with a gateway and `nodes` voters.
+    /// The regions of a federation, each with a gateway and `nodes` voters.
     pub regions: &'static [&'static str],
-    /// Makes it a sharded cluster with this many groups.
+    /// If set, the cluster is sharded into this many groups.
     pub shards: Option<u16>,
     /// Configuration overrides, without the prefix `QUORUMSCOPE_`. A node reads them when it starts.
     pub overrides: BTreeMap<&'static str, String>,
 }
 
 impl Plan {
-    /// The smallest cluster that tolerates one fault. It accepts injected faults.
+    /// Returns a plan for the smallest cluster that tolerates one fault, with fault injection enabled.
     pub fn new(binary: &Path, protocol: &str) -> Self {
         let nodes = if matches!(protocol, "raft" | "paxos") { 3 } else { 4 };
         let (parent, overrides) = (std::env::temp_dir(), BTreeMap::from([("NODE_ALLOW_FAULTS", "true".into())]));
@@ -64,7 +64,7 @@ impl Plan {
         self
     }
 
-    /// Sets the entries between two snapshots. A Byzantine protocol has fixed checkpoints, and refuses that setting.
+    /// Sets the number of entries between snapshots. Ignored for Byzantine protocols, whose checkpoints are fixed.
     #[must_use]
     pub fn with_snapshots_every(self, entries: u32) -> Self {
         match self.protocol.as_str() {
@@ -77,20 +77,20 @@ impl Plan {
 /// The processes of a cluster. Dropping it kills them.
 #[derive(Debug)]
 pub struct Cluster {
-    /// How nodes start.
+    /// The settings that nodes are started with.
     pub plan: Plan,
     /// The administrator's token.
     pub token: String,
-    /// Further variables for the process of each node.
+    /// Extra environment variables for each node's process.
     pub environment: BTreeMap<u16, Vec<(&'static str, PathBuf)>>,
     processes: BTreeMap<u16, Process>,
     paused: Option<u16>,
-    /// The folder and the ports.
+    /// The cluster's directory and ports.
     pub site: Site,
 }
 
 impl Cluster {
-    /// Generates keys and configuration, for a backup if one is given. It formats and starts nothing.
+    /// Generates keys and configuration, for restoring `backup` if given. Does not format or start any node.
     pub fn generate(plan: Plan, backup: Option<&Path>) -> Self {
         let site = Site::new(&plan.parent);
         let mut cluster = Self {
@@ -138,13 +138,13 @@ impl Cluster {
         cluster
     }
 
-    /// The first voters, with the gateways.
+    /// Returns the initial voters and the gateways.
     pub fn nodes(&self) -> Vec<u16> {
         let regions = self.plan.regions.len() as u16;
         (1..=regions + regions.max(1) * self.plan.nodes).collect()
     }
 
-    /// The first voters without `node`.
+    /// Returns the initial voters except `node`.
     pub fn others(&self, node: u16) -> Vec<u16> {
         (1..=self.plan.nodes).filter(|other| *other != node).collect()
     }
@@ -154,7 +154,7 @@ impl Cluster {
         self.processes.keys().copied().filter(|node| self.paused != Some(*node)).collect()
     }
 
-    /// A `quorumscope` command in the cluster's folder. Spaces separate the arguments.
+    /// Builds a `quorumscope` command that runs in the cluster's directory. `arguments` is split at spaces.
     pub fn command(&self, arguments: &str) -> Command {
         let mut command = Command::new(std::path::absolute(&self.plan.binary).expect("the binary has a path"));
         command.args(arguments.split(' ')).current_dir(&self.site.folder);
@@ -177,7 +177,7 @@ impl Cluster {
         self.try_run(arguments).unwrap_or_else(|error| panic!("`quorumscope {arguments}` failed: {error}"))
     }
 
-    /// Formats a node's data folder with `--init` or `--restore FILE`.
+    /// Formats a node's data directory with `--init` or `--restore FILE`.
     pub fn format(&self, node: u16, how: &str) {
         self.run(&format!("node --config cluster/n{node}/node.toml {how}"));
     }
@@ -190,7 +190,7 @@ impl Cluster {
         assert!(replaced.is_none(), "n{node} was running already");
     }
 
-    /// Starts the first voters and waits until they are ready.
+    /// Starts the initial voters and waits until they are ready.
     pub fn start_all(&mut self) {
         self.nodes().into_iter().for_each(|node| self.start(node));
         self.nodes().into_iter().for_each(|node| self.await_applied(node, 0));
@@ -201,7 +201,7 @@ impl Cluster {
         self.processes.get_mut(&node).unwrap_or_else(|| panic!("n{node} does not run"))
     }
 
-    /// Sends SIGKILL to these nodes at once and waits for their end.
+    /// Sends SIGKILL to all of `nodes` and waits for them to exit.
     pub fn kill(&mut self, nodes: &[u16]) {
         self.assert_alive();
         nodes.iter().for_each(|node| self.process(*node).signal(Signal::KILL));
@@ -236,7 +236,7 @@ impl Cluster {
         }
     }
 
-    /// Panics if a node has exited by itself.
+    /// Panics if a node has exited unexpectedly.
     pub fn assert_alive(&mut self) {
         for (node, process) in &mut self.processes {
             if let Some(status) = process.ended() {
@@ -256,16 +256,16 @@ impl Cluster {
         (reply.status == 200).then(|| reply.json())
     }
 
-    /// All that a node has printed, over all its starts.
+    /// Returns a node's complete output, across restarts.
     pub fn log(&self, node: u16) -> String {
         std::fs::read_to_string(self.site.log(node)).expect("the node has a log")
     }
 
     /// Whether a node is ready and has applied `index`.
     ///
-    /// Under PBFT and the hybrid only the index counts. A replica that started a view change alone applies what the
-    /// others commit, but it knows no primary and is not ready until they change their view too. In a
-    /// federation and in a sharded cluster only readiness counts.
+    /// Under PBFT and the hybrid, only the index is checked: a replica that started a view change alone applies what
+    /// the others commit, but has no primary and is not ready until they change view too. In a federation or a sharded
+    /// cluster, only readiness is checked.
     pub fn has_applied(&self, node: u16, index: u64) -> bool {
         let is_ready = || self.connect(node, ATTEMPT).ask("GET /ready", "").is_ok_and(|reply| reply.status == 200);
         if self.plan.federation.is_some() || self.plan.shards.is_some() {
@@ -288,8 +288,10 @@ impl Cluster {
         });
     }
 
-    /// Waits until a majority of the awake nodes names one of them as leader. HotStuff changes its leader with every
-    /// view and its nodes are often a view apart, so there one node's word is enough. On shards it is the global group's.
+    /// Waits until a majority of the running, unpaused nodes report one of them as leader, and returns it.
+    ///
+    /// HotStuff rotates its leader every view and its nodes are often a view apart, so one report is enough there. On
+    /// shards, this is the global group's leader.
     pub fn leader(&self) -> u16 {
         eventually("a majority names a leader", || {
             let awake = self.awake();
@@ -313,7 +315,8 @@ impl Cluster {
         assert!(reply.as_ref().is_ok_and(|reply| reply.status < 300), "n{node} did not take {faults}: {reply:?}");
     }
 
-    /// Tries the awake nodes in turn until one gives a final answer. The request may happen more than once.
+    /// Retries on each unpaused node in turn until one responds definitively. The request may be applied more than
+    /// once.
     #[track_caller]
     pub fn insist(&self, request: &str, headers: &str, body: &str) -> Reply {
         let mut nodes = self.awake().into_iter().cycle();

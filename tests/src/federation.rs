@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, Plan};
 use crate::eventually;
 use crate::http::Connection;
 
-/// A node gives up a request after 5 s.
+/// The timeout of one attempt, just above a node's own request timeout of 5 s.
 const ATTEMPT: Duration = Duration::from_secs(6);
 
 /// A federation of voters in the zones a, b and c. `options` are further options of `keys generate`.
@@ -30,12 +30,12 @@ pub fn processes(cluster: &Cluster, region: &str) -> Vec<u16> {
     cluster.awake().into_iter().filter(|node| region_of(*node) == region).collect()
 }
 
-/// The nodes take the regions in turn.
+/// Returns a node's region. Nodes are assigned to regions round-robin.
 pub fn region_of(node: u16) -> &'static str {
     REGIONS[usize::from(node - 1) % REGIONS.len()]
 }
 
-/// Sends a request until a node takes it, and returns the answer. It must succeed.
+/// Retries a request until a node accepts it, and returns the response body. Panics unless the status is 200.
 #[track_caller]
 pub fn ask(cluster: &Cluster, request: &str, body: &Value) -> Value {
     let reply = cluster.insist(request, "", &if body.is_null() { String::new() } else { body.to_string() });
@@ -43,19 +43,19 @@ pub fn ask(cluster: &Cluster, request: &str, body: &Value) -> Value {
     reply.json()
 }
 
-/// What the leader says about an agent.
+/// Returns an agent's status, as reported by the leader.
 #[track_caller]
 pub fn agent(cluster: &Cluster, name: &str) -> Value {
     ask(cluster, &format!("GET /federation/agents/{name}"), &Value::Null)
 }
 
-/// What a voter says about the federation.
+/// Returns the federation's status, as reported by a voter.
 #[track_caller]
 pub fn status(cluster: &Cluster) -> Value {
     ask(cluster, "GET /federation/status", &Value::Null)
 }
 
-/// A client of one agent, with a session. It turns to the next voter when one fails.
+/// A session-based client of one agent. It fails over to the next voter on errors.
 #[derive(Debug)]
 pub struct Caller {
     request: String,
@@ -65,7 +65,7 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// A client that begins at the voter `first`, counted from 0 and modulo their number.
+    /// Creates a client that starts at voter index `first` (0-based, modulo the number of voters).
     pub fn new(cluster: &Cluster, agent: &str, session: &str, first: usize) -> Self {
         let mut nodes = cluster.nodes();
         nodes.rotate_left(first % usize::from(cluster.plan.nodes));
@@ -83,19 +83,19 @@ impl Caller {
         }
     }
 
-    /// Lets it turn to a node that has joined later.
+    /// Adds a node that joined later to the failover list.
     pub fn add_node(&mut self, cluster: &Cluster, node: u16) {
         self.connections.push(cluster.connect(node, ATTEMPT));
     }
 
-    /// Sends the session's next request until it is answered.
+    /// Sends the session's next request, retrying until it gets a response.
     #[track_caller]
     pub fn call(&mut self, body: Value) -> Value {
         self.number += 1;
         self.repeat(body)
     }
 
-    /// Sends a request under the last number.
+    /// Sends a request with the previous request number, as a retry would.
     #[track_caller]
     pub fn repeat(&mut self, mut body: Value) -> Value {
         body["session"] = json!({ "id": self.session, "number": self.number });
@@ -110,7 +110,7 @@ impl Caller {
         reply.json()
     }
 
-    /// Adds 1 to a counter that has no other client. The count must be the number of this client's requests.
+    /// Increments a counter that has no other client, and asserts that the count equals this client's request number.
     #[track_caller]
     pub fn increment(&mut self) -> Value {
         let answer = self.call(json!({ "number": 1 }));

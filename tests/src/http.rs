@@ -1,6 +1,7 @@
 //! A small blocking HTTP/1.1 client with keep-alive.
 //!
-//! It never retries and follows no redirect. A history must know whether a request may have reached the node.
+//! The client never retries or follows redirects, because a history must record whether a request may have reached the
+//! node.
 
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpStream};
@@ -35,18 +36,18 @@ impl Reply {
         self.etag.as_ref()?.trim_matches('"').parse().ok()
     }
 
-    /// Whether the API promises that the request did not happen and that a retry may succeed.
+    /// Whether the API guarantees that the request had no effect and that a retry may succeed.
     pub fn is_refusal(&self) -> bool {
         matches!(self.status, 307 | 429 | 503)
     }
 }
 
-/// Why there is no response.
+/// The reason why a request got no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Failure {
     /// The client could not connect.
     NotSent,
-    /// The request may have arrived.
+    /// The request may have reached the server, but no response arrived.
     Unanswered,
 }
 
@@ -60,7 +61,7 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Connects at the first request. An empty token is not sent.
+    /// Creates a connection that opens lazily on the first request. An empty token is not sent.
     pub fn new(port: u16, token: &str, timeout: Duration) -> Self {
         let authorization = if token.is_empty() { String::new() } else { format!("Authorization: Bearer {token}\r\n") };
         Self { port, authorization, timeout, stream: None }
@@ -128,15 +129,15 @@ fn etag(response: &[u8]) -> Option<String> {
     Some(String::from_utf8_lossy(header.value).into_owned())
 }
 
-/// The text of a request.
+/// Formats an HTTP/1.1 request.
 pub fn message(port: u16, request: &str, headers: &str, body: &str) -> String {
     format!("{request} HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\n{headers}Content-Length: {}\r\n\r\n{body}", body.len())
 }
 
-/// Returns the status and fills `body` once `received` holds a whole response.
+/// Returns the status and fills `body` once `received` holds a complete response.
 ///
 /// # Panics
-/// The bytes are not HTTP.
+/// Panics if `received` is not valid HTTP.
 pub fn parse(received: &[u8], body: &mut Vec<u8>) -> Option<u16> {
     let mut headers = [httparse::EMPTY_HEADER; 24];
     let mut response = httparse::Response::new(&mut headers);

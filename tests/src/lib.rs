@@ -19,7 +19,7 @@ pub const PATIENCE: Duration = Duration::from_secs(60);
 /// Polls until `attempt` returns a value.
 ///
 /// # Panics
-/// After [`PATIENCE`].
+/// Panics if that takes longer than [`PATIENCE`].
 #[track_caller]
 pub fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
     let start = Instant::now();

@@ -1,4 +1,4 @@
-//! Processes, folders and ports that a test owns and releases on drop.
+//! Processes, directories and ports that a test owns and releases on drop.
 
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, TcpListener};
@@ -11,7 +11,7 @@ pub use rustix::process::Signal;
 /// How many lines of each log a failure prints.
 const LOG_LINES: usize = 25;
 
-/// A child process. Dropping it sends SIGKILL and waits for the end.
+/// A child process that is killed and reaped on drop.
 #[derive(Debug)]
 pub struct Process(Child);
 
@@ -50,25 +50,27 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The process may have exited already.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-/// A new folder and a block of free loopback ports. A panic keeps the folder and prints the end of each log in it.
+/// A temporary directory and a block of free loopback ports. On panic, the directory is kept and the tail of each log
+/// is printed.
 #[derive(Debug)]
 pub struct Site {
-    /// The folder.
+    /// The temporary directory.
     pub folder: PathBuf,
-    /// The nine ports above this one are free, and the nine above this one plus 100.
+    /// The base port. The ports at offsets 1 to 9 and 101 to 109 are free.
     pub port: u16,
     /// Listening on `port` reserves the block against other tests, also in other processes.
     _reservation: TcpListener,
 }
 
 impl Site {
-    /// Makes the folder in `parent`. The ports are below the ephemeral range, so no client takes a stopped node's port.
+    /// Creates the directory in `parent`. Ports are below the ephemeral range, so no client takes a stopped node's
+    /// port.
     pub fn new(parent: &Path) -> Self {
         let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok();
         let blocks = (20_000..32_000).step_by(200).flat_map(|hundreds| (hundreds..hundreds + 100).step_by(10));
@@ -78,7 +80,7 @@ impl Site {
         });
         let (port, _reservation) = free.next().expect("a block of ports between 20000 and 32000 is free");
         let folder = parent.join(format!("quorumscope-{}-{port}", std::process::id()));
-        // A failed run with the same process id may have left it.
+        // Remove leftovers from a failed run with the same process id.
         let _ = fs::remove_dir_all(&folder);
         fs::create_dir_all(&folder).unwrap_or_else(|error| panic!("cannot make {}: {error}", folder.display()));
         Self { folder, port, _reservation }

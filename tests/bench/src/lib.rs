@@ -1,51 +1,46 @@
-//! How many commands does one core commit, beside the crates that people use?
+//! Compares single-core commit throughput with other Rust consensus crates.
 //!
-//! The peer loop: all nodes of a cluster in one thread. The leader takes a
-//! batch of commands, messages are delivered until all is quiet, repeat. No
-//! network, no disk: what is measured is the protocol code and the seam through
-//! which it is driven. Every contender keeps its own checks and its log in
-//! memory, stores before it promises, and applies every command on every node.
-//! What was applied is counted and hashed in order on every node, and compared
-//! with what was proposed: a contender that is driven wrongly fails instead of
-//! looking fast. Samples of the contenders alternate, so that a machine whose
-//! speed drifts treats them alike.
+//! The benchmark loop runs all nodes of a cluster in one thread. In each round, the leader receives a batch of
+//! commands, and messages are delivered until the cluster is idle. There is no network or disk, so only the protocol
+//! code and its driver API are measured. Every implementation keeps its own checks enabled, holds its log in memory,
+//! stores state before acknowledging it, and applies every command on every node. Each node's applied commands are
+//! counted, hashed in order and compared with the proposals, so an incorrectly driven implementation fails instead of
+//! looking fast. Samples are interleaved, so that drift in machine speed affects all implementations equally.
 //!
 //! # Settings
 //!
-//! Each peer as its own documentation shows, with the settings that are best for
-//! this loop. All are compiled alike: the workspace's profile `native-bench`, or
-//! `wasm-bench`.
+//! Each crate is driven as its documentation shows, with the best settings for this loop. All are compiled with the
+//! same workspace profile, `native-bench` or `wasm-bench`.
 //!
 //! | contender | pre-vote | check-quorum | settings |
 //! | --- | --- | --- | --- |
-//! | quorumscope | on | on | rules that cannot be switched off (`AllOn`), 512 entries an append, window of 4,096, a snapshot every 8,192 entries, of which 64 stay in the log; `executor::Cluster`, as in the example |
-//! | raft 0.7 | on | on | `batch_append`, 1 MiB an append, window of 4,096 messages, its `MemStorage`, codec `protobuf` |
-//! | raft-io 1.0 | on (always) | has none | 512 entries an append, its `MemoryLog`; it takes one command at a time and sends each at once |
-//! | omnipaxos 0.2 | has none | in its election | `batch_size` equal to the loop's batch, its `MemoryStorage`, commands in `Arc<[u8]>` |
-//! | sailing-proto 0.0 | on | on | 1 MiB an append, window of 4,096 messages, proposals of a batch flushed together, stores of ours (it has none) |
-//! | openraft 0.10 | off | has none | 512 entries an append, store and network of ours, one tokio runtime of one thread, no ticks |
+//! | quorumscope | on | on | all rules enabled at compile time (`AllOn`), 512 entries per append, window of 4,096, a snapshot every 8,192 entries, of which 64 stay in the log; `executor::Cluster`, as in the example |
+//! | raft 0.7 | on | on | `batch_append`, 1 MiB per append, window of 4,096 messages, its `MemStorage`, codec `protobuf` |
+//! | raft-io 1.0 | on (always) | unsupported | 512 entries per append, its `MemoryLog`; it accepts one command at a time and sends each immediately |
+//! | omnipaxos 0.2 | unsupported | part of its election | `batch_size` equal to the loop's batch, its `MemoryStorage`, commands in `Arc<[u8]>` |
+//! | sailing-proto 0.0 | on | on | 1 MiB per append, window of 4,096 messages, proposals of a batch flushed together, our stores (it has none) |
+//! | openraft 0.10 | off | unsupported | 512 entries per append, our store and network, a single-threaded tokio runtime, no ticks |
 //!
 //! quorumscope, raft-io and omnipaxos use their log as their store. The others also write each entry to a store.
 //!
-//! A log is compacted every 8,192 commands, at a moment when all is quiet, or by
-//! the crate itself where it wants to (quorumscope, sailing, openraft).
+//! Logs are compacted every 8,192 commands while the cluster is idle, or whenever the crate itself decides to
+//! (quorumscope, sailing, openraft).
 //!
 //! The loop awaits no client replies, except with openraft, which always sends them. A node reports what it has
 //! applied. Routing the result to a client is not part of the protocol.
 //!
-//! A commit index reaches the followers as each crate sees fit: with the next
-//! append (quorumscope, raft-io), or by a message of its own (raft, omnipaxos, sailing). The
-//! sample ends with a heartbeat, so that every node applies the last command.
+//! The commit index reaches followers either with the next append (quorumscope, raft-io) or in a separate message
+//! (raft, omnipaxos, sailing). Each sample ends with a heartbeat, so that every node applies the last command.
 //!
-//! # What openraft's figures mean
+//! # Interpreting openraft's results
 //!
 //! `openraft` is a set of tasks that communicate through channels, so the loop cannot step it until it is idle. The
-//! loop sends a batch and awaits the replies. Its figures include the cost of tasks, channels and wake-ups, which the
+//! loop sends a batch and awaits the replies. Its results include the cost of tasks, channels and wake-ups, which the
 //! other crates leave to the caller. Compare them with care.
 //!
 //! The results are in `docs/performance.md`.
 //!
-//! Read next: `ours`, then a peer, then the program, which prints the tables.
+//! Read next: `ours`, then one of the other crates' adapters, then the binary that prints the tables.
 
 mod median;
 #[cfg(feature = "peers")]
@@ -64,7 +59,7 @@ mod wasm;
 
 pub use median::median;
 
-/// The processor time of this thread. Wall time would include other load on the machine.
+/// Returns this thread's CPU time. Wall time would include other load on the machine.
 #[cfg(not(target_arch = "wasm32"))]
 #[must_use]
 pub fn computed() -> std::time::Duration {
@@ -72,42 +67,42 @@ pub fn computed() -> std::time::Duration {
     time.try_into().expect("processor time is not negative")
 }
 
-/// What a cluster of a contender looks like.
+/// The cluster and workload parameters of a benchmark run.
 #[derive(Clone, Copy, Debug)]
 pub struct Setup {
-    /// How many nodes vote.
+    /// The number of voters.
     pub nodes: u32,
     /// Size of one command, at least 8 bytes.
     pub payload_bytes: usize,
-    /// Commands that the leader takes at once.
+    /// The number of commands proposed to the leader per round.
     pub batch: usize,
-    /// Commands between two compactions of each log; `None`: logs grow.
+    /// The number of commands between log compactions. `None` disables compaction.
     pub compact_every: Option<u64>,
 }
 
 /// A cluster with an elected leader that can be driven through the peer loop.
 pub trait Cluster {
-    /// The leader takes `batch` commands; messages are delivered until quiet.
+    /// Proposes `batch` commands to the leader and delivers messages until the cluster is idle.
     fn round(&mut self, batch: usize, commands: &mut Commands);
 
-    /// All is quiet, and each log may let go of what its node has applied. A contender that compacts by itself
-    /// was told how often when it started.
+    /// Discards applied log entries. Called while the cluster is idle. Implementations that compact automatically use
+    /// `Setup::compact_every` instead.
     fn compact(&mut self) {}
 
     /// Sends the last commit index to all nodes. Returns what each node has applied.
     fn finish(&mut self) -> Vec<Tally>;
 }
 
-/// One who takes part.
+/// An implementation under benchmark.
 #[derive(Clone, Copy)]
 pub struct Contender {
-    /// Its name and version.
+    /// The crate's name and version.
     pub name: &'static str,
-    /// Elects a leader among empty logs.
+    /// Creates a cluster with empty logs and elects a leader.
     pub elected: fn(&Setup) -> Box<dyn Cluster>,
-    /// A sample is this many times shorter than the others', because it would take too long.
+    /// The divisor for the number of commands per sample, which keeps slow implementations' samples short.
     pub shorter: usize,
-    /// The smallest cluster that it supports.
+    /// The smallest supported cluster size.
     pub min_nodes: u32,
 }
 
@@ -126,7 +121,7 @@ pub const CONTENDERS: &[Contender] = &[
     Contender { name: "openraft 0.10", elected: tasks::elected, shorter: 10, min_nodes: 1 },
 ];
 
-/// The commands of a run: each holds its number in its first 8 bytes.
+/// A generator of commands. Each command holds its sequence number in its first 8 bytes.
 #[derive(Clone, Debug)]
 pub struct Commands {
     bytes: Vec<u8>,
@@ -134,13 +129,13 @@ pub struct Commands {
 }
 
 impl Commands {
-    /// Commands of this size, from number 1.
+    /// Creates a generator for commands of `payload_bytes` (at least 8), numbered from 1.
     #[must_use]
     pub fn new(payload_bytes: usize) -> Self {
         Self { bytes: vec![7; payload_bytes.max(8)], number: 0 }
     }
 
-    /// The next one.
+    /// Returns the next command.
     pub fn take(&mut self) -> &[u8] {
         self.number += 1;
         self.bytes[..8].copy_from_slice(&self.number.to_le_bytes());
@@ -148,7 +143,7 @@ impl Commands {
     }
 }
 
-/// What one node has applied: the same commands in another order give another tally.
+/// The benchmark's state machine: the count and an order-sensitive hash of the applied commands.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
     count: u64,
@@ -156,26 +151,26 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// Takes a command in: the state machine of every contender.
+    /// Applies one command.
     pub fn apply(&mut self, command: &[u8]) {
         let number = command.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes));
         self.count += 1;
         self.digest = self.digest.wrapping_mul(31).wrapping_add(number);
     }
 
-    /// How many commands.
+    /// Returns the number of applied commands.
     #[must_use]
     pub fn count(self) -> u64 {
         self.count
     }
 
-    /// As a snapshot holds it.
+    /// Encodes the tally for a snapshot.
     #[must_use]
     pub fn encode(self) -> [u8; 16] {
         (u128::from(self.count) << 64 | u128::from(self.digest)).to_le_bytes()
     }
 
-    /// What [`Self::encode`] made; `None` where it did not make these bytes.
+    /// Decodes the output of [`Self::encode`]. Returns `None` unless `bytes` is 16 bytes long.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let both = u128::from_le_bytes(bytes.try_into().ok()?);
@@ -193,7 +188,7 @@ impl Tally {
     }
 }
 
-/// A contender on its way through the loop.
+/// A running benchmark of one implementation.
 pub struct Race {
     name: &'static str,
     cluster: Box<dyn Cluster>,
@@ -204,7 +199,7 @@ pub struct Race {
 }
 
 impl Race {
-    /// A cluster with a leader and nothing else.
+    /// Starts an empty cluster and elects a leader.
     #[must_use]
     pub fn start(contender: &Contender, setup: &Setup) -> Self {
         Self {
@@ -217,7 +212,7 @@ impl Race {
         }
     }
 
-    /// Proposes at least `commands` commands in batches; returns how many it were.
+    /// Proposes at least `commands` commands in whole batches, and returns the actual number.
     pub fn run(&mut self, commands: usize) -> u64 {
         let before = self.commands.number;
         for _ in 0..commands.div_ceil(self.batch) {
@@ -233,7 +228,7 @@ impl Race {
     /// Lets all nodes apply the remaining commands.
     ///
     /// # Errors
-    /// A node has not applied every command once and in order.
+    /// Fails if a node has not applied every command exactly once and in order.
     pub fn finish(&mut self) -> Result<(), String> {
         let tallies = self.cluster.finish();
         let expected = Tally::of(self.commands.number);

@@ -16,7 +16,7 @@ struct Ours {
     leader: NodeId,
 }
 
-/// As with the peers, no client waits for an answer.
+/// A placeholder client id. As with the other crates, no client waits for a response.
 const NOBODY: ClientId = ClientId(0);
 
 pub(crate) fn elected(setup: &Setup) -> Box<dyn Cluster> {

@@ -30,7 +30,7 @@ pub(crate) fn elected(setup: &Setup) -> Box<dyn Cluster> {
             check_quorum: true,
             max_size_per_msg: 1 << 20,
             max_inflight_msgs: 4_096,
-            // Proposals of one round travel in one append, as ours do.
+            // Send one round's proposals in a single append, as our implementation does.
             batch_append: true,
             ..Config::default()
         };

@@ -1,8 +1,8 @@
-//! The crate `sailing-proto` 0.0 in the peer loop: `Endpoint`, driven as its driver's contract says.
+//! The crate `sailing-proto` 0.0 in the peer loop, with `Endpoint` driven according to its driver contract.
 //!
-//! The crate has no stores. The stores here keep everything in memory, complete each write at once, and lend their
-//! entries without copying. No node falls behind in this loop, so no snapshot is sent. A snapshot would stop its node,
-//! and the tally would show that.
+//! The crate provides no stores. The stores here keep everything in memory, complete each write immediately, and return
+//! borrowed entries. No node falls behind in this loop, so no snapshot is sent. Receiving one would stop the node, and
+//! the tally check would fail.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -42,7 +42,7 @@ impl StateMachine for Machine {
     }
 }
 
-/// Entries after `base`, and the term there.
+/// An in-memory log that holds the entries after index `base`.
 #[derive(Default)]
 struct Log {
     base: u64,
@@ -217,7 +217,7 @@ pub(crate) fn elected(setup: &Setup) -> Box<dyn Cluster> {
 }
 
 impl Peers {
-    /// What its driver does after every input: sends what was appended, drains the stores, messages and events.
+    /// Does the driver's work after each input: flushes appends, then drains storage completions, messages and events.
     fn pump(&mut self, position: usize) {
         let Node { endpoint, log, stable } = &mut self.nodes[position];
         endpoint.flush_appends(self.now, log, stable);
@@ -239,7 +239,7 @@ impl Peers {
         }
     }
 
-    /// The first node's next timer comes: it campaigns, or as a leader sends a heartbeat.
+    /// Fires the first node's next timer, which starts an election or, on a leader, sends a heartbeat.
     fn fire(&mut self) {
         self.now = self.nodes[0].endpoint.poll_timeout().expect("every voter has a timer");
         let Node { endpoint, log, stable } = &mut self.nodes[0];

@@ -1,9 +1,8 @@
-//! The crate `openraft` 0.10 in the peer loop: tasks on one runtime of one thread.
+//! The crate `openraft` 0.10 in the peer loop, on a single-threaded runtime.
 //!
-//! Store and network are in memory; a network call is a call of the other node's
-//! handle. Ticks are off: nothing here depends on the wall clock. Commands of a
-//! batch are sent in one call (`client_write_many`), then all answers are
-//! awaited. What that means for fairness is said in the crate's header.
+//! Storage and network are in memory: an RPC is a direct call on the other node's handle. Ticks are disabled, so
+//! nothing depends on the wall clock. A batch is submitted with one `client_write_many` call, and then all responses
+//! are awaited. The crate-level documentation explains how this affects the comparison.
 
 use std::collections::VecDeque;
 use std::fmt::{self, Debug};
@@ -31,7 +30,7 @@ openraft::declare_raft_types!(
     Types: D = Command, R = ()
 );
 
-/// The crate prints its commands.
+/// A newtype, because openraft requires commands to implement `Display`.
 #[derive(Clone, Debug)]
 struct Command(Bytes);
 
@@ -45,7 +44,7 @@ type NodeId = u64;
 type Snapshot = SnapshotOf<Types, ()>;
 type Rpc<T> = Result<T, RPCError<Types>>;
 
-/// Entries after the last purged one, and what else a log store keeps.
+/// The in-memory log store: the vote, the last purged log id and the entries after it.
 #[derive(Default)]
 struct Log {
     vote: Option<VoteOf<Types>>,
@@ -266,7 +265,7 @@ struct Peers {
     machines: Vec<Machine>,
 }
 
-/// Longer than anything here takes; what takes longer hangs.
+/// A generous timeout that only expires if the cluster hangs.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(crate) fn elected(setup: &Setup) -> Box<dyn Cluster> {
@@ -274,7 +273,8 @@ pub(crate) fn elected(setup: &Setup) -> Box<dyn Cluster> {
     let snapshot_policy = setup.compact_every.map_or(SnapshotPolicy::Never, SnapshotPolicy::LogsSinceLast);
     let config = Config {
         enable_tick: false,
-        // A leader refuses commands once its lease is over, and the other crates take their turns in between.
+        // Use long timeouts: a leader rejects commands after its lease expires, and it sits idle while other crates
+        // run.
         election_timeout_min: 3_600_000,
         election_timeout_max: 7_200_000,
         max_payload_entries: 512,
@@ -335,7 +335,7 @@ impl Cluster for Peers {
 
 impl Drop for Peers {
     fn drop(&mut self) {
-        // The nodes refer to each other; they end by being told.
+        // The nodes form a reference cycle, so shut them down explicitly.
         self.runtime.block_on(async {
             for node in &self.nodes {
                 let _ = node.shutdown().await;

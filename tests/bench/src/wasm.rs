@@ -1,4 +1,4 @@
-//! The peer loop for JavaScript: `bench-peers` of `xtask` runs it in Node.
+//! JavaScript bindings for the peer loop. `cargo xtask bench-peers-wasm` runs them in Node.
 
 use wasm_bindgen::prelude::wasm_bindgen;
 
@@ -8,13 +8,13 @@ use crate::{CONTENDERS, Race, Setup};
 #[global_allocator]
 static ALLOCATOR: talc::wasm::WasmDynamicTalc = talc::wasm::new_wasm_dynamic_allocator();
 
-/// A contender on its way through the loop.
+/// A running benchmark of one implementation.
 #[wasm_bindgen]
 pub struct Loop(Race);
 
 #[wasm_bindgen]
 impl Loop {
-    /// A cluster of the contender at `position` of the list.
+    /// Starts a cluster of the implementation at index `position` of `contenders()`.
     #[wasm_bindgen(constructor)]
     pub fn new(
         position: usize,
@@ -28,7 +28,7 @@ impl Loop {
         Ok(Self(Race::start(contender, &setup)))
     }
 
-    /// Commits commands in batches; returns how many it were.
+    /// Commits at least `commands` commands in whole batches, and returns the actual number.
     pub fn run(&mut self, commands: usize) -> f64 {
         self.0.run(commands) as f64
     }
@@ -39,7 +39,7 @@ impl Loop {
     }
 }
 
-/// Who takes part.
+/// Returns the names of the benchmarked implementations.
 #[wasm_bindgen]
 pub fn contenders() -> Vec<String> {
     CONTENDERS.iter().map(|contender| contender.name.to_owned()).collect()

@@ -1,4 +1,4 @@
-//! Any inputs leave a node that halts or goes on, with a log that is one.
+//! Fuzzes a Raft node with arbitrary inputs. The node may halt, but must not panic or corrupt its log.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {

@@ -1,14 +1,12 @@
-//! What do any bytes and any inputs do?
+//! The entry points of the fuzz targets.
 //!
-//! The entry points of the fuzz targets. Both turn bytes into something to try,
-//! and panic where a claim does not hold:
-//! * [`decode`]: decoding is total, and what was understood encodes to what is
-//!   understood alike;
-//! * [`step`]: a node neither panics nor grows nor answers without bound,
-//!   whatever peers and clients send. Its own executor keeps its contract.
+//! Both functions derive a test case from arbitrary bytes and panic if a property is violated:
+//! * [`decode`]: decoding never panics, and a decoded value survives an encode/decode round trip.
+//! * [`step`]: a node never panics, and its state and output stay bounded, whatever peers and clients send. The
+//!   harness itself obeys the executor contract.
 //!
-//! The project's tests drive the same functions with random bytes
-//! (`tests/tests/all/fuzz.rs`), so nothing here needs a fuzzer.
+//! The test suite calls the same functions with random bytes (`tests/tests/all/fuzz.rs`), so they also run without a
+//! fuzzer.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -29,13 +27,13 @@ use quorumscope_core::types::{
 };
 use quorumscope_core::wire::{self, Frame};
 
-/// A snapshot longer than this is not taken in.
+/// The maximum snapshot size that the node accepts.
 const MAX_SNAPSHOT_BYTES: u32 = 64;
 
-/// Most effects of one input: an answer or a read for each waiting one, a few messages for each peer.
+/// The maximum number of effects per input: one response or read per pending request, and a few messages per peer.
 const MAX_EFFECTS: usize = 512;
 
-/// Decodes `bytes` in every way in which bytes come from outside.
+/// Runs `bytes` through the frame, message and membership decoders.
 pub fn decode(bytes: &[u8]) {
     if let Ok(frame) = Frame::decode(bytes) {
         assert_eq!(Frame::decode(&frame.encode()), Ok(frame), "a frame survives the wire");
@@ -48,7 +46,8 @@ pub fn decode(bytes: &[u8]) {
     }
 }
 
-/// Lets one node of three live through what `bytes` say. Returns how many inputs it took, and whether it halted.
+/// Feeds one node of a three-node cluster the inputs encoded in `bytes`. Returns the number of inputs processed and
+/// whether the node halted.
 pub fn step(bytes: &[u8]) -> (u32, bool) {
     let mut bytes = Source(bytes);
     let mut node = Node::start(&mut bytes);
@@ -66,7 +65,7 @@ pub fn step(bytes: &[u8]) -> (u32, bool) {
     (steps, node.halted)
 }
 
-/// Bytes as a source of choices; where they end, all choices are 0.
+/// A source of choices backed by the fuzzer's bytes. Once they are exhausted, every choice is 0.
 struct Source<'a>(&'a [u8]);
 
 impl Source<'_> {
@@ -84,7 +83,7 @@ impl Source<'_> {
         self.below(2) == 0
     }
 
-    /// Mostly small, so that it fits the node's state; sometimes the largest ones.
+    /// Returns a number that is usually small, to match the node's state, and sometimes near `u64::MAX` or arbitrary.
     fn number(&mut self) -> u64 {
         match self.byte() {
             byte @ 0..=239 => u64::from(byte % 8),
@@ -105,12 +104,12 @@ impl Source<'_> {
         (0..self.below(8)).map(|_| self.byte()).collect()
     }
 
-    /// Some nodes stand in one of two zones.
+    /// Assigns some of the nodes to one of two zones.
     fn zones(&mut self) -> Vec<(NodeId, u32)> {
         (1..=4).filter_map(|node| Some((NodeId(node), u32::from(self.below(3).checked_sub(1)?)))).collect()
     }
 
-    /// Two zones are preferred for the leader, or one, or none; this node is in the first, the second or neither.
+    /// Generates up to two preferred leader zones. The fuzzed node may be in either or in none.
     fn leader_zones(&mut self) -> Vec<Vec<NodeId>> {
         let mut zones = vec![Vec::new(), Vec::new()];
         for node in 1..=3 {
@@ -236,7 +235,7 @@ impl Source<'_> {
     }
 }
 
-/// One node and an executor that keeps its contract, with a disk and snapshots that take their time.
+/// One node and a contract-abiding executor whose writes and snapshots complete asynchronously.
 struct Node {
     raft: Raft<AllOn>,
     image: DiskImage<HardState>,
@@ -266,7 +265,7 @@ impl Node {
             check_quorum: bytes.flag(),
             max_entries_per_append: 1 + u32::from(bytes.below(4)),
             max_uncommitted: 16,
-            // A payload has at most seven bytes: some settings let all of them through, some hardly any.
+            // Payloads have at most seven bytes, so these limits range from accepting all of them to almost none.
             max_bytes_per_append: 1 + append,
             max_bytes_in_flight: 1 + append + in_flight,
             max_entry_bytes: 1 + entry,
@@ -337,7 +336,7 @@ impl Node {
     fn take(&mut self, input: Option<Input<Message>>) {
         let mut inputs: VecDeque<_> = input.into_iter().collect();
         let mut out = Effects::listening();
-        // Each further input reports an application, and those end with the log.
+        // The loop terminates: each follow-up input is an `Applied`, and the log is finite.
         while let Some(input) = inputs.pop_front().filter(|_| !self.halted) {
             self.raft.step(self.now, input, &mut out);
             assert!(out.as_slice().len() <= MAX_EFFECTS, "one input has few effects");

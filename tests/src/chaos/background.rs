@@ -1,4 +1,4 @@
-//! The clients that work through all rounds of a run: those of the counter, the watcher, and on shards a mover.
+//! The background clients that run through all rounds: the counter clients, the watcher and, on shards, a range mover.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::thread::{self, ScopedJoinHandle, sleep};
@@ -13,10 +13,10 @@ use crate::cluster::Cluster;
 use crate::http::Connection;
 use crate::{PATIENCE, eventually};
 
-/// The mover waits this long for the end of a move. The move goes on without it.
+/// How long the mover waits for a range move. The move continues after this timeout.
 const MOVE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Runs `rounds` while the clients work, and then checks the count and the watcher's events.
+/// Runs `rounds` with the background clients active, then checks the counter and the watcher's events.
 pub(super) fn around(
     cluster: &mut Cluster,
     seed: u64,
@@ -88,7 +88,7 @@ impl Mover {
         }
     }
 
-    /// `None`: it does not know that a range has moved.
+    /// Tries to move one random range. Returns `None` unless the move is confirmed.
     fn shift(&mut self) -> Option<()> {
         let (node, slot) = (self.draw.below(self.connections.len()), self.draw.pick(&self.slots));
         let (connection, to) = (&mut self.connections[node], format!("g{}", 1 + self.draw.below(self.groups.into())));

@@ -1,7 +1,7 @@
-//! The clients of a chaos run and what they record.
+//! The clients of a chaos run and their recorded histories.
 //!
-//! A [`Client`] sets, deletes and reads a few shared keys, and a [`Recorder`] keeps that history. The `UniqueWrites` has one
-//! writer of unique keys for each node. A paused leader therefore cannot hide that another node takes writes again.
+//! A [`Client`] sets, deletes and reads a few shared keys, and a [`Recorder`] stores the history. `UniqueWrites` has
+//! one writer of unique keys per node, so a paused leader cannot hide that another node accepts writes again.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::sleep;
@@ -15,13 +15,13 @@ use super::Draw;
 use crate::cluster::{self, Cluster};
 use crate::http::{Connection, Failure, Reply};
 
-/// A client waits this long for an answer.
+/// The timeout of one request.
 pub const TIMEOUT: Duration = Duration::from_secs(1);
-/// A client tries one operation this often.
+/// The maximum number of attempts per operation.
 const ATTEMPTS: usize = 8;
 /// A client waits this long between attempts.
 const BACK_OFF: Duration = Duration::from_millis(25);
-/// The checker's steps for one round.
+/// The linearizability checker's step budget for one round.
 const BUDGET: u64 = 10_000_000;
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -34,7 +34,7 @@ pub struct Recorder(Mutex<History>);
 
 /// What a client learned about an operation.
 enum Learned {
-    /// It happened and found this value.
+    /// The operation took effect and returned this value.
     Answer(Option<String>),
     Refused,
     Nothing,
@@ -60,12 +60,12 @@ impl Recorder {
         self.record(0, Operation::Get { key: key.into() }, || Learned::Answer(read()));
     }
 
-    /// The verdict of the laboratory's checker.
+    /// Checks the history for linearizability.
     pub fn verdict(&self) -> Verdict {
         linearizable::check(&lock(&self.0), BUDGET)
     }
 
-    /// The numbers of answered and of open operations.
+    /// Returns the numbers of completed and pending operations.
     pub fn counts(&self) -> (usize, usize) {
         let history = lock(&self.0);
         let open = history.answered_since(Time(0)).filter(|(_, at)| at.is_none()).count();
@@ -73,12 +73,12 @@ impl Recorder {
     }
 }
 
-/// How a client works.
+/// A client's retry and read behaviour.
 #[derive(Clone, Copy, Debug)]
 pub struct Style {
-    /// With a session, a client repeats a write whose outcome it does not know.
+    /// Whether the client uses a session, which lets it retry writes with an unknown outcome.
     pub session: bool,
-    /// The consistency of its reads.
+    /// The consistency level of reads.
     pub reads: &'static str,
 }
 
@@ -89,13 +89,13 @@ pub struct Client {
     style: Style,
     connections: Vec<Connection>,
     session: Option<String>,
-    /// The number of its last write. It rises across sessions.
+    /// The request number of the last write. It keeps increasing across sessions.
     number: u64,
     draw: Draw,
 }
 
 impl Client {
-    /// A client of the first voters.
+    /// Creates a client that connects to the initial voters.
     pub fn new(cluster: &Cluster, id: u64, style: Style, seed: u64) -> Self {
         let connections = cluster.nodes().into_iter().map(|node| cluster.connect(node, TIMEOUT)).collect();
         Self { id, style, connections, session: None, number: 1, draw: Draw::new(seed) }
@@ -109,7 +109,7 @@ impl Client {
                 1..5 => Operation::Set { key, value: format!("{}.{}", self.id, self.number) },
                 _ => Operation::Get { key },
             };
-            // Starting anywhere lets a deposed leader answer, if it would.
+            // Start at a random node, so that a deposed leader gets the chance to respond.
             let node = self.draw.below(self.connections.len()) as u16 + 1;
             self.perform(recorder, node, operation);
             sleep(self.draw.up_to(pace * 2));
@@ -136,7 +136,7 @@ impl Client {
                 }
                 // The session has expired.
                 Some(reply) if reply.text("code").as_deref() == Some("no-session") => self.session = None,
-                // The upgrade came between two attempts, and gave the request another form.
+                // A format upgrade between two attempts changed the request's encoding.
                 Some(reply) if doubt && reply.text("code").as_deref() == Some("number-reused") => {}
                 Some(reply) => panic!("`{request}` with {headers:?} got {reply:?}"),
                 None => {}
@@ -157,7 +157,7 @@ impl Client {
         self.session.as_ref().map(headers).unwrap_or_default()
     }
 
-    /// Returns the final answer, if any, and whether an unanswered attempt may have happened.
+    /// Returns the definitive response, if any, and whether an attempt with an unknown outcome may have taken effect.
     fn attempts(
         &mut self,
         first: u16,
@@ -225,7 +225,7 @@ impl UniqueWrites {
         }
     }
 
-    /// When the cluster first acknowledged a write that began after `instant`.
+    /// Returns the time of the first acknowledgement of a write that started at or after `instant`.
     pub(super) fn first_after(&self, instant: Instant) -> Option<Instant> {
         lock(&self.acknowledged).iter().find(|write| write.began >= instant).map(|write| write.ended)
     }

@@ -1,8 +1,8 @@
-//! A counter that eight clients raise by compare-and-swap, through all rounds of a run.
+//! A counter that eight clients increment by compare-and-swap throughout a run.
 //!
-//! A client repeats each write in its session until it has the answer, so it knows each outcome. After each raise it
-//! also sets or deletes a key of its own. On shards these keys lie in several groups. The acknowledged changes are then
-//! all changes under [`PREFIX`], and `watcher` must have seen exactly those.
+//! A client retries each write in its session until it gets a response, so every outcome is known. After each increment
+//! it also sets or deletes a key of its own. On shards, these keys are spread over several groups. The acknowledged
+//! changes are therefore all the changes under [`PREFIX`], and `watcher` must see exactly those.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -16,25 +16,26 @@ use crate::cluster::{self, Cluster};
 use crate::eventually;
 use crate::http::{Connection, Reply};
 
-/// The clients that raise the counter.
+/// The number of counter clients.
 pub(super) const CLIENTS: u64 = 8;
-/// All keys of these clients start with this.
+/// The prefix of all keys that these clients write.
 pub(super) const PREFIX: &str = "count/";
 /// The counter's key.
 pub(super) const KEY: &str = "count/total";
 
-/// What the clients of the counter share.
+/// The state shared by the counter clients.
 #[derive(Debug, Default)]
 pub(super) struct Tally {
-    /// The writes of the counter that got 200.
+    /// The number of successful increments.
     pub(super) raised: AtomicU64,
-    /// Those that got 412.
+    /// The number of increments rejected with 412 Precondition Failed.
     pub(super) refused: AtomicU64,
-    /// The watcher has a cursor, so the clients may begin. An ordinary cluster takes no watch before its upgrade.
+    /// Set once the watcher has a cursor and clients may start. An unsharded cluster rejects watches before its
+    /// upgrade.
     pub(super) watched: AtomicBool,
-    /// The clients finish their request and end.
+    /// Tells the clients to finish their current request and exit.
     pub(super) stop: AtomicBool,
-    /// The run has failed, so nothing waits for an answer.
+    /// Set when the run has failed, so that clients stop retrying.
     pub(super) failed: AtomicBool,
 }
 
@@ -67,7 +68,7 @@ impl<'a> Raiser<'a> {
         changes
     }
 
-    /// `None`: the run has failed.
+    /// Attempts one increment. Returns `None` if the run has failed.
     fn raise(&mut self, changes: &mut Vec<Change>) -> Option<()> {
         self.node = self.draw.below(self.connections.len());
         let found = self.insist(&format!("GET /kv/{KEY}"), "", "")?;
@@ -110,7 +111,7 @@ impl<'a> Raiser<'a> {
         self.insist(request, &format!("{headers}Acknowledged: {last}\r\n"), body)
     }
 
-    /// Repeats a request until a node gives a final answer. `None`: the run has failed.
+    /// Retries a request until it gets a definitive response. Returns `None` if the run has failed.
     fn insist(&mut self, request: &str, headers: &str, body: &str) -> Option<Reply> {
         eventually(&format!("`{request}` is answered"), || {
             if self.tally.failed.load(Relaxed) {
@@ -132,10 +133,10 @@ pub(super) fn count_of(value: &str) -> u64 {
     value.split(' ').next().and_then(|count| count.parse().ok()).expect("the counter's value starts with a number")
 }
 
-/// Each key's acknowledged changes, in the order in which they happened.
+/// Groups the acknowledged changes by key, in the order in which they took effect.
 ///
 /// # Panics
-/// Two raises wrote the same count, or the revisions do not rise with the count.
+/// Panics if two increments wrote the same count, or if revisions do not increase with the count.
 pub(super) fn by_key(changes: impl IntoIterator<Item = Change>) -> BTreeMap<String, Vec<Change>> {
     let mut keys = BTreeMap::<_, Vec<_>>::new();
     changes.into_iter().for_each(|change| keys.entry(change.key.clone()).or_default().push(change));

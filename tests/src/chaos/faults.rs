@@ -1,6 +1,6 @@
-//! The faults of a chaos run: how each strikes, what must hold meanwhile, and how it heals.
+//! The faults of a chaos run: how each is injected and healed, and what must hold while it is active.
 //!
-//! While a fault leaves a healthy quorum, the cluster must acknowledge a new write before the fault heals.
+//! If a fault leaves a healthy quorum, the cluster must acknowledge a new write before the fault is healed.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -12,10 +12,10 @@ use super::{Draw, Report};
 use crate::cluster::Cluster;
 use crate::{PATIENCE, eventually};
 
-/// The restarts in one storm.
+/// The number of restarts in a restart storm.
 const STORM: usize = 6;
 
-/// The format after the upgrade.
+/// The disk format version after the upgrade.
 const FORMAT: u64 = 3;
 
 /// A kind of fault.
@@ -65,7 +65,7 @@ impl Fault {
         KINDS.iter().find(|(fault, _)| *fault == self).map_or("", |(_, name)| name)
     }
 
-    /// Each kind once. An ordinary cluster upgrades in the first pass, and only Raft transfers leadership.
+    /// Returns the faults of one pass. An unsharded cluster upgrades in the first pass; only Raft transfers leadership.
     pub fn deck(protocol: &str, first: bool) -> Vec<Self> {
         let first = first && protocol != super::SHARDS;
         let mut deck: Vec<_> = KINDS.iter().map(|(fault, _)| *fault).collect();
@@ -79,7 +79,7 @@ impl Fault {
     }
 }
 
-/// Strikes one round's fault.
+/// Injects one round's fault.
 pub(super) struct Nemesis<'a> {
     pub(super) cluster: &'a mut Cluster,
     pub(super) draw: &'a mut Draw,
@@ -89,7 +89,7 @@ pub(super) struct Nemesis<'a> {
 }
 
 impl Nemesis<'_> {
-    /// Strikes and heals. The cluster acknowledges a write before and after.
+    /// Injects and heals `fault`. The cluster must acknowledge a write before and after.
     pub(super) fn strike(&mut self, fault: Fault) {
         self.progress("before the fault");
         sleep(self.draw.up_to(self.hold / 4));
@@ -143,7 +143,7 @@ impl Nemesis<'_> {
         })
     }
 
-    /// Starts a fault, measures the failover, and lets the fault last.
+    /// Starts a fault, measures the failover time, and keeps the fault active for a random duration.
     fn endure(&mut self, fault: Fault, begin: impl FnOnce(&mut Cluster)) {
         let start = Instant::now();
         begin(self.cluster);
@@ -160,7 +160,7 @@ impl Nemesis<'_> {
         nodes.iter().for_each(|node| self.cluster.inject(*node, &json!({})));
     }
 
-    /// Starts nodes. Measures until each is ready and has applied all that was acknowledged before its start.
+    /// Starts `nodes` and measures how long each takes to become ready and apply all previously acknowledged writes.
     fn recover(&mut self, fault: Fault, nodes: &[u16]) {
         let (start, index, mut waiting) = (Instant::now(), self.unique.index(), nodes.to_vec());
         nodes.iter().for_each(|node| self.cluster.start(*node));
@@ -203,7 +203,7 @@ impl Nemesis<'_> {
             let level = eventually("the node tells its format", || format(self.cluster, *node));
             assert!(level == 1 || nodes.last() == Some(node), "n{node} writes format {level} too early");
         }
-        // The node that is asked may not have reconnected to all peers yet.
+        // Retry, because the contacted node may not have reconnected to all peers yet.
         eventually("the cluster raises its format", || (raise(self.cluster).status < 300).then_some(()));
         for node in nodes {
             let is_raised = || format(self.cluster, *node).filter(|level| *level == FORMAT);
@@ -216,7 +216,7 @@ fn cut(nodes: &[u16]) -> Value {
     json!({ "cut": nodes.iter().map(|node| format!("n{node}")).collect::<Vec<_>>() })
 }
 
-/// Asks for a transfer. An election may interfere, so only a malformed request or a server error fails.
+/// Requests a leadership transfer. An election may interfere, so only a malformed request or a server error panics.
 fn transfer(cluster: &Cluster, from: u16, to: u16) {
     let body = json!({ "to": format!("n{to}") }).to_string();
     let reply = cluster.connect(from, PATIENCE).ask("POST /raft/transfer", &body).expect("the leader answers");

@@ -1,15 +1,15 @@
-//! Real processes under a drawn schedule of faults.
+//! Chaos testing: real processes under a random fault schedule.
 //!
-//! A run is a series of rounds on one cluster. In each round clients work on new keys, one fault strikes and heals, and
-//! the laboratory's checker decides the round's history. Short histories keep the checker within its budget. Every node
-//! must then hold each unique key that the cluster acknowledged. The run ends with SIGKILL for all nodes and a check of
-//! all keys. The seed fixes the schedule, but not the timing of the processes.
+//! A run is a series of rounds on one cluster. In each round, clients work on new keys, one fault is injected and
+//! healed, and the history is checked for linearizability. Short histories keep the checker within its budget. Every
+//! node must then hold each acknowledged unique key. The run ends with SIGKILL for all nodes and a check of all keys.
+//! The seed determines the schedule, but not the timing of the processes.
 //!
-//! Through all rounds, eight clients raise a counter by compare-and-swap, and a watcher follows their changes
-//! (`background`). A sharded cluster has these and the unique keys, while its ranges move. It has no histories, because
-//! its writes do not return the values that they replace.
+//! Throughout the run, eight clients increment a counter by compare-and-swap, and a watcher follows their changes
+//! (`background`). A sharded cluster runs these and the unique-key writers while its ranges move. It records no
+//! histories, because its writes do not return the previous value.
 //!
-//! SIGKILL keeps the page cache, so these runs do not test power cuts. The store's own tests do.
+//! SIGKILL preserves the page cache, so these runs do not test power loss. The store's own tests do.
 
 mod background;
 pub mod clients;
@@ -32,14 +32,14 @@ pub use faults::Fault;
 use faults::Nemesis;
 pub use report::Report;
 
-/// In place of a protocol, this asks for a sharded cluster.
+/// The value of `Settings::protocol` that selects a sharded cluster.
 pub const SHARDS: &str = "shards";
 
-/// The counter needs the new format, so the upgrade is at the latest this round.
+/// The latest round for the format upgrade, which the counter depends on.
 const UPGRADE_ROUND: usize = 3;
-/// The entries between snapshots. A node that is down for a second falls behind the leader's log.
+/// The number of entries between snapshots, low enough that a node that is down for a second needs a snapshot.
 const SNAPSHOT_THRESHOLD: u32 = 64;
-/// The clients of the shared keys: whether each has a session, and how it reads.
+/// The session and read settings of the shared-key clients.
 const STYLES: [Style; 4] = [
     Style { session: true, reads: "linearizable" },
     Style { session: true, reads: "lease" },
@@ -47,24 +47,24 @@ const STYLES: [Style; 4] = [
     Style { session: false, reads: "lease" },
 ];
 
-/// What to run.
+/// The parameters of a chaos run.
 #[derive(Clone, Debug)]
 pub struct Settings<'a> {
     /// The `quorumscope` program.
     pub binary: &'a Path,
     /// The cluster's protocol, or [`SHARDS`].
     pub protocol: &'a str,
-    /// Fixes the schedule.
+    /// The seed of the fault schedule.
     pub seed: u64,
-    /// The run continues until this time has passed and every kind of fault has struck once.
+    /// The minimum duration. The run also continues until every kind of fault has been injected once.
     pub length: Duration,
-    /// A fault lasts up to this long after the cluster has recovered from it.
+    /// The maximum time that a fault stays active after the cluster has resumed progress.
     pub hold: Duration,
     /// Makes the clients read stale values and record them as linearizable. The run must then fail.
     pub stale_reads: bool,
 }
 
-/// Random choices from a seed.
+/// A seeded random number generator.
 #[derive(Debug)]
 pub struct Draw(Xoshiro256PlusPlus);
 
@@ -95,11 +95,12 @@ impl Drop for Stop<'_> {
     }
 }
 
-/// Runs the schedule.
+/// Runs the fault schedule.
 ///
 /// # Panics
-/// A history is not linearizable or undecided, an acknowledged write is lost, the count is not exact, the watcher misses
-/// or repeats a change, a node exits by itself, or the cluster makes no progress although a quorum is healthy.
+/// Panics if a history is not linearizable or undecided, an acknowledged write is lost, the counter is wrong, the
+/// watcher misses or repeats a change, a node exits unexpectedly, or the cluster makes no progress despite a healthy
+/// quorum.
 pub fn run(settings: &Settings<'_>) -> Report {
     let plan = match settings.protocol {
         SHARDS => Plan { shards: Some(3), ..Plan::new(settings.binary, "raft") },
@@ -148,7 +149,7 @@ fn round(mut nemesis: Nemesis<'_>, fault: Fault, clients: &mut [Client]) {
     let (recorder, stop, unique) = (Recorder::default(), AtomicBool::new(false), nemesis.unique);
     let keys: Vec<_> = (1..=3).map(|key| format!("shared/{}/{key}", nemesis.report.rounds)).collect();
     let stopped = || stop.load(Ordering::Relaxed);
-    // Under the Byzantine protocols every node takes writes, and each costs signatures.
+    // Write more slowly under the Byzantine protocols, where every node accepts writes and each write costs signatures.
     let pace = Duration::from_millis(if nemesis.cluster.plan.nodes == 3 { 10 } else { 40 });
     std::thread::scope(|scope| {
         let _stop = Stop(&stop);

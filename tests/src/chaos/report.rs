@@ -9,34 +9,34 @@ use serde_json::Value;
 use super::Fault;
 use crate::percentile;
 
-/// What a run that passed has seen.
+/// The statistics of a successful run.
 #[derive(Debug, Default)]
 pub struct Report {
-    /// Its wall time.
+    /// The wall-clock duration.
     pub length: Duration,
-    /// Its rounds. Each has one fault and one history.
+    /// The number of rounds. Each has one fault and one history.
     pub rounds: usize,
-    /// How often it went through all kinds of faults.
+    /// The number of complete passes through all kinds of faults.
     pub passes: usize,
-    /// The answered operations in the histories.
+    /// The number of completed operations in the histories.
     pub answered: usize,
-    /// The operations in the histories whose outcome stayed unknown.
+    /// The number of operations with an unknown outcome.
     pub open: usize,
-    /// The acknowledged unique keys. Every node held each of them.
+    /// The number of acknowledged unique keys. Every node held all of them.
     pub unique_keys: usize,
-    /// The snapshots that nodes made of their own state.
+    /// The number of snapshots that nodes took of their own state.
     pub snapshots_made: usize,
-    /// The snapshots that nodes received from a peer.
+    /// The number of snapshots that nodes received from a peer.
     pub snapshots_installed: usize,
-    /// The acknowledged raises of the counter. The counter ended at this number.
+    /// The number of acknowledged increments, which equals the counter's final value.
     pub raised: u64,
-    /// The raises that got 412.
+    /// The number of increments rejected with 412 Precondition Failed.
     pub refused: u64,
-    /// The changes of the counter's clients. The watcher saw each once and in order.
+    /// The number of changes by the counter clients. The watcher saw each once and in order.
     pub changes: usize,
-    /// The streams over which it saw them.
+    /// The number of watch streams that the watcher opened.
     pub streams: usize,
-    /// The moves of ranges that the mover saw end.
+    /// The number of confirmed range moves.
     pub moves: usize,
     pub(super) kinds: BTreeMap<Fault, Times>,
 }
@@ -52,7 +52,8 @@ pub(super) struct Times {
 }
 
 impl Report {
-    /// Counts from a node's log. A restored snapshot came from a peer if it lies beyond what the node started with.
+    /// Counts the snapshots in a node's log. A restored snapshot came from a peer if it is past the last index at
+    /// startup.
     pub(super) fn count_snapshots(&mut self, log: &str) {
         let mut on_disk = None;
         for line in log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok()) {

@@ -1,6 +1,6 @@
-//! A watcher that reconnects, and the check of what it saw.
+//! A reconnecting watch client, and the check of the events that it received.
 //!
-//! It leaves each stream after a drawn number of events, and resumes at a drawn node with `Last-Event-ID`.
+//! The watcher disconnects after a random number of events and resumes at a random node with `Last-Event-ID`.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -16,16 +16,16 @@ use super::counter::PREFIX;
 use crate::cluster::Cluster;
 use crate::http::message;
 
-/// The watcher leaves a stream after at most this many events.
+/// The maximum number of events to read before disconnecting.
 const EVENTS: usize = 40;
-/// It waits this long before it connects again.
+/// The delay before reconnecting.
 const BACK_OFF: Duration = Duration::from_millis(25);
 
 /// A change of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Change {
     pub(super) key: String,
-    /// The answer to a delete tells none.
+    /// `None` for an acknowledged delete, whose response carries no revision.
     pub(super) revision: Option<u64>,
     /// `None` for a delete.
     pub(super) value: Option<String>,
@@ -39,23 +39,23 @@ pub(super) struct Watcher {
     cursor: Option<String>,
     draw: Draw,
     pub(super) seen: Vec<Change>,
-    /// The streams that nodes have opened for it.
+    /// The number of streams opened successfully.
     pub(super) streams: usize,
 }
 
 impl Watcher {
-    /// It starts at the present of the first node that takes its watch.
+    /// Creates a watcher that starts at the current revision of the first node that accepts the watch.
     pub(super) fn new(cluster: &Cluster, seed: u64) -> Self {
         let ports = cluster.nodes().into_iter().map(|node| cluster.site.port + node).collect();
         Self { ports, token: cluster.token.clone(), cursor: None, draw: Draw::new(seed), seen: Vec::new(), streams: 0 }
     }
 
-    /// Whether it knows where to resume.
+    /// Whether the watcher has a cursor to resume from.
     pub(super) fn has_begun(&self) -> bool {
         self.cursor.is_some()
     }
 
-    /// Reads one stream until it ends, is quiet, or has sent up to `most` events.
+    /// Reads one stream until it ends, times out, or has delivered a random number of events (at most `most`).
     pub(super) fn visit(&mut self, most: usize) {
         let (port, events) = (self.draw.pick(&self.ports), 1 + self.draw.below(EVENTS));
         self.read(port, events.min(most));
@@ -67,7 +67,7 @@ impl Watcher {
         stream.set_read_timeout(Some(TIMEOUT)).ok()?;
         let resume = self.cursor.as_ref().map(|cursor| format!("Last-Event-ID: {cursor}\r\n")).unwrap_or_default();
         let headers = format!("Authorization: Bearer {}\r\n{resume}", self.token);
-        // HTTP/1.0 has no chunks.
+        // Use HTTP/1.0 to avoid chunked encoding.
         let request = message(port, &format!("GET /watch?prefix={PREFIX}"), &headers, "").replacen("/1.1", "/1.0", 1);
         stream.write_all(request.as_bytes()).ok()?;
         let mut reader = BufReader::new(stream);
@@ -93,7 +93,8 @@ impl Watcher {
                     let moves = id.is_some() && change.is_none() && self.cursor.is_some();
                     self.cursor = id.take().or(self.cursor.take());
                     self.seen.extend(change.take());
-                    // Other keys may keep a stream busy for ever, so it also leaves at some of the bare ids.
+                    // Other keys may keep a stream busy forever, so also disconnect at some events that carry only an
+                    // id.
                     if self.seen.len() >= goal || moves && self.draw.below(EVENTS) == 0 {
                         return Some(());
                     }
@@ -110,7 +111,7 @@ fn change_of(data: &str) -> Change {
     Change { key: text("key").expect("an event has a key"), revision: event["revision"].as_u64(), value: text("value") }
 }
 
-/// Compares the events with each key's acknowledged changes. `is_one_log` asks for one order over all keys.
+/// Compares the events with each key's acknowledged changes. `is_one_log` also requires a total order across keys.
 pub(super) fn check(seen: &[Change], written: &BTreeMap<String, Vec<Change>>, is_one_log: bool) -> Result<(), String> {
     let mut expected: BTreeMap<_, _> = written.iter().map(|(key, changes)| (key, changes.iter())).collect();
     let mut last = BTreeMap::new();

@@ -1,13 +1,14 @@
-//! How soon is each attack noticed, and what comes of it?
+//! Measures how quickly each Byzantine attack is detected, and its outcome.
 //!
-//! `cargo run --release -p quorumscope-bench --bin attacks -- [RUNS]` prints a table for each protocol that bears
-//! liars: four nodes, one of which lies from 2 s on in one way, two clients, links of 1 to 15 ms, one seed a run, 20
-//! virtual seconds. The leader lies. Where a lie needs a change of leader to be told, the second replica tells it, and
-//! the first is down from 3 s to 6 s; in the hybrid such a lie needs a switch, so the leader forges certificates beside,
-//! and a false new view needs both, so that the second replica does both and the first is down later.
+//! `cargo run --release -p quorumscope-bench --bin attacks -- [RUNS]` prints a table for each Byzantine fault-tolerant
+//! protocol. Each run has its own seed, four nodes, two clients and link latencies of 1 to 15 ms, and lasts 20 virtual
+//! seconds. The leader starts one attack at 2 s. If the attack needs a leader change, the second replica attacks and
+//! the first is down from 3 s to 6 s. In the hybrid, such an attack needs a mode switch, so the leader also forges
+//! certificates. A false new view needs both, so the second replica does both and the first goes down later.
 //!
-//! Times are medians in virtual milliseconds from the first lie, over the runs in which it came to that; the share of
-//! those runs stands behind. A *sign* is a forged signature at an honest replica, *evidence* two words that convict.
+//! Times are medians in virtual milliseconds since the first malicious message, over the runs in which the event
+//! occurred; the share of those runs follows in parentheses. A *sign* is a forged signature seen by an honest replica.
+//! *Evidence* is a pair of signed messages that proves misbehaviour.
 
 use quorumscope_core::types::Time;
 use quorumscope_lab::adversary::Trick;
@@ -16,10 +17,10 @@ use quorumscope_lab::sim::Coverage;
 
 const RUNS: u64 = 100;
 
-/// A run's last part, in which clients should be served again.
+/// The start of a run's final phase, in which clients should be served again.
 const LAST: Time = Time(15_000_000);
 
-/// What happened, and when first.
+/// The time at which each event first occurred in a run, and the run's final state.
 #[derive(Default)]
 struct Outcome {
     lie: Option<Time>,
@@ -81,7 +82,7 @@ fn attack(protocol: ProtocolName, trick: Trick, seed: u64) -> Outcome {
         first(&mut outcome.sign, coverage.forged);
         first(&mut outcome.low, coverage.threat_low);
         first(&mut outcome.medium, coverage.threat_medium);
-        // Whoever knows of a liar is threatened at least as much; when that was, the column of evidence says.
+        // Count the critical level as high too. The evidence column shows when a Byzantine node became known.
         first(&mut outcome.high, coverage.threat_high + coverage.threat_critical);
         first(&mut outcome.evidence, coverage.evidence_found);
         first(&mut outcome.convicted, coverage.convictions);
@@ -96,7 +97,7 @@ fn attack(protocol: ProtocolName, trick: Trick, seed: u64) -> Outcome {
     outcome
 }
 
-/// The median time since the first lie, and in how many of the runs with a lie it came to that.
+/// Formats the median delay from the attack's start to an event, and the share of attacked runs in which it occurred.
 fn since_the_lie(runs: &[Outcome], what: fn(&Outcome) -> Option<Time>) -> String {
     let lied = runs.iter().filter(|run| run.lie.is_some()).count();
     let gap = |run: &Outcome| Some(what(run)?.0.saturating_sub(run.lie?.0));

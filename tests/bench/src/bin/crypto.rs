@@ -16,7 +16,7 @@ use quorumscope_core::types::NodeId;
 use quorumscope_lab::keys::{Keys, Scheme};
 
 const SAMPLES: usize = 31;
-/// Operations in a sample, about: batches are not cut.
+/// The approximate number of operations per sample. Batches are never split.
 const OPERATIONS: usize = 512;
 const SIGNERS: u32 = 256;
 
@@ -25,7 +25,7 @@ fn statement(number: u64) -> Statement {
     Statement::new(&domain, 1).number(number).number(7).hash(&Hash256::of(&number.to_le_bytes()))
 }
 
-/// The median time of one of the `each` operations in a call.
+/// Returns the median time per operation, where one `call` performs `each` operations.
 fn nanoseconds(each: usize, mut call: impl FnMut()) -> f64 {
     let calls = (OPERATIONS / each).max(1);
     let mut times = Vec::with_capacity(SAMPLES);

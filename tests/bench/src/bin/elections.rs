@@ -1,10 +1,10 @@
-//! How long is a cluster without a leader, and does a node that hears badly disturb a healthy one?
+//! Measures failover time, and whether a partially connected follower disrupts a healthy cluster.
 //!
-//! `cargo run --release -p quorumscope-bench --bin elections -- [RUNS]` prints two lines. Five nodes, links of 5 to
-//! 15 ms, default settings, no loss, one seed a run:
-//! * a leader crashes at a drawn instant; counted is the virtual time until another node leads;
-//! * one direction of all links of a follower is cut for five seconds, by turns the one to it and the one from it;
-//!   counted are the runs in which the leader loses its leadership or anybody's term rises.
+//! `cargo run --release -p quorumscope-bench --bin elections -- [RUNS]` prints two lines. Each run has its own seed,
+//! five nodes, link latencies of 5 to 15 ms, default settings and no message loss:
+//! * The leader crashes at a random time. The result is the virtual time until another node is leader.
+//! * All links of a follower are cut in one direction for five seconds, alternately inbound and outbound. The result is
+//!   the number of runs in which the leader steps down or any node's term increases.
 
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, Span, Time};
@@ -13,7 +13,7 @@ use quorumscope_lab::scenario::{Links, ProtocolName, Run, Scenario, Selector, St
 const RUNS: u64 = 10_000;
 const NODES: u32 = 5;
 
-/// By then somebody has led for a while, whatever the seed.
+/// By this time a stable leader exists, for every seed.
 const CALM: Time = Time(3_000_000);
 
 fn scenario(seed: u64, until: Time, steps: Vec<Step>) -> Scenario {
@@ -29,7 +29,7 @@ fn begin(scenario: &Scenario) -> Run {
     run
 }
 
-/// The virtual time from the crash of a leader to the next one.
+/// Returns the virtual time from a leader's crash until the next leader is elected.
 fn without_leader(seed: u64) -> Span {
     let at = Time(CALM.0 + Rng::new(seed, 1).below(1_000_000));
     let crash = Step::new(at, StepCommand::Crash(vec![Selector::Leader]));
@@ -43,7 +43,7 @@ fn without_leader(seed: u64) -> Span {
     Span(run.simulation().now().0 - at.0)
 }
 
-/// Whether a follower that is cut off in one direction changes who leads, or in which term.
+/// Whether a one-way partition of a follower changes the leader or any node's term.
 fn is_disturbed(seed: u64) -> bool {
     let (lonely, rest) = (vec![Selector::Bound("lonely".into())], vec![Selector::Rest]);
     let (from, to) = if seed.is_multiple_of(2) { (rest, lonely) } else { (lonely, rest) };

@@ -1,9 +1,9 @@
-//! How long do clients wait when the leader's disk hangs?
+//! Measures how long clients wait when the leader's disk hangs.
 //!
-//! `cargo run --release -p quorumscope-bench --bin hung_disks -- [RUNS]` prints a line for 3 nodes and one for 5.
-//! Links of 5 to 15 ms, default settings, no loss, three clients that write and read through the log, one seed a run. At
-//! a drawn instant the leader's disk stops for ever; counted is the virtual time until a client has the answer to
-//! something that it asked for after that.
+//! `cargo run --release -p quorumscope-bench --bin hung_disks -- [RUNS]` prints one line for 3 nodes and one for 5.
+//! Each run has its own seed, link latencies of 5 to 15 ms, default settings, no message loss, and three clients that
+//! write and read through the log. At a random time, the leader's disk hangs permanently. The result is the virtual
+//! time until the first response to a request issued after that.
 
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, Span, Time};
@@ -12,10 +12,10 @@ use quorumscope_lab::sim::{ClientSetup, HANGS, Workload};
 
 const RUNS: u64 = 1_000;
 
-/// By then somebody has led for a while, whatever the seed.
+/// By this time a stable leader exists, for every seed.
 const CALM: Time = Time(3_000_000);
 
-/// Whoever is not served by then never will be.
+/// The run fails if no client is served within this time after the disk hangs.
 const PATIENCE: Span = Span::from_secs(30);
 
 fn without_answers(nodes: u32, seed: u64) -> Span {

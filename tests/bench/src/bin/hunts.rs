@@ -1,8 +1,8 @@
-//! How many seeds does a hunt need until it finds that a rule is missing?
+//! Measures how many seeds the targeted search needs to detect a disabled rule.
 //!
-//! `cargo run --release -p quorumscope-bench --bin hunts -- [SEEDS] [RULE…]` prints the table of `docs/rules.md`: for each
-//! rule the seeds tried until the first finding, over disjoint ranges of seeds, and their median. The runs are those
-//! of `quorumscope explore --rule-off RULE`.
+//! `cargo run --release -p quorumscope-bench --bin hunts -- [SEEDS] [RULE…]` prints the table in `docs/rules.md`: for
+//! each rule, the number of seeds tried until the first violation in each of several disjoint seed ranges, and the
+//! median. The runs are the same as those of `quorumscope explore --rule-off RULE`.
 
 use quorumscope_core::protocols::raft::{Rule, RuleKind};
 use quorumscope_lab::check::property;
@@ -10,15 +10,15 @@ use quorumscope_lab::explore::{explore, hunt};
 use quorumscope_lab::scenario::ProtocolName;
 use quorumscope_lab::scenario::profile::{SHORTEST_RUN, generate};
 
-/// Ranges of seeds, disjoint.
+/// The number of disjoint seed ranges.
 const RANGES: u64 = 5;
-/// Seeds between the beginnings of two ranges, and the most that are tried in one.
+/// The size of each seed range.
 const SEEDS: u64 = 20_000;
-/// Nodes of a run; four where some of them lie.
+/// The cluster size. Byzantine protocols use `NODES_WITH_LIARS` instead.
 const NODES: u32 = 5;
 const NODES_WITH_LIARS: u32 = 4;
 
-/// The seeds tried until a run breaks what the rule guards, and what it breaks first.
+/// Returns the number of seeds tried until the first violation with `rule` disabled, and the violated property.
 fn first_in(rule: Rule, range: u64, seeds: u64) -> Option<(u64, String)> {
     let plan = hunt::plan(rule);
     let protocol = ProtocolName::of_rule(rule);

@@ -1,8 +1,7 @@
-//! How long do the state machines take: for one command, for a snapshot of ten thousand entries, for its way back?
+//! Benchmarks the state machines: applying a command, and taking and restoring a snapshot of 10,000 entries.
 //!
-//! Each figure is the median over samples; a sample of *apply* is the mean over
-//! many commands, decoding and answer included, as a replica applies them. The
-//! states are compared at the end, so that nothing is left out by an optimizer.
+//! Each result is the median over samples. An *apply* sample is the mean over many commands, including decoding and
+//! building the response, as on a replica. The final state is used, so that the optimizer cannot remove any work.
 //!
 //! `cargo run --release -p quorumscope-bench --bin machines [-- SAMPLES]`
 
@@ -18,16 +17,16 @@ use quorumscope_core::machine::session::{Payload, Sessions};
 use quorumscope_core::machine::workflow::{self, Workflow};
 use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Span, Wall};
 
-/// Entries of the state that commands meet, and of a snapshot.
+/// The number of entries in the initial state and in a snapshot.
 const ENTRIES: u64 = 10_000;
-/// Commands of one sample.
+/// The number of commands per sample.
 const COMMANDS: u64 = 100_000;
 
 fn key(number: u64) -> String {
     format!("key-{:05}", number.wrapping_mul(7_919) % ENTRIES)
 }
 
-/// Nanoseconds for one command, from a state that `first` makes.
+/// Returns the nanoseconds per command, starting from the state that the commands in `first` produce.
 fn apply<M: StateMachine>(samples: usize, first: &[Bytes], commands: &[Bytes]) -> f64 {
     let mut start = M::default();
     for command in first {
@@ -46,7 +45,7 @@ fn apply<M: StateMachine>(samples: usize, first: &[Bytes], commands: &[Bytes]) -
     median(&mut Vec::from_iter((0..samples).map(one)))
 }
 
-/// The same behind a session.
+/// Like `apply`, for the key-value store wrapped in a client session.
 fn apply_in_session(samples: usize, commands: &[Bytes]) -> f64 {
     let client = ClientId(1);
     let entries: Vec<Bytes> = (2..)
@@ -70,7 +69,7 @@ fn apply_in_session(samples: usize, commands: &[Bytes]) -> f64 {
     median(&mut Vec::from_iter((0..samples).map(one)))
 }
 
-/// Milliseconds for a snapshot and for its way back, and its bytes.
+/// Returns the snapshot time and the restore time in milliseconds, and the snapshot's size in bytes.
 fn snapshot(samples: usize, commands: &[Bytes]) -> (f64, f64, usize) {
     let mut machine = KeyValue::default();
     for command in commands {

@@ -1,10 +1,8 @@
-//! How much memory do a million log entries take?
+//! Measures the memory used by one million log entries.
 //!
-//! One node alone, so that nothing is shared between nodes: what is alive after
-//! a million commands, less what was alive before, by an allocator that counts.
-//! It is a program of its own because counting slows every allocation. Where a
-//! crate keeps a log of its own and lends no entries to the store, the store's
-//! copy counts as well.
+//! The benchmark runs a single node, so that nothing is shared between nodes. A counting allocator reports the growth
+//! of live memory over a million commands. This is a separate program because counting slows every allocation. If a
+//! crate copies entries from its own log into the store, both copies count.
 //!
 //! `cargo run --release -p quorumscope-bench --features peers --bin memory`
 

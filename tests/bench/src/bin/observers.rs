@@ -1,9 +1,9 @@
-//! What do observers cost a leader?
+//! Measures the leader's overhead per observer.
 //!
-//! `cargo run --release -p quorumscope-bench --bin observers`: one leader of three voters, with more and more
-//! observers; the others are answers that this program writes. Only the leader's own steps are measured, so the work
-//! of those who are fed does not count. Voters answer at once; observers answer at once, or only every 16 rounds, as
-//! over links that are slower than the quorum's. Best of 5 samples, in nanoseconds a command.
+//! `cargo run --release -p quorumscope-bench --bin observers` runs the leader of three voters with a growing number of
+//! observers. The peers' replies are synthesized, and only the leader's steps are timed. Voters reply immediately.
+//! Observers reply either immediately or every 16 rounds, which models links slower than the quorum's. Results are the
+//! best of 5 samples, in nanoseconds per command.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -22,20 +22,20 @@ use quorumscope_core::record::Role;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{ClientId, Mono, NodeId, Now, RequestNumber, Span, Wall};
 
-/// Observers' answers wait for so many rounds on a slow link.
+/// The number of rounds between observers' replies on a slow link.
 const SLOW: usize = 16;
-/// Commands in a sample.
+/// The number of commands per sample.
 const COMMANDS: usize = 65_536;
 const SAMPLES: usize = 5;
 const VOTERS: u32 = 3;
 
-/// A leader, and the answers of those whom it feeds.
+/// A leader and the pending replies of its simulated peers.
 struct Led {
     node: Executor<Raft, Tally>,
     inputs: VecDeque<Input<Message>>,
     late: Vec<Input<Message>>,
     now: Now,
-    /// Observers answer every so many rounds.
+    /// The number of rounds between observers' replies.
     every: usize,
     sent_to_observers: u64,
 }
@@ -64,7 +64,7 @@ impl Led {
         Ok(led)
     }
 
-    /// Steps the leader until nothing is left to do; returns how long its steps took.
+    /// Steps the leader until no input is left, and returns the elapsed time.
     fn settle(&mut self) -> Duration {
         let begin = Instant::now();
         while let Some(input) = self.inputs.pop_front() {
@@ -81,7 +81,7 @@ impl Led {
         begin.elapsed()
     }
 
-    /// Nanoseconds a command, and appends to all observers a command.
+    /// Returns the nanoseconds per command, and the number of appends sent to observers per command.
     fn sample(&mut self, batch: usize) -> (f64, f64) {
         let mut taken = Duration::ZERO;
         let before = self.sent_to_observers;

@@ -1,8 +1,8 @@
-//! How long does a snapshot of the key-value store take, how long the way back, and how long one command?
+//! Benchmarks the key-value store: taking a snapshot, restoring it, and applying one command.
 //!
-//! `cargo run --release -p quorumscope-bench --bin snapshot`: 10,000 entries behind sessions, as a node makes and
-//! restores them; the digest is what is checked after a restore. Best and median of
-//! 200 rounds, in time that the thread has computed: on the wall, a busy machine would count as a slow store.
+//! `cargo run --release -p quorumscope-bench --bin snapshot` uses 10,000 entries wrapped in client sessions, as on a
+//! node. The digest is measured too, because it is checked after a restore. Results are the best and the median of 200
+//! rounds in thread CPU time, since wall time would include other load on the machine.
 
 use std::hint::black_box;
 use std::time::Duration;
@@ -13,12 +13,12 @@ use quorumscope_core::machine::kv::{KeyValue, Operation};
 use quorumscope_core::machine::session::{Payload, Sessions};
 use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Wall};
 
-/// Keys in the store.
+/// The number of keys in the store.
 const ENTRIES: u64 = 10_000;
-/// Measurements of each step.
+/// The number of measurements per step.
 const ROUNDS: usize = 200;
 
-/// A session, then one command a key.
+/// Returns a payload that opens a session, followed by one `Set` per key.
 fn payloads() -> Vec<Bytes> {
     let commands = (2..ENTRIES + 2).map(|number| {
         let command = Operation::Set { key: format!("key-{number:08}"), value: format!("value {number:010}") }.encode();
@@ -35,7 +35,7 @@ fn filled(payloads: &[Bytes]) -> Sessions<KeyValue> {
     sessions
 }
 
-/// Prints what one of the `parts` of a step takes.
+/// Prints the best and the median time of `step`, divided by `parts`.
 fn measure<T>(name: &str, parts: u32, mut step: impl FnMut() -> T) {
     let mut times: Vec<Duration> = Vec::with_capacity(ROUNDS);
     for _ in 0..ROUNDS {

@@ -1,4 +1,4 @@
-//! Measures the simulator's events a second, natively.
+//! Measures the simulator's native throughput in events per second.
 //!
 //! `cargo run --release -p quorumscope-bench --bin speed`
 

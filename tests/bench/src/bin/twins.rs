@@ -1,8 +1,8 @@
-//! What do two copies of one node break, with all rules on and with one off?
+//! Runs Twins scenarios (two copies of one node) with all rules enabled and with selected rules disabled.
 //!
-//! `cargo run --release -p quorumscope-bench --bin twins -- [SCENARIOS]` prints the table of `docs/rules.md`: for each row how
-//! many scenarios there are within the bounds, how many were carried out, how long that took, and after how many of them
-//! honest nodes did not agree.
+//! `cargo run --release -p quorumscope-bench --bin twins -- [SCENARIOS]` prints the table in `docs/rules.md`. Each row
+//! shows the number of scenarios within the bounds, the number executed, the time taken, and after how many scenarios
+//! honest nodes disagreed.
 
 use std::time::Instant;
 
@@ -10,10 +10,10 @@ use quorumscope_core::protocols::raft::Rule;
 use quorumscope_lab::scenario::ProtocolName;
 use quorumscope_lab::twins::{Bounds, enumerate};
 
-/// Most scenarios of one row.
+/// The default maximum number of scenarios per row.
 const SCENARIOS: u64 = 20_000;
 
-/// What is off, and in how many views the copies are parted.
+/// The table's rows: the protocol, the disabled rules, and the number of views in which the twins are partitioned.
 const ROWS: [(ProtocolName, &[Rule], u32); 14] = [
     (ProtocolName::HotStuff, &[], 3),
     (ProtocolName::HotStuff, &[], 12),

@@ -1,11 +1,11 @@
-//! What does a silent primary cost PBFT, and what do silent leaders cost HotStuff?
+//! Measures the cost of a crashed primary in PBFT and of silent leaders in HotStuff.
 //!
 //! `cargo run --release -p quorumscope-bench --bin views -- [RUNS] [MINUTES]` prints:
-//! * PBFT, four replicas, links of 10 ms, default settings, one seed a run: the primary crashes at a drawn instant;
-//!   counted is the virtual time from the first request timer that runs out to the first batch that is committed in
-//!   the new view, in milliseconds and in link delays;
-//! * `HotStuff`, links of 10 ms, 16 clients that ask without a pause, so many virtual minutes: committed commands a
-//!   second without faults, with each one of four silent, and with each two of seven.
+//! * PBFT, with four replicas, 10 ms links, default settings and one seed per run. The primary crashes at a random time.
+//!   The result is the virtual time from the first request timeout to the first commit in the new view, in milliseconds
+//!   and in link delays.
+//! * `HotStuff`, with 10 ms links and 16 continuously active clients, for MINUTES of virtual time. The result is the
+//!   committed commands per second with no faults, with any one of four replicas silent, and with any two of seven.
 
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, NodeId, Span, Time};
@@ -17,7 +17,7 @@ const RUNS: u64 = 1_000;
 const MINUTES: u64 = 10;
 const LINK: Span = Span::from_millis(10);
 
-/// By then requests have been committed for a while.
+/// By this time the cluster is in a steady state.
 const CALM: Time = Time(3_000_000);
 
 fn scenario(protocol: ProtocolName, nodes: u32, seed: u64, clients: u64, steps: Vec<Step>) -> Scenario {
@@ -43,7 +43,7 @@ fn crash(at: Time, nodes: &[u32]) -> Step {
     Step::new(at, StepCommand::Crash(nodes.iter().map(|node| Selector::Node(NodeId(*node))).collect()))
 }
 
-/// The virtual time from the first timer that runs out to the first commit after it.
+/// Returns the virtual time from the first request timeout to the next commit.
 fn view_change(seed: u64) -> Span {
     let at = Time(CALM.0 + Rng::new(seed, 1).below(1_000_000));
     let mut scenario = scenario(ProtocolName::Pbft, 4, seed, 3, vec![crash(at, &[1])]);
@@ -63,7 +63,7 @@ fn view_change(seed: u64) -> Span {
     Span(run.simulation().now().0 - left.0)
 }
 
-/// Committed commands a second, where these are silent from the start.
+/// Returns the committed commands per second if the nodes in `silent` are down from the start.
 fn throughput(nodes: u32, silent: &[u32], minutes: u64) -> f64 {
     let steps = if silent.is_empty() { Vec::new() } else { vec![crash(Time(1), silent)] };
     let mut scenario = scenario(ProtocolName::HotStuff, nodes, 1, 16, steps);

@@ -1,6 +1,6 @@
-//! A federation of five processes in three zones: recovery, live migration and placements. And the loss of a region.
+//! Benchmarks a federation of five processes in three zones (recovery, live migration, placement) and region failover.
 //!
-//! Run it with `cargo xtask bench-federation`. Each measurement starts a new cluster, and panics if an answer is wrong.
+//! Run it with `cargo xtask bench-federation`. Each measurement starts a new cluster and panics on a wrong response.
 
 mod migration;
 mod recovery;
@@ -16,10 +16,10 @@ use quorumscope_tests::federation::{self, Caller, ask, status};
 use quorumscope_tests::{PATIENCE, eventually, percentile};
 use serde_json::json;
 
-/// The agents of one request. One entry places up to 1,024.
+/// The number of agents per spawn request. One log entry can place up to 1,024.
 const BATCH: usize = 1_000;
 
-/// The clients that start agents at the same time.
+/// The number of clients that spawn agents concurrently.
 const SPAWNERS: usize = 2;
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]

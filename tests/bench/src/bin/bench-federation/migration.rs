@@ -1,7 +1,7 @@
-//! How long do requests wait while a large agent moves?
+//! Measures request latency while a large agent migrates.
 //!
-//! The agent is a queue of large jobs. Clients add small jobs and read its length, on a fixed schedule. A request's time
-//! runs from its place in the schedule, so a stall counts for every request that it delays.
+//! The agent is a queue of large jobs. Clients add small jobs and read its length on a fixed schedule. Latency is
+//! measured from a request's scheduled time, which avoids coordinated omission.
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -17,13 +17,13 @@ use crate::{Options, row};
 
 const JOB_BYTES: usize = 62_500;
 
-/// Each client sends one request in this time.
+/// The interval between one client's requests.
 const PERIOD: Duration = Duration::from_millis(250);
 
-/// The clients that write and that read: 20 and 200 requests a second.
+/// The number of writing and reading clients, which gives 20 writes and 200 reads per second.
 const CLIENTS: [(&str, u32); 2] = [("writes", 5), ("reads", 50)];
 
-/// The time without a move, before the first one.
+/// The duration of the baseline measurement before the first migration.
 const REST: Duration = Duration::from_secs(3);
 
 pub fn measure(options: &Options) {
@@ -71,7 +71,7 @@ pub fn measure(options: &Options) {
     row("whole moves", moves.iter().map(length).collect());
 }
 
-/// Moves the agent to the next node, which is in another zone. The move ends with the target's first answer.
+/// Migrates the agent to the next node, in another zone. The migration ends with the target's first response.
 fn move_once(cluster: &Cluster) -> Range<Instant> {
     let target = eventually("the agent has a host", || number(&agent(cluster, "large")["host"])) % 5 + 1;
     let (start, mut reader) = (Instant::now(), Caller::new(cluster, "large", "mover", 0));

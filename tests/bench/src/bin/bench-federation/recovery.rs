@@ -1,7 +1,8 @@
-//! How long after the death of a zone does each of its agents answer a write again?
+//! Measures how long after a zone failure each of its agents accepts writes again.
 //!
 //! Each round starts new counters in one zone, half of them with a standby. Each counter has one client, which checks
-//! every count. SIGKILL then ends the zone's processes. Two of three rounds kill the zone of a group's leader.
+//! every count. The zone's processes are then killed with SIGKILL. Two of three rounds kill the zone of a group's
+//! leader.
 
 use std::collections::BTreeMap;
 use std::sync::{Barrier, OnceLock};
@@ -18,12 +19,12 @@ use crate::{Options, row};
 /// A client's pause between two increments.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// The nodes take the three zones in turn.
+/// Returns a node's zone. Nodes are assigned to the three zones round-robin.
 fn zone(node: u16) -> usize {
     usize::from(node - 1) % 3
 }
 
-/// The zones that lead the cluster group and the data group.
+/// Returns the zones of the cluster group's leader and the data group's leader.
 fn leading(cluster: &Cluster) -> [usize; 2] {
     eventually("both groups have a leader", || {
         let leaders = &status(cluster)["leaders"];
@@ -52,7 +53,7 @@ pub fn measure(options: &Options) {
     println!("\nNone of {increments} acknowledged increments was lost or doubled.");
 }
 
-/// Returns what the zone led, the time of each of its agents, and the number of checked increments.
+/// Kills zone `victim`. Returns the groups it led, its agents' recovery times, and the number of checked increments.
 fn kill(cluster: &mut Cluster, options: &Options, round: usize, victim: usize) -> (&'static str, Vec<Duration>, u64) {
     let doomed: Vec<_> = cluster.nodes().into_iter().filter(|node| zone(*node) == victim).collect();
     let spawn = |place: u16| {
@@ -84,7 +85,7 @@ fn kill(cluster: &mut Cluster, options: &Options, round: usize, victim: usize) -
         let callers = specs.iter().enumerate().map(|(place, spec)| Caller::new(cluster, &name(spec), "s", place));
         let clients: Vec<_> = callers.map(|caller| scope.spawn(|| client(caller))).collect();
         serving.wait();
-        // The kills fall at different moments of the probe interval.
+        // Vary the kill time within the probe interval.
         thread::sleep(Duration::from_millis(500 + round as u64 * 67 % 250));
         let label = match leading(cluster).map(|zone| zone == victim) {
             [true, true] => "both groups",

@@ -1,7 +1,7 @@
-//! How long after the death of a region does each of its global agents answer a write again?
+//! Measures how long after a region failure each of its global agents accepts writes again.
 //!
-//! Each round starts new global counters in one region. Each counter has one client, which checks every count. SIGKILL
-//! then ends the region's node and its gateway. The regions take turns.
+//! Each round starts new global counters in one region. Each counter has one client, which checks every count. The
+//! region's node and gateway are then killed with SIGKILL. The rounds cycle through the regions.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -26,7 +26,7 @@ pub fn measure(options: &Options) {
             (number(&caller.increment()["host"]).map(region_of) == Some(region)).then_some(caller)
         });
         let (callers, doomed): (Vec<_>, _) = (callers.collect(), processes(&cluster, region));
-        // The kills fall at different moments of the probe interval.
+        // Vary the kill time within the probe interval.
         thread::sleep(Duration::from_millis(u64::from(round) * 67 % 250));
         let killed = Instant::now();
         cluster.kill(&doomed);

@@ -1,8 +1,8 @@
-//! The load client for all systems.
+//! The load generator for all systems.
 //!
-//! One thread runs all clients, because it shares the cores with the servers. Each client waits for its answer before
-//! it sends again (a closed loop). A request is a prepared buffer in which only the key changes. An HTTP/1.1 client has
-//! its own connection. The gRPC clients share one connection, as the callers of etcd's own client do.
+//! One thread runs all clients, because it shares the cores with the servers. Each client waits for its response before
+//! it sends again (a closed loop). A request is a prebuilt buffer in which only the key changes. Each HTTP/1.1 client
+//! has its own connection. The gRPC clients share one connection, as the callers of etcd's own client do.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -28,19 +28,19 @@ const KEY: &str = "key000000";
 const STRIDE: u64 = 2_654_435_761;
 /// A client waits this long after a failure.
 const BACK_OFF: Duration = Duration::from_millis(20);
-/// A client gives up after so many failures in a row.
+/// A client gives up after this many consecutive failures.
 const FAILURES_MAX: u32 = 100;
-/// The HTTP/2 receive window. It never limits the server.
+/// The HTTP/2 receive window, large enough never to throttle the server.
 const WINDOW_BYTES: u32 = 16 << 20;
 
-/// What the clients ask for. A read is linearizable.
+/// The operation that clients perform. Reads are linearizable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Operation {
     Write,
     Read,
 }
 
-/// How the clients talk.
+/// The API that clients use.
 pub enum Wire {
     /// Our REST API, with this token.
     Rest(String),
@@ -50,23 +50,23 @@ pub enum Wire {
     Grpc,
 }
 
-/// Where the clients send.
+/// The server that receives the load.
 pub struct Target {
     pub port: u16,
     pub wire: Wire,
-    /// In a sharded cluster: the last slot of each range, with the port of its leader. The clients then take the leaders
-    /// in turn, and each uses only its leader's keys.
+    /// For a sharded cluster, the last slot of each range and the port of its leader. Clients are assigned to leaders
+    /// round-robin, and each uses only its leader's keys.
     pub ranges: Vec<(u16, u16)>,
 }
 
-/// When a run ends.
+/// The stop condition of a run.
 #[derive(Clone, Copy)]
 pub enum Limit {
     Time(Duration),
     Successes(u64),
 }
 
-/// What a run saw.
+/// The results of a run.
 #[derive(Default)]
 pub struct Outcome {
     /// The latency of each success, sorted.
@@ -79,7 +79,7 @@ pub struct Outcome {
 pub struct Load {
     clients: Vec<Client>,
     keys: u64,
-    /// The requests so far. It selects the next key.
+    /// The number of requests issued so far, which selects the next key.
     issued: u64,
     runtime: Runtime,
 }
@@ -89,9 +89,9 @@ struct Client {
     request: Vec<u8>,
     key_at: usize,
     key_in_base64: bool,
-    /// A successful answer has at least this size. A read must bring its value.
+    /// The minimum size of a successful response. A read must return its value.
     answer_bytes: usize,
-    /// The numbers of its keys. Empty means all.
+    /// The key numbers that this client uses. Empty means all keys.
     own_keys: Rc<[u64]>,
 }
 
@@ -123,7 +123,7 @@ impl Load {
         Self { clients, keys, issued: 0, runtime }
     }
 
-    /// Runs all clients up to the limit and waits for the last answers.
+    /// Runs all clients up to `limit` and waits for the outstanding responses.
     pub fn run(&mut self, limit: Limit) -> Outcome {
         let (start, first, keys) = (Instant::now(), self.issued, self.keys);
         let (issued, outcome) = (Rc::new(Cell::new(first)), Rc::new(RefCell::new(Outcome::default())));
@@ -180,7 +180,7 @@ impl Client {
         }
     }
 
-    /// Repeats the request until it succeeds. The latency includes the failed attempts.
+    /// Retries the request up to `FAILURES_MAX` times. The recorded latency includes failed attempts.
     async fn insist(&mut self, outcome: &RefCell<Outcome>) -> bool {
         let start = Instant::now();
         for _ in 0..FAILURES_MAX {
@@ -194,7 +194,7 @@ impl Client {
         false
     }
 
-    /// The size of a successful answer.
+    /// Sends one request. Returns the response size on success.
     async fn ask(&mut self) -> Option<usize> {
         match &mut self.link {
             Link::Http { stream, received, body } => {
@@ -226,7 +226,7 @@ impl Client {
     }
 }
 
-/// The port of each leader, with the numbers of its keys.
+/// Returns each leader's port and the key numbers that it serves.
 fn leaders(target: &Target, keys: u64) -> Vec<(u16, Rc<[u64]>)> {
     if target.ranges.is_empty() {
         return vec![(target.port, Rc::default())];

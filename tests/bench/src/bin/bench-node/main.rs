@@ -1,8 +1,8 @@
-//! Native nodes beside etcd: the same client, the same disk, the same run.
+//! Benchmarks native nodes against etcd with the same client on the same disk.
 //!
-//! Run it with `cargo xtask bench-node`. Each round starts every system on empty folders, one after another, so a busy
-//! minute hurts all alike. All requests go to the leader. The tables give medians over the rounds. Read `load` for the
-//! client, `system` for how the servers run, and `report` for the columns.
+//! Run it with `cargo xtask bench-node`. Each round starts every system in turn on empty directories, so that
+//! background load affects all equally. All requests go to the leader. The tables show medians over the rounds. Read
+//! `load` for the client, `system` for the server setup, and `report` for the columns.
 
 mod load;
 mod report;
@@ -22,11 +22,11 @@ use load::{Limit, Load, Operation, VALUE_BYTES};
 use report::{Memory, Sample, Samples};
 use system::{Running, System};
 
-/// The clients that fill the keys and that write for the memory measurement.
+/// The number of clients that populate the keys and that write during the memory measurement.
 const BULK_CLIENTS: usize = 256;
-/// The memory measurement looks at the processes after this many writes.
+/// The number of writes between two memory samples.
 const MEMORY_STEP: u64 = 100_000;
-/// The entries of the log from which a node restarts, and the bytes of each: 1 GiB.
+/// The log size for the restart measurement, as (entries, bytes per entry): 1 GiB in total.
 const RESTART_LOG: (usize, usize) = (16_384, 65_536);
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -125,7 +125,7 @@ fn restarts(options: &Options) -> Vec<f64> {
     (0..options.rounds).map(restart).collect()
 }
 
-/// Appends one value and syncs, again and again. Returns the syncs a second.
+/// Measures the disk's baseline with a loop of append and `fdatasync`. Returns syncs per second.
 fn bare_syncs(folder: &Path, length: Duration) -> f64 {
     let site = Site::new(folder);
     let mut file = File::create(site.folder.join("bare")).expect("the folder takes a file");
@@ -180,7 +180,7 @@ fn memory(system: System, options: &Options) -> Memory {
     let running = Running::start(system, options, true);
     let (start, mut written, mut peak, mut last) = (Instant::now(), 0, 0.0_f64, 0.0);
     while written < options.memory_writes {
-        // New connections follow a change of leader.
+        // Reconnect for each step, in case the leader has changed.
         let step = Limit::Successes(MEMORY_STEP.min(options.memory_writes - written));
         let done = bulk(&running, system, options).run(step).latencies_us.len() as u64;
         assert!(done > 0, "{system} takes no more writes after {written}");

@@ -15,7 +15,7 @@ use crate::system::{Counters, RETENTION, System};
 /// The samples of all rounds, by operation, clients and system.
 pub type Samples = BTreeMap<(Operation, u16, System), Vec<Sample>>;
 
-/// One measurement. Processor times are microseconds for each operation.
+/// One measurement. CPU times are in microseconds per operation.
 pub struct Sample {
     rate: f64,
     p50_ms: Option<f64>,
@@ -53,7 +53,7 @@ impl Sample {
         }
     }
 
-    /// The medians, and the failures of all rounds.
+    /// Aggregates rounds: the median of each column, and the total number of failures.
     fn of_rounds(rounds: &[Self]) -> Self {
         let middle = |of: fn(&Self) -> Option<f64>| {
             let mut values: Vec<_> = rounds.iter().filter_map(of).collect();
@@ -156,7 +156,7 @@ fn ratios(medians: &Medians) {
     }
 }
 
-/// The limit is the rate at which signing and verifying alone would fill the cores that four nodes can use.
+/// Prints PBFT's throughput against its limit: the rate at which signing and verifying alone saturate up to four cores.
 fn signatures(medians: &Medians) {
     let rows: Vec<_> = medians.iter().filter(|(key, _)| key.2 == System::Pbft).collect();
     if !rows.is_empty() {

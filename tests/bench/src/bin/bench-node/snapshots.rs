@@ -1,7 +1,7 @@
-//! What does a snapshot of a large state cost in memory, and how long does it hold up a write?
+//! Measures the peak memory and the longest write stall caused by snapshots of a large state.
 //!
-//! Clients write all the time. First each node makes a snapshot. Then a follower stops, falls behind a snapshot, and
-//! starts again, so the leader sends one. The peaks are the kernel's high-water marks, so this needs Linux.
+//! Clients write continuously. First each node takes a snapshot. Then a follower is stopped, falls behind a snapshot
+//! and restarts, so the leader sends it one. Peaks are the kernel's high-water marks, so this needs Linux.
 
 use std::fs;
 use std::time::Duration;
@@ -13,13 +13,13 @@ use quorumscope_tests::{PATIENCE, eventually};
 use crate::load::{Limit, Load, Operation, Target, Wire};
 use crate::{Options, report};
 
-/// The keys of the state, and the bytes of each value: 200 MB.
+/// The state size, as (keys, bytes per value): 200 MB in total.
 const STATE: (usize, usize) = (3_052, 65_536);
-/// The clients that write the state.
+/// The number of clients that populate the state.
 const WRITERS: usize = 16;
-/// The clients that write meanwhile, and their keys.
+/// The background write load, as (clients, keys).
 const LOAD: (usize, u64) = (64, 10_000);
-/// The clients look this often whether the work is over.
+/// How often the load generator checks whether the measured work has finished.
 const STINT: Duration = Duration::from_millis(500);
 
 pub fn measure(options: &Options) {
@@ -36,7 +36,7 @@ pub fn measure(options: &Options) {
     }
 }
 
-/// The columns of the table, for one new cluster.
+/// Runs one round on a new cluster and returns the table's columns.
 fn round(protocol: &str, options: &Options) -> [u64; 5] {
     let parent = std::path::absolute(&options.folder).expect("the folder has a path");
     let mut plan = Plan { parent, ..Plan::new(&options.binary, protocol) };
@@ -51,7 +51,7 @@ fn round(protocol: &str, options: &Options) -> [u64; 5] {
 
     let follower = cluster.others(cluster.leader())[0];
     cluster.kill(&[follower]);
-    // The log keeps some entries before a snapshot.
+    // Write enough to push the follower behind the entries that the log retains before a snapshot.
     (0..4).for_each(|_| _ = under_load(&cluster, || ()));
     let missed = snapshot(&cluster);
     reset_peaks(&mut cluster);

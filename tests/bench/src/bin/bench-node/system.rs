@@ -1,7 +1,8 @@
-//! The servers: how they are installed, started and observed.
+//! Installs, starts and monitors the benchmarked servers.
 //!
-//! Every system runs with its defaults, with two exceptions for etcd. Its quota is 8 GiB. For the memory measurement it
-//! compacts its history, since our nodes keep none. Our peers use TLS and our clients a token; etcd runs without both.
+//! Every system runs with its defaults, with two exceptions for etcd: its quota is 8 GiB, and it compacts its history
+//! during the memory measurement, since our nodes keep none. Our peers use TLS and our clients a token; etcd uses
+//! neither.
 
 use std::fmt;
 use std::fs;
@@ -67,7 +68,7 @@ impl System {
         [(Self::Shards1, 1), (Self::Shards16, 16)].into_iter().find(|(system, _)| *system == self).map(|(_, n)| n)
     }
 
-    /// For etcd: its version, and the script that puts it into the current folder.
+    /// For etcd, returns its version and a script that downloads it into the current directory.
     fn etcd(self) -> Option<(&'static str, &'static str)> {
         match self {
             Self::Etcd34 | Self::Etcd34Grpc => Some(("3.4", FROM_DEBIAN)),
@@ -87,7 +88,7 @@ impl System {
         Some(String::from_utf8_lossy(&output.stdout).lines().next().unwrap_or_default().to_owned())
     }
 
-    /// Makes sure that the program is there. It downloads etcd once.
+    /// Checks that the program is available, downloading etcd on first use.
     pub fn install(self, options: &Options) -> Result<(), String> {
         let program = self.program(options);
         let Some((version, script)) = self.etcd() else {
@@ -108,15 +109,15 @@ impl System {
     }
 }
 
-/// Totals at one moment. A value is `None` where the system does not report it.
+/// A snapshot of cumulative counters. A value is `None` if the system does not report it.
 pub struct Counters {
-    /// The syncs of each node, on average.
+    /// The mean number of syncs per node.
     pub syncs: Option<f64>,
-    /// The processor seconds that all nodes spent on signatures.
+    /// The CPU seconds that all nodes spent on signatures.
     pub signature_seconds: Option<f64>,
-    /// The processor seconds of all nodes.
+    /// The total CPU seconds of all nodes.
     pub server_seconds: Option<f64>,
-    /// The processor seconds of this program.
+    /// The CPU seconds of this program.
     pub client_seconds: Option<f64>,
 }
 
@@ -235,7 +236,7 @@ fn processor_seconds(id: u32) -> Option<f64> {
     Some(ticks? / rustix::param::clock_ticks_per_second() as f64)
 }
 
-/// A thousand connections exceed the usual soft limit. The servers inherit the new one.
+/// Raises the open-file limit, because 1,000 connections exceed the usual soft limit. The servers inherit it.
 pub fn raise_file_limit() {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.current.map(|current| current.max(limit.maximum.unwrap_or(u64::MAX).min(10_240)));

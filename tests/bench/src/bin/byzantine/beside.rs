@@ -13,7 +13,7 @@ use quorumscope_lab::keys::Scheme;
 use crate::cluster::{Cluster, Setup, Subject};
 use crate::count::computed;
 
-/// How requests are signed: with what, and whether a batch is one client's.
+/// How requests are signed: the scheme, and whether one signature covers a whole batch from one client.
 #[derive(Clone, Copy)]
 struct Signing {
     words: &'static str,
@@ -27,7 +27,7 @@ const SIGNINGS: [Signing; 3] = [
     Signing { words: "Ed25519, bundled", scheme: Scheme::Real, bundled: true },
 ];
 
-/// How many times as many commands a sample takes where nothing is signed.
+/// Samples without real signatures run this many times more commands.
 const UNSIGNED: u64 = 50;
 
 type Contender = fn(u64, Signing, u64) -> f64;
@@ -61,7 +61,7 @@ fn row(batch: u64, signing: Signing, samples: usize, commands: u64) {
     );
 }
 
-/// Commands a second, in the time that the thread has computed.
+/// Returns the throughput in commands per second of thread CPU time.
 fn per_second<P: Subject>(batch: u64, signing: Signing, commands: u64) -> f64 {
     let Signing { scheme, bundled, .. } = signing;
     let setup = Setup { nodes: 4, batch, bundled, scheme, checkpoint_interval: 128 };

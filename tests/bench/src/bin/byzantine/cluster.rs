@@ -1,13 +1,11 @@
-//! All replicas of a cluster and its clients in one thread.
+//! Runs all replicas of a cluster and its clients in one thread.
 //!
-//! PBFT, HotStuff and the hybrid run in the wrapper of epochs, as nodes run them,
-//! and stay in the first one; Raft has none.
+//! PBFT, HotStuff and the hybrid run inside the `Epochs` wrapper, as on real nodes, and stay in the first epoch. Raft
+//! has no epochs.
 //!
-//! Messages are delivered in the order in which they were sent; of each one the
-//! claims are verified, in one batch, before the replica sees it. Stores and the
-//! network take no time, and no timer runs out. Clients keep four batches on
-//! their way, believe f+1 equal replies that they have verified, and ask on;
-//! those of plain Raft sign nothing and believe its leader.
+//! Messages are delivered in FIFO order. Each message's signatures are batch-verified before the replica sees it.
+//! Storage and network take no time, and no timer fires. Clients keep four batches in flight and accept f+1 matching
+//! verified replies. Plain Raft's clients sign nothing and trust the leader.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -34,23 +32,23 @@ use crate::count::Counted;
 
 pub const CLUSTER: u64 = 1;
 
-/// Batches that are asked for at once.
+/// The number of batches in flight.
 const IN_FLIGHT: u64 = 4;
 
-/// Clients that sign one by one, at the most: replicas remember the replies of 1,024. Where more is asked at once, each
-/// asks for several.
+/// The maximum number of clients that sign requests individually. Replicas cache replies for 1,024 clients, so with
+/// more requests in flight, each client sends several.
 const CLIENTS: u64 = 1_000;
 
-/// How many verified signatures a replica remembers at least, as in the laboratory: proposals repeat what clients have
-/// sent to all.
+/// The minimum size of a replica's cache of verified signatures, as in the simulator. Proposals repeat requests that
+/// clients have sent to all replicas.
 const REMEMBERED: usize = 1_024;
 
-/// What a cluster is made of, and who asks how.
+/// The cluster and workload parameters.
 #[derive(Clone, Copy, Debug)]
 pub struct Setup {
     pub nodes: u32,
     pub batch: u64,
-    /// Whether a batch is one client's, under one signature; else each request is another client's.
+    /// Whether a batch comes from one client under one signature. Otherwise each request is signed separately.
     pub bundled: bool,
     pub scheme: Scheme,
     pub checkpoint_interval: u32,
@@ -59,18 +57,18 @@ pub struct Setup {
 /// A protocol that can be measured.
 pub trait Subject: Protocol<Message: Serialize> {
     const NAME: &'static str;
-    /// Whether requests go to all replicas, because any of them may be the next to order them.
+    /// Whether clients send requests to all replicas, because any of them may be the next leader.
     const ASKS_ALL: bool;
-    /// Whether replicas meet signatures again that they have verified: in proposals, or in certificates.
+    /// Whether replicas see already verified signatures again, in proposals or certificates.
     const MEETS_AGAIN: bool;
-    /// Whether clients sign what they ask, and believe f+1 equal replies; else they believe the leader's answer.
+    /// Whether clients sign requests and wait for f+1 matching replies. Otherwise they trust the leader's response.
     const SIGNED: bool = true;
     fn config(setup: &Setup, signers: Arc<Counted>) -> Self::Config;
-    /// The decision that a message of the normal case belongs to, where one of its own can be told.
+    /// Returns the sequence number or view of a normal-case message, if it belongs to a single decision.
     fn decision(message: &Self::Message) -> Option<u64>;
 }
 
-/// What PBFT and the hybrid, which is made of it, are set to.
+/// The settings for PBFT and for the hybrid, which builds on it.
 fn pbft_settings(setup: &Setup) -> pbft::Settings {
     let interval = setup.checkpoint_interval;
     pbft::Settings {
@@ -137,7 +135,7 @@ impl Subject for Epochs<hybrid::Hybrid<AllOn>> {
         hybrid::Config::new(settings, AllOn, signers).expect("settings that can work")
     }
 
-    /// What commits a batch travels with the next one.
+    /// Always `None`, because a batch's commit is piggybacked on the next batch.
     fn decision(_: &hybrid::Message) -> Option<u64> {
         None
     }
@@ -150,7 +148,7 @@ impl Subject for Raft<AllOn> {
     const SIGNED: bool = false;
 
     fn config(setup: &Setup, _: Arc<Counted>) -> Self::Config {
-        // As often as checkpoints, which come every so many batches.
+        // Snapshot as often as the other protocols checkpoint. Their interval is counted in batches.
         let threshold = setup.checkpoint_interval.saturating_mul(setup.batch as u32);
         let snapshots = raft::Snapshots { threshold, ..raft::Snapshots::default() };
         raft::Config { max_entries_per_append: 512, snapshots, ..raft::Config::new(voters(setup), AllOn) }
@@ -166,9 +164,9 @@ struct Node<P: Subject> {
     verified: Verified,
 }
 
-/// What clients wait for.
+/// A batch of requests in flight.
 struct Pending {
-    /// Replies that came, of one request after the other.
+    /// The replies received for each request of the batch.
     replies: Vec<Vec<Reply>>,
     left: usize,
 }
@@ -181,12 +179,12 @@ pub struct Cluster<P: Subject> {
     clients: Vec<Arc<dyn Signer>>,
     now: Now,
     number: u64,
-    /// By the number of their first request.
+    /// The batches in flight, each with the number of its first request.
     pending: VecDeque<(u64, Pending)>,
     pub done: u64,
     needed: u32,
     claims: Vec<Claim>,
-    /// Messages and bytes between replicas, by decision, where they are counted.
+    /// The (messages, bytes) sent between replicas for each decision, if counting is enabled.
     pub sent: Option<Vec<(u64, u64)>>,
 }
 
@@ -225,7 +223,7 @@ impl<P: Subject> Cluster<P> {
         cluster
     }
 
-    /// The first replica's timer runs out, and it leads.
+    /// Fires the first replica's election timer, so that it becomes the leader.
     fn elect(&mut self) {
         self.now.mono = self.nodes[0].replica.next_deadline().expect("every node has a timer");
         self.step(0, Input::DeadlineReached);
@@ -234,7 +232,7 @@ impl<P: Subject> Cluster<P> {
         }
     }
 
-    /// Runs until so many more requests are answered.
+    /// Runs until `requests` more requests have completed.
     pub fn run(&mut self, requests: u64) {
         let end = self.done + requests;
         while self.done < end {
@@ -246,7 +244,7 @@ impl<P: Subject> Cluster<P> {
         }
     }
 
-    /// All replicas that have applied as much have applied the same.
+    /// Asserts that replicas that applied as many commands as the first one have the same state.
     pub fn check(&self) {
         let tallies = self.nodes.iter().map(|node| node.replica.machine());
         let first = self.nodes[0].replica.machine();
@@ -254,7 +252,7 @@ impl<P: Subject> Cluster<P> {
         assert!(tallies.filter(|tally| tally.count() >= self.done).count() >= self.needed as usize);
     }
 
-    /// Clients ask for one batch.
+    /// Submits one batch of client requests.
     fn ask(&mut self) {
         let (first, batch) = (self.number + 1, self.setup.batch);
         let clients = self.clients.len() as u64;
@@ -322,7 +320,7 @@ impl<P: Subject> Cluster<P> {
         }
     }
 
-    /// A client gets a reply. It verifies the first f+1 that agree; who has asked for a bundle, all of them together.
+    /// Handles a reply. The client verifies the first f+1 matching replies, in one batch for a whole bundle.
     fn answered(&mut self, reply: Reply) {
         let (oldest, needed) = (self.pending.front().map_or(u64::MAX, |(first, _)| *first), self.needed as usize);
         let Some(group) = reply.number.0.checked_sub(oldest).map(|after| after / self.setup.batch) else { return };
@@ -349,7 +347,7 @@ impl<P: Subject> Cluster<P> {
         self.forget_answered();
     }
 
-    /// The leader says that it has applied a request.
+    /// Handles the Raft leader's response that a request was applied.
     fn applied(&mut self, number: RequestNumber) {
         let oldest = self.pending.front().map_or(u64::MAX, |(first, _)| *first);
         let Some(group) = number.0.checked_sub(oldest).map(|after| after / self.setup.batch) else { return };

@@ -1,9 +1,7 @@
-//! How many signatures were made and verified, and how long did that take?
+//! Counts and times signing and verification.
 //!
-//! Signers and a verifier that count and measure in the time that the thread has
-//! computed. Counting and measuring add two looks at the clock to each
-//! operation, which counts as the protocol's time. For the limit the same
-//! operations are recorded and done again with nothing between them: in a run
+//! The signers and the verifier measure thread CPU time. This adds two clock reads per operation, which are attributed
+//! to the protocol. To compute the limit, the same operations are recorded and replayed back to back; in a real run
 //! they are slower, because caches are cold.
 
 use std::hint::black_box;
@@ -15,12 +13,12 @@ use quorumscope_core::replica::Signers;
 use quorumscope_core::types::{ClientId, NodeId};
 use quorumscope_lab::keys::{Keys, Scheme};
 
-/// The time that this thread has computed, in nanoseconds.
+/// Returns this thread's CPU time in nanoseconds.
 pub fn computed() -> u64 {
     quorumscope_bench::computed().as_nanos() as u64
 }
 
-/// Operations of one kind, and what they took together.
+/// The count and total time of one kind of operation.
 #[derive(Debug, Default)]
 pub struct Kind {
     operations: AtomicU64,
@@ -41,7 +39,7 @@ impl Kind {
     }
 }
 
-/// What was counted of one kind.
+/// A snapshot of a `Kind`'s counters.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Total {
     pub operations: u64,
@@ -54,7 +52,7 @@ impl Total {
     }
 }
 
-/// Signatures of clients, of replicas, claims verified alone and together.
+/// The totals for client signing, replica signing, single verification and batch verification.
 pub type Totals = [Total; 4];
 
 /// The names of [`Totals`].
@@ -69,14 +67,14 @@ impl Counts {
     }
 }
 
-/// Operations to be done again, of each kind.
+/// The recorded operations of each kind, for replay.
 #[derive(Debug, Default)]
 struct Tape {
     signed: [Vec<(Arc<dyn Signer>, Statement)>; 2],
     verified: [Vec<Vec<Claim>>; 2],
 }
 
-/// How long each kind is done again, at least.
+/// The minimum replay time for each kind.
 const REPLAYED_NANOS: u64 = 60_000_000;
 
 /// The keys of a cluster and its clients. Counts every operation on them.
@@ -137,12 +135,12 @@ impl Counted {
         self.shared.counts.read()
     }
 
-    /// Records what is done from here on.
+    /// Starts recording operations.
     pub fn record(&self) {
         *self.shared.tape.lock().expect("one thread") = Some(Tape::default());
     }
 
-    /// Does what was recorded again and again. Operations a second of each kind; 0 where there was none.
+    /// Replays the recorded operations and returns each kind's rate per second, or 0 if none was recorded.
     pub fn rates(&self) -> [f64; 4] {
         let tape = self.shared.tape.lock().expect("one thread").take().expect("it was recorded");
         let [of_clients, of_replicas] = &tape.signed;

@@ -1,4 +1,4 @@
-//! What do PBFT, HotStuff and the hybrid cost, and how near are they to what their signatures alone would cost?
+//! Benchmarks PBFT, HotStuff and the hybrid against the limit set by their signatures alone.
 //!
 //! ```text
 //! cargo run --release -p quorumscope-bench --bin byzantine -- throughput
@@ -6,14 +6,14 @@
 //! cargo run --release -p quorumscope-bench --bin byzantine -- beside
 //! ```
 //!
-//! `throughput`: four replicas and their clients in one thread, commands of 16 bytes, Ed25519 throughout. Clients sign,
-//! verify f+1 replies, and count. The limit is 1 / Σ(operations per command ÷ operations a second), with the operations
-//! that were counted, and the rates at which the same ones were done again right after, with nothing between them.
-//! `messages`: messages and bytes between replicas
-//! for one decision in the normal case, beside the formulas. `beside`: the hybrid, which nothing threatens, beside plain
-//! Raft and the others.
+//! `throughput` runs four replicas and their clients in one thread, with 16-byte commands and Ed25519. The clients'
+//! work (signing, and verifying f+1 replies) is included. The limit is 1 / Σ(operations per command ÷ operations per
+//! second), using the counted operations and their rates in a back-to-back replay.
 //!
-//! Read `cluster` next: what is in the loop; then `count`, `beside` and `picture`.
+//! `messages` counts the messages and bytes between replicas for one normal-case decision and compares them with the
+//! formulas. `beside` compares the hybrid, with no attacker, against plain Raft and the other protocols.
+//!
+//! Read next: `cluster` for the measured loop, then `count`, `beside` and `picture`.
 
 mod beside;
 mod cluster;
@@ -74,7 +74,7 @@ fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What one sample has measured.
+/// The measurements of one sample.
 struct Sample {
     commands: u64,
     nanos: u64,

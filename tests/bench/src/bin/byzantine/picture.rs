@@ -1,4 +1,4 @@
-//! The picture of messages and bytes over the number of replicas, both scales logarithmic.
+//! Plots messages and bytes against the number of replicas, on log-log axes.
 
 use std::fmt::Write as _;
 
@@ -13,12 +13,12 @@ const COLOURS: [&str; 2] = ["#b4451f", "#1f6fb4"];
 /// The vertical offset of a line's label from its last dot: above for the upper line, below for the lower one.
 const BESIDE: [f64; 2] = [-8.0, 22.0];
 
-/// A value's place between the decades `from` and `to`, 0 to 1.
+/// Maps `value` to the range 0 to 1 on a logarithmic axis from 10^`from` to 10^`to`.
 fn place(value: f64, from: f64, to: f64) -> f64 {
     (value.log10() - from) / (to - from)
 }
 
-/// Lines are the formulas, where there is one, and join the dots, which are what was counted.
+/// Renders the plot as SVG. Dots are measurements. Lines show the formula if there is one, and otherwise join the dots.
 pub fn draw(protocols: &[(&str, &[Cost])]) -> String {
     let mut svg = String::new();
     let style = "text{font:12px sans-serif;fill:#444}.grid{stroke:#ddd}.frame{fill:none;stroke:#888}";

@@ -14,7 +14,7 @@ use clap::{Parser, Subcommand};
 use quorumscope_bench::{CONTENDERS, Contender, Race, Setup, computed, median};
 use serde_json::json;
 
-/// Commands between two compactions of a log.
+/// The number of commands between log compactions.
 const COMPACT_EVERY: u64 = 8_192;
 
 #[derive(Parser)]
@@ -71,7 +71,7 @@ fn setup(nodes: u32, payload_bytes: usize, batch: usize) -> Setup {
     Setup { nodes, payload_bytes, batch, compact_every: Some(COMPACT_EVERY) }
 }
 
-/// One sample: commits per second of computing.
+/// Takes one sample and returns the commits per second of CPU time.
 fn sample(contender: &Contender, setup: &Setup, warm_up: usize, commands: usize) -> Result<f64> {
     ensure!(setup.nodes >= contender.min_nodes, "{} needs at least {} nodes", contender.name, contender.min_nodes);
     let mut race = Race::start(contender, setup);

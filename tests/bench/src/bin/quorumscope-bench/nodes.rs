@@ -1,7 +1,6 @@
-//! What does a commit of ours cost as the cluster grows?
+//! Measures how our cost per commit scales with the cluster size.
 //!
-//! All nodes run on the one core that is measured, so that a cost which grows
-//! with the nodes alone is a straight line: the last column divides by them.
+//! All nodes run on the one measured core, so linear growth is expected. The last column shows the cost per node.
 
 use anyhow::{Context as _, Result, bail};
 use clap::Args;

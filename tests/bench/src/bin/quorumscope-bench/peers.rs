@@ -1,4 +1,4 @@
-//! Who commits how many commands in a second?
+//! Compares the commit throughput of the Raft implementations.
 
 use anyhow::{Result, bail};
 use clap::Parser;
@@ -119,7 +119,7 @@ impl Peers {
     }
 }
 
-/// The first to the fastest of the others, where there are any.
+/// Returns the first speed divided by the fastest of the others, or `None` if there are no others.
 fn ratio(speeds: &[f64]) -> Option<f64> {
     let (own, peers) = speeds.split_first()?;
     peers.iter().copied().reduce(f64::max).map(|fastest| own / fastest)
