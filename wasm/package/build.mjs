@@ -1,4 +1,5 @@
-// Completes the package in a folder that holds wasm-bindgen's output and the element. `cargo xtask package` calls it.
+// Assembles the npm package in a directory that contains wasm-bindgen's output and the element bundles.
+// Called by `cargo xtask package`.
 import { execFileSync, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
@@ -21,7 +22,7 @@ const output = (program, words) =>
 const crates = JSON.parse(output("cargo", `metadata --locked --format-version 1 --filter-platform ${TARGET}`)).packages;
 const { version, repository } = crates.find(({ name }) => name === "quorumscope-wasm");
 
-/** The source of each file. The files that it does not name belong to the element. */
+/** Maps each output file to its source path. Unlisted files belong to the element. */
 const sources = new Map([[MODULE, "wasm/"], ["quorumscope_tab.js", "web/tab/"], ["quorumscope_tab_bg.wasm", "web/tab/"]]);
 
 function put(name, source, text) {
@@ -51,7 +52,7 @@ function types() {
   for (const name of ["index.d.ts", "index.d.cts"]) put(name, "wasm/", text);
 }
 
-/** Collects the licences of the crates that the modules link. Equal texts appear once. */
+/** Collects the licences of the crates linked into the wasm modules, and deduplicates identical texts. */
 function notices() {
   const tree = `tree --locked -p quorumscope-wasm -p quorumscope-figure -p quorumscope-tab --target ${TARGET} -e normal,no-proc-macro`;
   const linked = new Set(output("cargo", `${tree} --prefix none`).match(/^\S+ \S+/gm));
@@ -74,7 +75,7 @@ function provenance() {
     source: sources.get(name) ?? "wasm/package/element/, web/figure/",
     sha256: createHash("sha256").update(readFileSync(join(folder, name))).digest("hex"),
   });
-  // A source archive has no commit.
+  // `git describe` fails when building from a source archive.
   const git = spawnSync("git", ["describe", "--always", "--dirty", "--abbrev=40", "--exclude=*"], { cwd: root });
   const commit = git.status === 0 ? String(git.stdout).trim() : null;
   const tools = {

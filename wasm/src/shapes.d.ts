@@ -1,34 +1,34 @@
-/** What a run is started with. Give a scenario (TOML), or a protocol and a number of nodes. */
+/** Options for a new simulation. Pass either a scenario, or a protocol and a number of nodes. */
 export interface SimulationOptions {
-  /** A scenario document (TOML); it says protocol and nodes itself. */
+  /** A scenario document in TOML. It specifies the protocol and the nodes. */
   scenario?: string;
   protocol?: "raft" | "paxos" | "pbft" | "hotstuff" | "hybrid";
-  /** How many nodes, 1 to 99; 5 where nobody says. */
+  /** The number of nodes, from 1 to 99. Default: 5. */
   nodes?: number;
-  /** A whole number below 2^53; the same seed gives the same run. */
+  /** The random seed, an integer below 2^53. The same seed produces the same run. */
   seed?: number;
-  /** When the run ends, in milliseconds: at most, and without a scenario by itself, one hour. */
+  /** The end time of the run in milliseconds, at most one hour. Defaults to one hour if there is no scenario. */
   until?: number;
-  /** Whether records are made; without them a run is faster and its digest the same. True where nobody says. */
+  /** Whether to collect trace records. Without them a run is faster and has the same digest. Default: true. */
   records?: boolean;
 }
 
-/** Which records are wanted, and how much of them. */
+/** Options for `Simulation.records`. */
 export interface RecordsOptions {
-  /** Only those after the record with this id. */
+  /** Return only the records after the one with this ID. */
   since?: string;
-  /** Whether each carries its line of a trace file; false where nobody says. */
+  /** Whether to include each record's line in the trace file format. Default: false. */
   lines?: boolean;
 }
 
-/** One operation on the replicated key-value store, or a command in words where a scenario names another machine. */
+/** An operation on the replicated key-value store, or a text command if the scenario uses another state machine. */
 export type Operation =
   | { set: { key: string; value: string } }
   | { get: { key: string } }
   | { delete: { key: string } }
   | { command: string };
 
-/** Everything that can be known at one instant. Times are in milliseconds of the run. */
+/** The state of the whole simulation at one instant. Times are simulated milliseconds. */
 export interface View {
   at: number;
   protocol: string;
@@ -36,9 +36,9 @@ export interface View {
   nodes: NodeView[];
   clients: ClientView[];
   messages: MessageView[];
-  /** Links that are cut, each in one direction: [from, to]. */
+  /** The cut links, as directed pairs: [from, to]. */
   cut: [string, string][];
-  /** How many entries are committed, by the oracle's definition. */
+  /** The number of committed entries, according to the oracle. */
   decided: number;
   violations: Violation[];
   ended: boolean;
@@ -54,11 +54,11 @@ export interface NodeView {
   commit: number;
   applied: number;
   durable: number;
-  /** On the node's own clock, in milliseconds. */
+  /** The node's timer, in milliseconds on its local clock. */
   timer?: { armed: number; deadline: number };
-  /** Index of its newest snapshot. */
+  /** The index of the node's newest snapshot. */
   snapshot?: number;
-  /** The last entry that is no longer in `log`; 0 where it holds all. */
+  /** The index of the last entry that compaction has removed from `log`, or 0 if there is none. */
   compacted: number;
   log: Entry[];
 }
@@ -93,7 +93,7 @@ export interface OperationView {
   to: string;
   told?: number;
   verdict?: "ok" | "failed" | "unknown" | "early";
-  /** What became of it where it was answered before a quorum had it. */
+  /** The outcome of an operation that was acknowledged before a quorum had it. */
   early?: "open" | "safe" | "lost";
   result?: string;
 }
@@ -105,32 +105,32 @@ export interface Violation {
   detail: string;
 }
 
-/** What became of one expectation of the scenario. */
+/** The result of one scenario expectation. */
 export interface Expectation {
-  /** The expectation in one line. */
+  /** A one-line description of the expectation. */
   text: string;
-  /** Whether it held; missing while that is open. */
+  /** Whether the expectation held. Absent while it is undecided. */
   held?: boolean;
-  /** What contradicts it, or when it came true. */
+  /** The evidence against the expectation, or the time at which it was met. */
   detail: string;
 }
 
-/** One thing that happened. */
+/** One event in the trace of a run. */
 export interface TraceRecord {
   id: string;
-  /** The record that brought it about. */
+  /** The ID of the record that caused this one. */
   cause?: string;
   at: number;
   node?: string;
-  /** In a few words; missing where it is too small to be told. */
+  /** A short description. Absent for minor events. */
   text?: string;
-  /** Whether it would also be read aloud. */
+  /** Whether the event is important enough to be announced, for example by a screen reader. */
   headline: boolean;
-  /** The record as a line of a trace file (JSON), where lines were asked for. */
+  /** The record as a JSON line of a trace file. Only present if `lines` was requested. */
   line?: string;
 }
 
-/** What went wrong: every error that is thrown is an `Error` with one of these codes. */
+/** The `code` property of every `Error` that the API throws. */
 export type ErrorCode =
   | "bad-options"
   | "bad-scenario"

@@ -1,5 +1,5 @@
-// Times the page from "Find a run that breaks" until a counterexample plays, with one rule off at a time:
-// `node wasm/package/bench/breaking.mjs [RULE…]`, after `cargo xtask page`. It fails if a rule takes more than 10 s.
+// Measures the time from clicking "Find a run that breaks" until a counterexample plays, with one rule off at a time.
+// Run `node wasm/package/bench/breaking.mjs [RULE…]` after `cargo xtask page`. Fails if a rule takes over 10 s.
 
 import { DIST, launch, newTab, serve } from "../element/test/harness.mjs";
 
@@ -19,7 +19,7 @@ const RULES = [
 ];
 const LIMIT_SECONDS = 10;
 
-/** Runs in the page. Returns once the run plays, or once the search has ended without one. */
+/** Runs in the page. Returns when a counterexample plays, the search ends without one, or 60 s have passed. */
 async function find() {
   const select = (selector) => document.querySelector(selector);
   const begun = performance.now();

@@ -1,4 +1,5 @@
-// Scrolls past twenty playing figures and reports long tasks: `node wasm/package/bench/figures.mjs`, after `cargo xtask page`.
+// Scrolls past twenty playing figures and reports long tasks.
+// Run `node wasm/package/bench/figures.mjs` after `cargo xtask page`.
 
 import { DIST, launch, newTab, serve } from "../element/test/harness.mjs";
 
@@ -25,7 +26,7 @@ async function scrollThrough() {
 }
 
 const [browser, site] = await Promise.all([launch(), serve(DIST)]);
-// The first figure lies below the fold, so the engine starts during the measurement.
+// The first figure is below the fold, so the measurement includes the engine's startup.
 const body = `<body style="max-width: 760px; margin: 110vh auto 0">${FIGURE.repeat(20)}`;
 site.files.set("/twenty.html", `<!doctype html><script src="quorum-scope.js"></script>${body}`);
 const rows = [];

@@ -1,9 +1,9 @@
-// Measures the script time of the laboratory's frames with one run and with two, after `cargo xtask page`:
+// Measures the laboratory's script time per frame, with one run and with two. Run it after `cargo xtask page`:
 //
 //     node wasm/package/bench/frames.mjs [--old FOLDER] [--rounds 5] [--frames 400] [--only TEXT]
 //
-// `--old` names the page of another build. All variants play the same link, and take turns in each round, so that a busy
-// machine slows them alike.
+// `--old` is the directory of a baseline build. All variants play the same link and are interleaved in each round, so
+// background load affects them equally.
 
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -11,7 +11,7 @@ import { parseArgs } from "node:util";
 
 import { DIST, launch, newTab, serve } from "../element/test/harness.mjs";
 
-/** A built-in scenario, and the view to show it in. */
+/** Pairs of a built-in scenario and the view to show it in. */
 const CASES = [
   ["Leader crash", "both"],
   ["Network partition", "ring"],
@@ -35,7 +35,7 @@ function options() {
 
 const quantile = (values, share) => values.toSorted((first, second) => first - second)[Math.ceil(values.length * share) - 1];
 
-/** Opens an address in a new tab, and calls `use` once its run shows. */
+/** Opens a URL in a new tab and calls `use` once the run is visible. */
 async function visit(browser, address, use) {
   const page = await newTab(browser, WINDOW);
   await page.goto(address);
@@ -45,12 +45,12 @@ async function visit(browser, address, use) {
   return result;
 }
 
-/** Makes a change, and returns the link that the page then writes into its address. */
+/** Calls `change` and returns the URL fragment that the page writes in response. */
 async function linkAfter(page, change) {
   const before = await page.evaluate(() => location.hash);
   await change();
   await page.waitForFunction((hash) => location.hash !== hash && !document.querySelector(".computing"), before);
-  // The page writes its address with a delay.
+  // The page updates its URL after a delay.
   await page.waitForTimeout(1_500);
   return page.evaluate(() => location.hash);
 }
@@ -62,10 +62,10 @@ const choose = (scenario, view) => (page) =>
     await page.getByRole("option").filter({ hasText: scenario }).first().click();
   });
 
-/** The second run has a rule about sessions off. It then has as much to draw as the first. */
+/** Adds a second run with a client session rule disabled, which has as much to render as the first. */
 const double = (page) => linkAfter(page, () => page.locator('[data-testid^="compare-session."]').first().dispatchEvent("click"));
 
-/** Plays so many frames, and returns the 99th percentile of their script times. */
+/** Plays `count` frames and returns the 99th percentile of their script times. */
 const play = (count, runs) => async (page) => {
   await page.waitForFunction((wanted) => document.querySelectorAll(".picture").length === wanted, runs);
   await page.waitForTimeout(500);
@@ -84,7 +84,7 @@ async function measure({ old, rounds, frames, cases }) {
   const table = {};
   try {
     for (const [scenario, view] of cases) {
-      // A new page reads an old page's links, but not the other way round.
+      // Links are backward compatible but not forward compatible, so the old build creates the link.
       const link = await visit(browser, oldSite ? `${oldSite.url}/` : `${site.url}/#laboratory`, choose(scenario, view));
       const pair = await visit(browser, `${site.url}/${link}`, double);
       const variants = [["one", `${site.url}/${link}`, 1], ["two", `${site.url}/${pair}`, 2]];

@@ -1,4 +1,4 @@
-// Runs scenarios in the built package, and prints their digests, events and time as JSON.
+// Runs scenarios with the built package and prints their digests, event counts and durations as JSON.
 //
 //     node wasm/package/bench/replay.mjs node|chromium FILE
 //
@@ -10,7 +10,7 @@ import { ROOT, launch, serve } from "../element/test/harness.mjs";
 
 const PACKAGE = join(ROOT, "target/package");
 
-/** Runs in Node or in a page, so it uses nothing but its argument. */
+/** Runs in Node or is serialized into a page, so it must not capture any outer variables. */
 async function measure({ entry, scenarios, warmUp = 0 }) {
   const { default: init, Simulation } = await import(entry);
   await init();

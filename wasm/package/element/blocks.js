@@ -1,6 +1,6 @@
-// Draws a figure above each code block whose first line is `#: quorum-scope`. A block without a scenario of its own
-// is hidden, because it holds nothing to read.
-// Generators disagree on class names, so only the first line counts.
+// Inserts a figure above each code block whose first line is `#: quorum-scope`. A block that contains only `#:` lines
+// is hidden, because it has no scenario text to show.
+// Class names differ between site generators, so blocks are detected by their first line only.
 
 import { make } from "./dom.js";
 import { TAG } from "./element.js";
@@ -9,14 +9,14 @@ import { OPTIONS } from "./options.js";
 const FIRST_LINE = /^\s*#: *quorum-scope(?!\S)(.*)/;
 const PAIR = /([^\s=]+)(?:=(?:"([^"]*)"|(\S*)))?/g;
 
-/** The boxes that generators put around a block, with its background and its copy button. */
+/** The wrapper elements that site generators put around a code block for its background and copy button. */
 const WRAPPERS = `.highlight, div[class^="highlight-"], div[class*="language-"], div.sourceCode, .theme-code-block,
   .expressive-code, .listingblock, .example-wrap`;
 
 /** Maps each block to `{ text, figure, hidden }`. */
 const drawnBlocks = new Map();
 
-/** Docusaurus and Starlight put each line in an element and leave out the line breaks. */
+/** Returns a block's text. Docusaurus and Starlight wrap each line in an element and omit the line breaks. */
 function textOf(block) {
   const code = block.querySelector("code") ?? block;
   const lines = [...code.querySelectorAll(".token-line, .ec-line, .line")];
@@ -40,17 +40,17 @@ function drawBlock(block) {
   if (!header) return;
   const figure = make(TAG, { scenario: text });
   for (const [, name, quoted, bare] of header[1].matchAll(PAIR)) {
-    // A block may come from a visitor's comment, so it must not set attributes such as onclick.
+    // A block may be untrusted input such as a visitor's comment, so it must not set attributes like onclick.
     if (OPTIONS.includes(name)) figure.setAttribute(name, quoted ?? bare ?? "");
     else figure.setAttribute("data-unknown", name);
   }
-  // A block that names its scenario can still add captions.
+  // A block that refers to its scenario by name or URL can still add captions.
   if (figure.scenario !== text || figure.src) {
     figure.captions = [...text.matchAll(/^#: *(?:mark +)?(\d\S*) +(.+)/gm)].map(([, at, text]) => ({ at, text }));
   }
   const box = outermost(block);
   const hidden = /^(?! *#:).*\S/m.test(text.trim()) ? null : box;
-  // The host's style sheet may override the attribute `hidden`.
+  // The host page's style sheet may override the `hidden` attribute.
   hidden?.style.setProperty("display", "none", "important");
   drawnBlocks.set(block, { text, figure, hidden });
   box.before(figure);
@@ -65,14 +65,14 @@ function onMutations(records) {
   [...blocks].filter(Boolean).forEach(drawBlock);
 }
 
-/** Docusaurus and VitePress compare the page with what the server rendered. A new element must wait for that. */
+/** Whether Docusaurus or VitePress is still hydrating. Inserting an element now would cause a hydration mismatch. */
 function isHydrating() {
   if (document.documentElement.dataset.hasHydrated === "false") return true;
   const isVitePress = document.querySelector('meta[name="generator"][content^="VitePress"]');
   return isVitePress && !document.getElementById("app")?.__vue_app__;
 }
 
-/** Draws the blocks of this page, and those that client-side navigation brings later. */
+/** Renders figures for the current code blocks and for any that client-side navigation adds later. */
 export function watchBlocks() {
   if (isHydrating()) return void setTimeout(watchBlocks, 50);
   document.querySelectorAll("pre").forEach(drawBlock);

@@ -1,5 +1,5 @@
-// Bundles the element: `node build.mjs ENGINE OUT [--package]`. ENGINE is a folder with wasm-bindgen's engine.js and
-// engine_bg.wasm. `cargo xtask page` and `cargo xtask package` call this.
+// Bundles the element: `node build.mjs ENGINE OUT [--package]`. ENGINE is the directory with wasm-bindgen's engine.js
+// and engine_bg.wasm. Called by `cargo xtask page` and `cargo xtask package`.
 
 import { copyFileSync, existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";

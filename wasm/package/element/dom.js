@@ -1,4 +1,4 @@
-// Small DOM helpers. They need neither inline styles nor inline scripts, so they work under a strict policy.
+// Small DOM helpers. They avoid inline styles and scripts, so they work under a strict Content Security Policy.
 
 /** Creates an element with attributes and children. */
 export function make(tag, attributes = {}, ...children) {

@@ -1,8 +1,8 @@
-/** A time in the run: milliseconds, or a text such as "600ms" or "1.5s". */
+/** A simulated time: a number of milliseconds, or a string such as "600ms" or "1.5s". */
 export type Time = number | string;
 /** A node: 2, "n2", or a selector such as "leader", "any-follower" or "rest". */
 export type NodeName = number | string;
-/** "lanes" shows real time, and "round" one round by phase. "votes" and "blocks" are other names for "board". */
+/** "lanes" has a time axis; "round" shows one round by phase. "votes" and "blocks" are aliases for "board". */
 export type Panel = "ring" | "log" | "lanes" | "round" | "board" | "votes" | "blocks";
 export type Stop = "caption" | "election" | "commit" | "fault" | "violation" | "none";
 export type Theme = "auto" | "light" | "dark";
@@ -13,57 +13,57 @@ export interface Caption {
 }
 
 export interface Options {
-  /** The name of a built-in scenario, "#id" of an element that holds TOML, or the TOML itself. */
+  /** The name of a built-in scenario, the "#id" of an element that contains TOML, or the TOML itself. */
   scenario?: string | null;
-  /** The URL of a TOML file. It wins over `scenario`. */
+  /** The URL of a TOML file. Takes precedence over `scenario`. */
   src?: string | null;
   protocol?: string | null;
   nodes?: number | string | null;
   seed?: number | bigint | string | null;
   start?: Time | null;
   end?: Time | null;
-  /** A factor from 0.01 to 1000. At 1, a message travels for about a second. */
+  /** Playback speed, from 0.01 to 1000. At 1, a message is in flight for about a second. */
   speed?: number | string | null;
-  /** Plays when the figure comes into view, unless the reader prefers reduced motion. */
+  /** Starts playback when the figure scrolls into view, unless the user prefers reduced motion. */
   autoplay?: boolean;
   loop?: boolean;
-  /** Default: "caption". */
+  /** The events at which playback pauses. Default: "caption". */
   pauseAt?: Stop[] | string | null;
-  /** Default: "ring". */
+  /** The panels to show. Default: "ring". */
   panels?: Panel[] | string | null;
   theme?: Theme | null;
   /** The height of the whole figure in CSS pixels, from 300 to 4000. */
   height?: number | string | null;
-  /** The URL of an image to show until the figure runs. */
+  /** The URL of an image to show until the figure has loaded. */
   poster?: string | null;
   /** The title and the accessible name. */
   label?: string | null;
-  /** The address that "Open in Quorumscope" opens, or "none". */
+  /** The target URL of the "Open in Quorumscope" link, or "none" to hide the link. */
   page?: string | null;
   captions?: Caption[];
 }
 
-/** "svg" and "png" show one moment. "lanes", "animation" (SVG) and "video" (MP4 or WebM) show a stretch of time. */
+/** "svg" and "png" show one instant. "lanes", "animation" (SVG) and "video" (MP4 or WebM) show a time range. */
 export type Format = "svg" | "png" | "lanes" | "animation" | "video" | "toml";
 
-/** The defaults are the figure's own settings, and a width of 720. */
+/** Options for `export`. `width` defaults to 720, and the rest to the figure's current settings. */
 export interface ExportOptions {
   at?: Time;
   from?: Time;
   to?: Time;
-  /** In CSS pixels. A PNG and a video have twice as many. */
+  /** Width in CSS pixels. PNG and video are rendered at twice this resolution. */
   width?: number;
   height?: number;
   panels?: Panel[] | string;
   theme?: Theme;
-  /** The speed of a video. */
+  /** The playback speed of a video. */
   speed?: number;
   /** Reports the progress of a video, from 0 to 1. */
   onProgress?: (share: number) => void;
   signal?: AbortSignal;
 }
 
-/** All events bubble. Times are milliseconds of the run. */
+/** The events that a figure dispatches. All events bubble. Times are simulated milliseconds. */
 export interface QuorumScopeEventMap {
   "qs-ready": CustomEvent<{ name: string; protocol: string; nodes: string[]; start: number; end: number }>;
   "qs-error": CustomEvent<{ message: string }>;
@@ -77,21 +77,21 @@ export interface QuorumScopeEventMap {
   "qs-violation": CustomEvent<{ at: number; text: string; property: string }>;
 }
 
-/** Methods load the figure if necessary, and run in the order of their calls. They reject on wrong input. */
+/** The `<quorum-scope>` element. Methods load the figure on demand, run in call order, and reject on invalid input. */
 export interface QuorumScopeElement extends HTMLElement, Required<Options> {
-  /** Loads the figure, and resolves when it shows its first picture. */
+  /** Reading this property loads the figure. Resolves once the first frame is shown. */
   readonly ready: Promise<void>;
   readonly state: "idle" | "loading" | "paused" | "playing" | "error";
-  /** The time that is shown, in milliseconds of the run. */
+  /** The current playback position, in simulated milliseconds. */
   readonly time: number;
-  /** The scenario as the figure received it, or null before it is ready. */
+  /** The scenario text as the figure received it, or null until the figure is ready. */
   readonly source: string | null;
   play(): Promise<void>;
   pause(): Promise<void>;
   seek(time: Time): Promise<void>;
-  /** Drops all commands and returns to the start. */
+  /** Discards all commands and returns to the start. */
   reset(): Promise<void>;
-  /** Asks the leader to set a key. */
+  /** Proposes a write of `key` to the leader. */
   propose(key: string, value: string | number): Promise<void>;
   crash(node: NodeName): Promise<void>;
   restart(node: NodeName): Promise<void>;
@@ -104,7 +104,7 @@ export interface QuorumScopeElement extends HTMLElement, Required<Options> {
 /** Appends a new figure to `parent`. Call `remove()` on the result to free it. */
 export function create(parent: Element | ShadowRoot, options?: Options): QuorumScopeElement;
 
-/** Defines the element and draws code blocks. The import calls it; on a server it does nothing. */
+/** Registers the element and renders figures for code blocks. Runs on import; a no-op on a server. */
 export function define(): void;
 
 declare global {

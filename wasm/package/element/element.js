@@ -1,5 +1,5 @@
-// `<quorum-scope>` itself: its options, its poster and its life cycle. It loads the player when a reader sees it.
-// This file is part of the loader, so it stays small. Read next: player.js.
+// The `<quorum-scope>` element: options, poster and lifecycle. It loads the player once it scrolls into view.
+// This file is part of the loader bundle, so keep it small. Read next: player.js.
 
 import FRAME_CSS from "./frame.css";
 import { make, sheetOf } from "./dom.js";
@@ -8,10 +8,10 @@ import { FLAGS, OPTIONS, RUN_OPTIONS, checkOptions, heightOf, propertyOf } from 
 export const TAG = "quorum-scope";
 const METHODS = ["play", "pause", "seek", "reset", "propose", "crash", "restart", "partition", "heal", "export"];
 
-/** Resolves to a module that exports `open(host, frame, signal, fail)`. Each entry point brings its own. */
+/** Resolves to a module that exports `open(host, frame, signal, fail)`. Each entry point provides its own loader. */
 let loadPlayer;
 
-// A server has no HTMLElement, and must still be able to import this file.
+// HTMLElement is undefined during server-side rendering, but importing this file must still work.
 class QuorumScope extends (globalThis.HTMLElement ?? Object) {
   static observedAttributes = OPTIONS;
 
@@ -24,7 +24,7 @@ class QuorumScope extends (globalThis.HTMLElement ?? Object) {
   #captions = [];
   #observer;
   #visible = false;
-  /** The current attempt to run: `{ stop, ready, player?, error? }`. */
+  /** The current load attempt: `{ stop, ready, player?, error? }`. */
   #run;
 
   constructor() {
@@ -33,14 +33,14 @@ class QuorumScope extends (globalThis.HTMLElement ?? Object) {
     root.adoptedStyleSheets = [sheetOf(FRAME_CSS), this.#size];
     root.append(this.#probe, this.#frame);
     this.#probe.addEventListener("transitionend", () => this.#followTheme());
-    // Documentation sites turn pages on arrow keys and letters, even after preventDefault().
+    // Documentation sites use arrow and letter keys for navigation, and ignore preventDefault().
     for (const type of ["keydown", "keypress", "keyup"]) {
       this.addEventListener(type, (event) => event.stopPropagation());
     }
   }
 
   connectedCallback() {
-    // A framework may have set properties before this class was defined. They would hide the accessors.
+    // A framework may have set properties before the element was upgraded. They would shadow the accessors.
     for (const name of [...OPTIONS.map(propertyOf), "captions"].filter((name) => Object.hasOwn(this, name))) {
       const value = this[name];
       delete this[name];
@@ -58,7 +58,7 @@ class QuorumScope extends (globalThis.HTMLElement ?? Object) {
   }
 
   disconnectedCallback() {
-    // An element that only moves is connected again by then, and keeps its run.
+    // Deferred so that an element that is only moved within the DOM keeps its run.
     queueMicrotask(() => {
       if (this.isConnected) return;
       this.#observer?.disconnect();
@@ -84,7 +84,7 @@ class QuorumScope extends (globalThis.HTMLElement ?? Object) {
   }
 
   set captions(captions) {
-    // React passes an equal array at every render.
+    // React passes a new but equal array on every render.
     if (JSON.stringify(captions ?? []) === JSON.stringify(this.#captions)) return;
     this.#captions = captions ?? [];
     this.#discard();
@@ -115,9 +115,9 @@ class QuorumScope extends (globalThis.HTMLElement ?? Object) {
     this.#followTheme();
   }
 
-  /** Every site marks its dark theme differently, but all of them write in a light colour then. */
+  /** Infers the theme from the text colour. Sites signal dark mode in different ways, but all use light text. */
   #followTheme() {
-    // Mixing converts any colour to sRGB. Chromium does not update a mix of `currentColor`, so this names the colour.
+    // color-mix() converts any colour to sRGB. Chromium does not update a mix of `currentColor`, so pass the value.
     const { color } = getComputedStyle(this);
     this.#probe.firstChild.style.color = `color-mix(in srgb, ${color}, ${color})`;
     const [red, green, blue] = getComputedStyle(this.#probe.firstChild).color.match(/[\d.]+(e-\d+)?/g) ?? [];
@@ -202,7 +202,7 @@ class QuorumScope extends (globalThis.HTMLElement ?? Object) {
   }
 }
 
-/** Defines the element. Returns false on a server, and when another copy of this script came first. */
+/** Registers the element. Returns false on a server, or if another copy of this script has already registered it. */
 export function register(load) {
   if (!globalThis.customElements || customElements.get(TAG)) return false;
   loadPlayer = load;

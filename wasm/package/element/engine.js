@@ -1,4 +1,4 @@
-// Finds a figure's scenario and starts the engine. All figures of a page share one engine.
+// Resolves a figure's scenario and starts the wasm engine. All figures on a page share one engine instance.
 
 import { Figure } from "engine";
 import { milliseconds } from "./options.js";
@@ -10,7 +10,7 @@ import { WORDS } from "./words.js";
 /** The smallest valid module: the magic number and the version. */
 const EMPTY_WASM = [0, 97, 115, 109, 1, 0, 0, 0];
 
-/** Like `fetch`, but every failure is an error that names the address. */
+/** Like `fetch`, but throws an error that includes the URL on any network or HTTP failure. */
 export async function download(address, signal) {
   const response = await fetch(address, { signal }).catch(() => null);
   if (!response?.ok) throw new Error(WORDS.notLoaded(address, response?.status));
@@ -37,7 +37,7 @@ function newFigure(source, { protocol, nodes, seed, start, end, captions }) {
   return figure;
 }
 
-/** Shares the result of a job among all callers. After a failure, the next caller tries again. */
+/** Memoizes an async job. After a failure, the next call retries. */
 function once(job) {
   let result;
   return () => {
@@ -48,8 +48,8 @@ function once(job) {
 }
 
 /**
- * Makes the element's `open` function. `start` instantiates the engine. `complete` gets the result of `start` and
- * loads the second part, if there is one.
+ * Creates the element's `open` function. `start` instantiates the engine. `complete` takes the result of `start` and
+ * loads the second part of the wasm module, if it is split.
  */
 export function opener(start, complete) {
   const started = once(async () => {
@@ -62,7 +62,7 @@ export function opener(start, complete) {
   return async (host, frame, signal, fail) => {
     signal.throwIfAborted();
     const [source] = await Promise.all([sourceOf(host, signal), started()]);
-    // Figures that waited for the engine together each get a task of their own.
+    // Yield, so that figures that were all waiting for the engine start in separate tasks.
     await nextTask(signal);
     const run = new Run(() => newFigure(source, host), completed, signal);
     const player = new Player({ host, source, run, signal, fail });

@@ -1,4 +1,4 @@
-// Turns a run into files. The engine draws the vectors; the browser rasterises and encodes them.
+// Exports a run as a file. The engine renders SVG; the browser rasterises and encodes it.
 
 import { make } from "./dom.js";
 import { listOf, milliseconds } from "./options.js";
@@ -8,7 +8,7 @@ import { WORDS } from "./words.js";
 const PIXEL_RATIO = 2;
 const VIDEO_TYPES = ["video/mp4;codecs=avc1", "video/webm;codecs=vp9", "video/webm", "video/mp4"];
 const VIDEO_FRAME_MS = 1000 / 30;
-/** Two minutes. The recorder keeps the whole video in memory. */
+/** Two minutes at 30 fps. Limited because the recorder buffers the whole video in memory. */
 const VIDEO_FRAMES_MAX = 3600;
 
 const svgFile = (svg) => new Blob([svg], { type: "image/svg+xml" });
@@ -41,7 +41,7 @@ export async function exportFigure(figure, format, options, removed) {
   return FORMATS[format](figure, { ...options, at, from, to, look }, signal);
 }
 
-/** Draws an SVG on a canvas, or on a new one of its size. */
+/** Draws an SVG on `canvas`, or on a new canvas sized to fit it. */
 async function paint(svg, canvas) {
   const image = make("img", { src: `data:image/svg+xml,${encodeURIComponent(svg)}` });
   await image.decode();
@@ -50,7 +50,7 @@ async function paint(svg, canvas) {
   return canvas;
 }
 
-/** MediaRecorder stamps frames with the wall clock, so a recording takes as long as the video plays. */
+/** Records a video. MediaRecorder timestamps frames with the wall clock, so recording happens in real time. */
 async function recordVideo(figure, { from, to, look, speed, onProgress }, signal) {
   const mimeType = VIDEO_TYPES.find((type) => globalThis.MediaRecorder?.isTypeSupported(type));
   if (!mimeType) throw new Error(WORDS.noVideo);
@@ -64,7 +64,7 @@ async function recordVideo(figure, { from, to, look, speed, onProgress }, signal
   const recorder = new MediaRecorder(canvas.captureStream(), { mimeType, videoBitsPerSecond: 4e6 });
   const recorded = new Promise((resolve) => (recorder.ondataavailable = ({ data }) => resolve(data)));
   const show = (time) => Promise.all([paint(figure.frame(time, { ...look, playing: true }), canvas), nextTask(signal, VIDEO_FRAME_MS)]);
-  // The last picture stays for a second: the encoder drops the frames that it has not finished when it stops.
+  // Hold the last frame for a second, because the encoder drops unfinished frames when it stops.
   times.push(...Array(30).fill(to));
   recorder.start();
   try {

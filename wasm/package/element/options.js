@@ -1,12 +1,12 @@
-// The options of a figure. Each is an attribute, a property, an option of `create` and a key of a code block.
+// Figure options. Each is available as an attribute, a property, an option of `create` and a key in a code block.
 
-/** A change of one of these starts a new run. */
+/** Changing one of these options starts a new run. */
 export const RUN_OPTIONS = ["scenario", "src", "protocol", "nodes", "seed", "start", "end"];
 export const FLAGS = ["autoplay", "loop"];
 const LOOK_OPTIONS = ["speed", "pause-at", "panels", "theme", "height", "poster", "label", "page"];
 export const OPTIONS = [...RUN_OPTIONS, ...FLAGS, ...LOOK_OPTIONS];
 
-/** Heights in CSS pixels. They depend on no scenario, so a figure can reserve its space before it loads. */
+/** Heights in CSS pixels. They are independent of the scenario, so a figure can reserve space before it loads. */
 const PANEL_HEIGHTS = { ring: 340, log: 150, lanes: 220, round: 340, board: 180, cluster: 340, logs: 150, votes: 180, blocks: 180 };
 const CONTROLS_HEIGHT = 160;
 const CHOICES = {
@@ -27,14 +27,14 @@ export function heightOf({ height, panels }) {
   return Math.min(Math.max(wanted, least), most);
 }
 
-/** Reads `1500`, `"1500ms"` or `"1.5s"` as milliseconds. */
+/** Parses `1500`, `"1500ms"` or `"1.5s"` into milliseconds. */
 export function milliseconds(time) {
   const [, number, unit] = /^(\d*\.?\d+)\s*(ms|s)?$/.exec(time) ?? [];
   if (!number) throw new Error(`"${time}" is not a time. Write it like 600ms or 1.5s.`);
   return number * (unit === "s" ? 1000 : 1);
 }
 
-/** Throws if an option that the engine does not read has a wrong value. */
+/** Validates the options that the engine does not check itself. Throws on an unknown option or invalid value. */
 export function checkOptions(element) {
   const unknown = element.getAttribute("data-unknown");
   if (unknown) throw new Error(`There is no option "${unknown}". The options are ${OPTIONS.join(", ")}.`);

@@ -1,5 +1,5 @@
-// Plays one run: the clock, the stops, the commands and the events. It computes only while the figure is in view, or
-// when a method asks it to. Read next: view.js.
+// Plays one run: manages the clock, pause points, commands and events. It computes only while the figure is visible or
+// a method call is pending. Read next: view.js.
 
 import { exportFigure } from "./export.js";
 import { listOf, milliseconds } from "./options.js";
@@ -8,9 +8,9 @@ import { cancelFrame, nextTask, requestFrame } from "./slices.js";
 import { View } from "./view.js";
 import { WORDS } from "./words.js";
 
-/** A late frame advances the run by at most this much real time, so that the reader misses nothing. */
+/** The maximum real time that one frame can advance playback by, so that a slow frame skips nothing. */
 const FRAME_MS_MAX = 100;
-/** How long a caption stays when the run does not stop for it. */
+/** Determines how long a caption is shown if playback does not pause for it. */
 const READING_MS_PER_LETTER = 60;
 
 const nodeName = (node) => (typeof node === "number" ? `n${node}` : node);
@@ -26,13 +26,13 @@ export class Player {
   #view;
   #info;
   #marks = [];
-  /** Whether the run is simulated to its end. */
+  /** Whether the run has been simulated to its end. */
   #complete = false;
-  /** Whether the figure still shows its opening picture. Play then begins at the start. */
+  /** Whether the figure still shows its initial preview frame. If so, `play` first seeks to the start. */
   #opening = false;
-  /** The text that replaces the narration: `{ text, remaining }`, with the real milliseconds that it stays. */
+  /** The caption that replaces the narration: `{ text, remaining }`. `remaining` is in real milliseconds. */
   #caption;
-  /** Whether a frame has trapped before. A second trap is a real error. */
+  /** Whether the player has already recovered from a wasm trap in a frame. A second trap is fatal. */
   #restored = false;
   #visible = false;
   #lastFrame;
@@ -57,8 +57,8 @@ export class Player {
   }
 
   /**
-   * Simulates up to the first picture and shows it. The browser compiles each function of the engine at its first call,
-   * so each stage gets a task of its own.
+   * Simulates up to the first frame and shows it. The browser compiles each wasm function lazily on its first call,
+   * so each stage runs in a separate task.
    */
   async mount(frame) {
     const pause = () => nextTask(this.#signal);
@@ -69,14 +69,14 @@ export class Player {
     await this.#moveTo(this.#opening ? this.#info.poster : this.#info.start);
     if (this.#opening) await this.#moveTo(this.#figure.opening());
     await pause();
-    // The first picture compiles the code that draws. Nothing shows it, so this task has no layout.
+    // Warm-up: compiles the rendering code. The result is discarded, so this task causes no layout.
     this.#figure.frame(this.time, { width: 720, height: 490, panels: this.#panels(), theme: "page" });
     await pause();
     this.#view ??= new View(this.#host, frame, this);
     await pause();
   }
 
-  /** Tells the page that the figure is ready, and plays it if the author asked for that. */
+  /** Starts playback if `autoplay` applies, and dispatches `qs-ready`. */
   begin() {
     if (this.#autoplays()) this.call("play").catch(this.#fail);
     const { name, protocol, nodes, start, end } = this.#info;
@@ -89,7 +89,7 @@ export class Player {
     this.refresh();
   }
 
-  /** Asks for a frame. */
+  /** Requests an animation frame, or cancels the request if the figure is hidden, busy or removed. */
   refresh() {
     if (!this.#visible || this.#pending || this.#signal.aborted) cancelFrame(this.#tick);
     else requestFrame(this.#tick);
@@ -104,7 +104,7 @@ export class Player {
     }
   };
 
-  /** Runs a method after all earlier calls. The clock waits meanwhile, because a method may take several tasks. */
+  /** Queues a method call after all earlier ones. Playback is suspended meanwhile, as a call may span several tasks. */
   call(method, ...values) {
     this.#pending++;
     this.refresh();
@@ -182,7 +182,7 @@ export class Player {
   }
 
   partition(...groups) {
-    // `Simulation.partition` takes one list of groups, so that form works here too.
+    // Also accept a single array of groups, as `Simulation.partition` does.
     const lists = Array.isArray(groups[0]?.[0]) ? groups[0] : groups;
     return this.#command(`partition = ${quote(lists.map((group) => [group].flat().map(nodeName)))}`);
   }
@@ -197,12 +197,12 @@ export class Player {
     return exportFigure(this.#figure, format, { ...defaults, ...options }, this.#signal);
   }
 
-  /** Shows a text in place of the narration. */
+  /** Shows `text` in place of the narration. */
   say(text) {
     this.#caption = { text, remaining: text.length * READING_MS_PER_LETTER };
   }
 
-  /** The fragment that opens this moment in Quorumscope. */
+  /** Returns the URL fragment that opens the run at the current time in Quorumscope. */
   link() {
     return this.#figure.link(this.time);
   }
@@ -212,7 +212,7 @@ export class Player {
     const known = new Set(this.#marks.map((mark) => quote(mark)));
     this.#runChanged();
     await this.seek(this.time);
-    // The clock reports only what comes after the current time, and this fault is at it.
+    // Playback only emits events after the current time, so emit the new fault here.
     for (const mark of this.#marks.filter(({ at, kind }) => kind === "fault" && at <= this.time)) {
       if (!known.has(quote(mark))) this.#emit("fault", { at: mark.at, text: mark.caption });
     }
@@ -280,7 +280,7 @@ export class Player {
   }
 
   #draw() {
-    // A listener of an event may have changed the scenario, which frees this run.
+    // An event listener may have changed the scenario, which frees this run.
     if (this.#signal.aborted) return;
     const look = { ...this.#view.size, panels: this.#panels(), theme: "page", still: this.#reducedMotion.matches };
     const text = this.#caption?.text || (this.#opening && this.#info.about) || this.#figure.narration(this.time);
@@ -295,7 +295,7 @@ export class Player {
     });
   }
 
-  /** The label of the button beside the caption, if the figure waits for the reader. */
+  /** Returns the label of the button next to the caption, or "" if the figure is not waiting for the user. */
   #offer() {
     if (this.state === "playing") return "";
     if (this.#opening) return WORDS.fromStart;

@@ -1,7 +1,7 @@
-// Owns one figure's object in the engine.
+// Owns one figure's `Figure` object in the wasm engine.
 //
-// The engine arrives in two parts, and the first is enough for Raft. A call that needs the second part traps and
-// spoils the object that it ran on. Runs are deterministic, so a new object with the same commands replaces it.
+// The engine is downloaded in two parts, and the first is enough for Raft. A call that needs the second part traps and
+// leaves its object corrupt. Runs are deterministic, so the object is rebuilt by replaying the same commands.
 
 import { inSlices } from "./slices.js";
 
@@ -15,7 +15,7 @@ export class Run {
   #complete;
   #signal;
 
-  /** `build` makes the engine's object, and `complete` loads the second part of the engine. */
+  /** `build` creates the engine's `Figure`. `complete` loads the second part of the engine. */
   constructor(build, complete, signal) {
     this.#build = build;
     this.#complete = complete;
@@ -23,7 +23,7 @@ export class Run {
     signal.addEventListener("abort", () => this.#free());
   }
 
-  /** Starts again without any commands. */
+  /** Restarts the run and discards all commands. */
   reset() {
     this.#signal.throwIfAborted();
     this.#free();
@@ -31,18 +31,18 @@ export class Run {
     this.figure = this.#build();
   }
 
-  /** Simulates up to a time. */
+  /** Simulates up to `time`. */
   prepare(time) {
     return inSlices(this.#signal, () => this.figure.prepare(time));
   }
 
-  /** Adds a step, written as one line of TOML, at a time. */
+  /** Adds a scenario step at `time`. `step` is one line of TOML. */
   async command(time, step) {
     await inSlices(this.#signal, () => this.figure.command(time, step));
     this.#commands.push([time, step]);
   }
 
-  /** Runs a job. If it traps, this restores the run up to `time` and runs the job once more. */
+  /** Runs `job`. If it traps, restores the run up to `time` and retries once. */
   async attempt(time, job) {
     const commands = [...this.#commands];
     try {
@@ -54,9 +54,9 @@ export class Run {
     }
   }
 
-  /** Replaces a spoiled object. */
+  /** Rebuilds the `Figure` after a trap, replays `commands` and simulates up to `time`. */
   async restore(time, commands = this.#commands) {
-    // Neither this class nor the garbage collector may free it: the call that trapped still borrows it.
+    // Leak the old object: the call that trapped still borrows it, so not even the garbage collector may free it.
     this.figure?.__destroy_into_raw();
     this.figure = undefined;
     await this.#complete();
@@ -72,7 +72,7 @@ export class Run {
     try {
       this.figure?.free();
     } catch {
-      // It was spoiled, or freeing it needs the second part. Its memory is not worth a download.
+      // The object is corrupt, or freeing it needs the second part. Leaking it is cheaper than the download.
     }
     this.figure = undefined;
   }

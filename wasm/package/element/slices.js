@@ -1,16 +1,16 @@
-// The engine works on the page's thread, in short slices, so that the page keeps scrolling.
+// Cooperative scheduling. The engine runs on the main thread in short time slices, so the page stays responsive.
 
 const SLICE_MS = 6;
-/** Layout and paint take about twice as long again. */
+/** The script budget per animation frame. Layout and paint take about twice as long on top of this. */
 const FRAME_SLICE_MS = 3;
 
-/** Lets the browser work. Throws if the figure was removed in the meantime. */
+/** Yields to the event loop. Throws if the figure was removed in the meantime. */
 export async function nextTask(signal, delay = 0) {
   await new Promise((resolve) => setTimeout(resolve, delay));
   signal.throwIfAborted();
 }
 
-/** Calls `step` until it has a result, and returns that. */
+/** Calls `step` until it returns a truthy value, yielding between time slices. Returns that value. */
 export async function inSlices(signal, step) {
   signal.throwIfAborted();
   for (;;) {
@@ -23,11 +23,11 @@ export async function inSlices(signal, step) {
   }
 }
 
-/** The jobs that wait for an animation frame, the oldest first. */
+/** The jobs waiting for an animation frame, oldest first. */
 const waiting = new Set();
 let request;
 
-/** Calls `job` in an animation frame. A frame takes jobs for one slice, so on a slow machine the figures take turns. */
+/** Schedules `job` for an animation frame. Jobs that exceed the frame's budget wait for the next frame. */
 export function requestFrame(job) {
   waiting.add(job);
   request ??= requestAnimationFrame(runFrame);

@@ -1,5 +1,5 @@
-// The controls around the engine's picture. The picture is replaced at each frame. The buttons over its nodes are
-// not, so they keep the focus.
+// The controls around the engine's SVG. The SVG is replaced on every frame. The buttons that overlay its nodes are
+// reused, so they keep keyboard focus.
 
 import { stylesheet } from "engine";
 import { TRANSPORT, TRANSPORT_ICONS } from "../../../web/static/shell-parts.js";
@@ -7,9 +7,9 @@ import VIEW_CSS from "./view.css";
 import { make, sheetOf } from "./dom.js";
 import { WORDS } from "./words.js";
 
-/** Where `./run` serves Quorumscope. */
+/** The URL at which `./run` serves Quorumscope. */
 const LOCAL_PAGE = "http://127.0.0.1:8080/";
-/** A screen reader gets at most one sentence in this time while the run plays. */
+/** The minimum interval between screen reader announcements during playback. */
 const ANNOUNCE_MS = 3000;
 const SLIDER_STEPS = 500;
 const TICKS_MAX = 100;
@@ -87,7 +87,7 @@ export class View {
     this.#scene = scene;
     const { title, picture, toggle, slider, clock, track } = this.#parts;
     const { state, time } = this.#player;
-    // A new caption forces a layout. It comes first, so that this layout does not include a new picture.
+    // A new caption forces a layout. Update it first, so that the layout does not also include the new SVG.
     this.#showCaption();
     this.#update("title", this.#host.label ?? scene.info.name, (text) => (title.textContent = text));
     this.#update("picture", scene.svg, (svg) => (picture.innerHTML = svg));
@@ -103,7 +103,7 @@ export class View {
     clock.textContent = slider.ariaValueText = `${(time / 1000).toFixed(3)} s`;
   }
 
-  /** Calls `apply` if the value differs from the last one of this name. */
+  /** Calls `apply` if `value` has changed since the last call with this `name`. */
   #update(name, value, apply) {
     if (this.#shown[name] !== value) apply(value);
     this.#shown[name] = value;
@@ -117,7 +117,7 @@ export class View {
   #measure() {
     const { clientWidth, clientHeight } = this.#parts.stage;
     this.size = { width: Math.min(Math.max(clientWidth, 280), 4000), height: Math.max(clientHeight, 120) };
-    // The engine has a smallest size. A smaller stage shows the same picture, scaled down.
+    // The engine has a minimum render size. A smaller stage scales the picture down.
     const scale = Math.min(clientWidth / this.size.width, clientHeight / this.size.height);
     this.#parts.stage.style.setProperty("--scale", scale);
     this.#player.refresh();
@@ -134,7 +134,7 @@ export class View {
       text.replaceChildren(make("span", {}, scene.text));
       text.tabIndex = text.scrollHeight > text.clientHeight ? 0 : -1;
     });
-    // Only the figure that the reader works with speaks.
+    // Only the focused figure makes screen reader announcements.
     const due = this.#player.state === "paused" || performance.now() - this.#announcedAt > ANNOUNCE_MS;
     if (focused && due && announcer.textContent !== scene.text) {
       announcer.textContent = scene.text;
@@ -175,7 +175,7 @@ export class View {
     if (open.hidden) open.removeAttribute("href");
   }
 
-  /** Runs calls of the player in turn. If one is refused, the caption says why. */
+  /** Calls player methods in sequence. If one fails, shows the error in the caption. */
   async #act(...calls) {
     try {
       for (const call of calls) await this.#player.call(...call);
@@ -198,11 +198,11 @@ export class View {
       const { start, end } = this.#scene.info;
       this.#act(["seek", start + ((end - start) * slider.value) / SLIDER_STEPS], ["pause"]);
     };
-    // A slide deck would take a drag of the slider for a swipe.
+    // A slide deck would interpret dragging the slider as a swipe.
     for (const type of ["pointerdown", "pointermove", "touchstart", "touchmove"]) {
       slider.addEventListener(type, (event) => event.stopPropagation(), { passive: true });
     }
-    // Packing a link at each frame would be wasted work.
+    // Encode the link on demand instead of on every frame.
     const link = () => this.#player.call("link").then((fragment) => this.#showLink(fragment), () => {});
     open.oncontextmenu = open.onpointerdown = link;
     open.onclick = async (event) => {

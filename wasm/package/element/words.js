@@ -1,4 +1,4 @@
-// The player's texts. The engine words what happens in the run.
+// The player's user-facing strings. The narration of a run comes from the engine.
 
 export const WORDS = {
   play: "Play",

@@ -1,4 +1,4 @@
-// What the matrix checks of a figure in a browser.
+// The browser checks that the embedding matrix runs on a figure.
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -10,7 +10,7 @@ import { install, root } from "./tools.mjs";
 
 export const GUIDE = blocks(read("docs/embedding.md"));
 
-/** The guide's scenario, and lines that Markdown, templates and smart punctuation like to change. */
+/** The guide's scenario, plus lines that Markdown, template engines and smart punctuation tend to corrupt. */
 export const SCENARIO = `${GUIDE.find(({ language }) => language === "toml").code}
 # a -- b... "quoted" it's 1 < 2 && *1* _x_ {{ y }}
 [network]
@@ -20,14 +20,14 @@ latency = [
     "14ms",
 ]`;
 
-/** Keys that some generator uses as shortcuts. */
+/** Keys that at least one site generator uses as a shortcut. */
 const SHORTCUTS = ["ArrowLeft", "ArrowRight", ..."snpfo/?.,+-"];
 
 const tool = createRequire(join(await install("pictures"), "/"));
 const { default: pixelmatch } = await import(pathToFileURL(tool.resolve("pixelmatch")));
 const { PNG } = tool("pngjs");
 
-/** Lifts the figure into the top layer at a fixed size. The page's styles still apply there, but not its transforms. */
+/** Captures the figure at a fixed size in the top layer, where the page's styles apply but its transforms do not. */
 async function pictureOf(figure) {
   await figure.evaluate(async (element) => {
     Object.assign(element, { theme: "light", popover: "manual" });
@@ -61,7 +61,7 @@ async function pictureOnEmptyPage(browser) {
 
 let expected;
 
-/** A figure must start because a reader sees it, and must have room. */
+/** Checks that a figure starts when it scrolls into view and is at least 400 × 400 pixels. */
 export async function checkStarts(figure) {
   await figure.scrollIntoViewIfNeeded();
   await figure.locator(".stage [data-node]").first().waitFor();
@@ -69,7 +69,7 @@ export async function checkStarts(figure) {
   assert.ok(width >= 400 && height >= 400, `the figure has only ${width} × ${height} pixels`);
 }
 
-/** Compares the text that a figure received, and what it draws. */
+/** Checks a figure's scenario text, and compares its rendering with that of a figure on an empty page. */
 export async function checkFigure(figure) {
   expected ??= await pictureOnEmptyPage(figure.page().context().browser());
   await checkStarts(figure);
@@ -84,7 +84,7 @@ export async function checkFigure(figure) {
   assert.equal(different, 0, `${different} pixels differ between actual.png and expected.png in target/embed-matrix`);
 }
 
-/** Checks that the figure and the page each keep their keys. */
+/** Checks that key presses in the figure do not reach the page, and that Escape returns the keyboard to the page. */
 export async function checkKeys(figure) {
   const page = figure.page();
   const time = () => figure.evaluate((element) => element.ready.then(() => element.time));

@@ -1,4 +1,4 @@
-// The rows of site generators. docs/embedding.md supplies the configuration and the commands; this file adds the pages.
+// The matrix rows for site generators. docs/embedding.md provides the configuration and commands; this file adds pages.
 import assert from "node:assert/strict";
 import { appendFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
@@ -16,7 +16,7 @@ const home = (link = "guide/figures.md") => `# Home\n\n[Go on](${link})\n\n${THR
 const figures = (raw) => `# Figures\n\nA code block:\n\n${BLOCK}\n\nThe raw form:\n\n${RAW[raw]}\n`;
 const withFrontMatter = (page) => page.replace(/^# (.*)/, "---\ntitle: $1\n---");
 
-/** Opens the first page, follows its link to a nested page with both forms, and then loads that page directly. */
+/** Opens the home page, follows its link to a page with both embed forms, and reloads that if `navigates` is set. */
 async function visit({ page, screenshot }, url, { raw = "script", navigates = false }) {
   const all = page.locator("quorum-scope");
   await page.goto(url);
@@ -37,7 +37,7 @@ async function visit({ page, screenshot }, url, { raw = "script", navigates = fa
   return ["three lines", "code block", `raw ${raw}`, "keys", ...(navigates ? ["client navigation"] : [])];
 }
 
-/** A row that writes `files`, follows the guide's `recipe`, and visits the folder `output`. */
+/** Creates a row that writes `files`, follows the guide's `recipe`, and checks the site in the `output` directory. */
 function site({ tools, recipe, files, output, start = "", amend, ...expectations }) {
   async function check(project) {
     const url = await project.serve(output);

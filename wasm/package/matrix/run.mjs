@@ -1,4 +1,4 @@
-// Runs the named rows of the matrix, or all, against target/package, and records them in docs/embed-matrix.md.
+// Runs the given matrix rows (default: all) against target/package and records the results in docs/embed-matrix.md.
 import assert from "node:assert/strict";
 import { cpSync, existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -13,7 +13,7 @@ const ROWS = { ...GENERATORS, ...RUNTIMES };
 const PACKAGE = join(root, "target/package");
 const REPORT = "docs/embed-matrix.md";
 
-/** Makes a fresh project that has the package installed. It lies inside the tools' folder, so Node finds them too. */
+/** Creates a project with the package installed. It is inside the tools' directory, so Node also resolves the tools. */
 async function newProject(name, tools, page, servers) {
   const folder = join(await install(tools), `project-${name}`);
   rmSync(folder, { recursive: true, force: true });
@@ -33,7 +33,7 @@ async function newProject(name, tools, page, servers) {
     serve: (path) => serve(join(folder, path)).then(keep),
     start: (command) => start(tools, command, folder).then(keep),
     screenshot: () => page.screenshot({ path: join(root, `target/embed-matrix/${name}.png`) }),
-    /** Writes the files of a recipe of the guide, calls `amend`, and runs the recipe's commands. */
+    /** Writes the files of one of the guide's recipes, calls `amend`, and runs the recipe's commands. */
     async follow(recipe, amend) {
       const steps = GUIDE.filter(({ section }) => section === recipe);
       assert.ok(steps.length > 0, `docs/embedding.md has no recipe "${recipe}"`);
@@ -44,7 +44,7 @@ async function newProject(name, tools, page, servers) {
   };
 }
 
-/** Returns the cells of a row of the report. */
+/** Runs one matrix row and returns its cells for the report. */
 async function runRow(browser, name) {
   const { tools = name, check, version } = ROWS[name];
   const pinned = Object.values(TOOLS[tools]).flat();
@@ -53,7 +53,7 @@ async function runRow(browser, name) {
   const page = await browser.newPage({ viewport: { width: 1440, height: 900 } });
   page.on("pageerror", (error) => errors.push(error.message));
   page.on("console", (message) => message.type() === "error" && errors.push(message.text()));
-  // Some themes ask for web fonts.
+  // Stub external requests, because some themes load web fonts.
   await page.route(/^https:/, (route) => route.fulfill({ contentType: "text/css", body: "" }));
   try {
     const project = await newProject(name, tools, page, servers);

@@ -1,4 +1,4 @@
-// The rows of runtimes, bundlers and frameworks.
+// The matrix rows for runtimes, bundlers and frameworks.
 import assert from "node:assert/strict";
 import { blocks, read } from "../../../docs/site/sources.js";
 import { SCENARIO, checkFigure, checkKeys } from "./figures.mjs";
@@ -8,7 +8,7 @@ const TEXT = JSON.stringify(SCENARIO);
 const example = (wanted) => blocks(read("wasm/package/README.md")).find(({ language }) => language === wanted).code;
 const html = (script) => `<!doctype html><div id="app"></div><script type="module" src="${script}"></script>`;
 
-/** Adds the package's tests to a project. Returns what they print in this Node. */
+/** Adds the package's tests to a project. Returns their output under the current Node, as the expected output. */
 async function addCases({ write, run }) {
   write({ "cases.mjs": read("wasm/package/test/cases.mjs"), "print.mjs": `${CASES} runAll().then(console.log);` });
   const printed = await run(`"${process.execPath}" print.mjs`);
@@ -95,7 +95,7 @@ async function next(project) {
   return [...(await checkBundle(project.page, url, expected)), "Node route", "edge route"];
 }
 
-/** `main` mounts the guide's component in `target` with `props`, and defines `window.unmount`. */
+/** Creates a framework's row. `main` must mount the component in `target` with `props` and define `window.unmount`. */
 function framework(recipe, main, files = {}) {
   async function check({ page, write, follow, run, serve }) {
     const head = `const target = document.getElementById("app"), props = { scenario: ${TEXT} };`;

@@ -1,4 +1,4 @@
-// Installs the pinned tools of the matrix, each set once, into target/embed-matrix/tools.
+// Installs the matrix's pinned tool sets into target/embed-matrix/tools and caches them there.
 import { execFile } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
@@ -56,7 +56,7 @@ const QUIET = {
 
 const folderOf = (name) => join(root, "target/embed-matrix/tools", name);
 
-/** Puts a set of tools and Node 24 in PATH. */
+/** Returns an environment with a tool set and Node 24 on PATH. */
 function environment(tools) {
   const folders = [tools, "node24"].map(folderOf);
   const path = folders.flatMap((folder) => [join(folder, "bin"), join(folder, "node_modules/.bin")]);
@@ -66,7 +66,7 @@ function environment(tools) {
 /** Starts a server. Resolves to `{ url, close }`. */
 export const start = (tools, command, cwd) => startServer("sh", ["-c", `exec ${command}`], { cwd, env: environment(tools) });
 
-/** Runs a shell command. Returns what it printed. */
+/** Runs a shell command and returns its trimmed stdout. */
 export async function shell(tools, command, cwd) {
   const env = environment(tools);
   try {
@@ -77,7 +77,7 @@ export async function shell(tools, command, cwd) {
   }
 }
 
-/** Writes files, given as an object from path to text. */
+/** Writes `files`, an object that maps relative paths to contents. */
 export function write(folder, files) {
   for (const [name, text] of Object.entries(files)) {
     mkdirSync(dirname(join(folder, name)), { recursive: true });
@@ -85,7 +85,7 @@ export function write(folder, files) {
   }
 }
 
-/** Installs a set of tools unless it is there in these versions. Returns its folder. */
+/** Installs a tool set unless the pinned versions are already installed. Returns its directory. */
 export async function install(name) {
   const { npm, pip, cargo } = TOOLS[name];
   const folder = folderOf(name);

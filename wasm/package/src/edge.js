@@ -1,4 +1,4 @@
-// The edge runtime of Next.js compiles no WebAssembly from bytes. It takes a module as an import.
+// Entry point for the Next.js edge runtime, which cannot compile WebAssembly from bytes and must import the module.
 import compiled from "./quorumscope_bg.wasm?module";
 import { start } from "./start.js";
 

@@ -1,4 +1,4 @@
-// The module is inside the script, so no bundler has to copy a file and no runtime has to read one.
+// Default entry point. The wasm module is embedded, so bundlers need not copy a file and runtimes need not read one.
 import packed from "./packed.js";
 import { start } from "./start.js";
 

@@ -1,10 +1,10 @@
-// What all entry points share. They differ only in where the WebAssembly module comes from.
+// Initialization shared by all entry points, which differ only in how they obtain the WebAssembly module.
 import instantiate, { Simulation as Bound } from "./glue.js";
 
 let starting;
 let started = false;
 
-/** Instantiates the module that `load` returns, once. After a failure the next call tries again. */
+/** Instantiates the module that `load` returns, once. After a failure, the next call retries. */
 export function start(load) {
   starting ??= instantiate({ module_or_path: load() }).then(
     ({ memory }) => {

@@ -1,60 +1,60 @@
-/** What a tab knows of its node. It holds only what the tab has stored. */
+/** The state of a tab's node. It reflects only data that the tab has persisted. */
 export interface State {
-  /** Whether the worker runs. The other fields are the last that it reported. */
+  /** Whether the worker is running. If not, the other fields keep their last reported values. */
   runs: boolean;
-  /** Its id, or `null` while it is no node. */
+  /** The node ID, or `null` if the tab has none. */
   node: number | null;
   role: "joining" | "learner" | "follower" | "pre-candidate" | "candidate" | "leader";
-  /** What is wrong: a code, and a sentence that says what to do. */
+  /** The current error, if any: a code and a message that tells the user what to do. */
   problem: [code: string, sentence: string] | null;
   term?: number;
   votedFor?: number | null;
   leader?: number | null;
   voters?: number[];
   commit?: number;
-  /** The length of its election timeout and the rest of it, in milliseconds. */
+  /** The election timeout's total and remaining duration, in milliseconds. */
   timer?: [length: number, left: number] | null;
-  /** The last eight entries. */
+  /** The last eight log entries. */
   log?: { index: number; term: number; text: string }[];
-  /** The latest kinds of messages, by peer. */
+  /** The most recent message types, by peer. */
   messages?: { sent: boolean; peer: number; kind: string; count: number }[];
-  /** The chosen names of this tab and the voters. */
+  /** The display names of this tab and of the voters. */
   names?: [node: number, name: string][];
   mayWrite?: boolean;
   isClass?: boolean;
 }
 
-/** An operation rejects with this. After `unknown`, a write may still take effect; after the others it will not. */
+/** The error of a failed operation. A write may still take effect after `unknown`, but not after any other code. */
 export interface Failure extends Error {
   code: "no-node" | "read-only" | "too-large" | "not-allowed" | "refused" | "unknown";
 }
 
 export interface Options {
-  /** Tells several nodes of one room apart in one browser. Each gets a database of its own. */
+  /** Distinguishes several nodes of the same room in one browser. Each `store` name gets its own database. */
   store?: string;
 }
 
-/** A node in this tab. It sends the event `change` whenever `state` is new. */
+/** A Raft node running in this tab. Dispatches a `change` event whenever `state` is updated. */
 export class Tab extends EventTarget {
-  /** Starts the node of an invitation link, or the one that this browser has stored for the link's room. */
+  /** Starts a node from an invitation link, or resumes the node that this browser has stored for the link's room. */
   constructor(invitation: string | URL, options?: Options);
   readonly state: State;
   /** A linearizable read. */
   get(key: string): Promise<string | null>;
-  /** Resolves to the previous value once the write is committed. Key and value may have 4 KiB together. */
+  /** Resolves to the previous value once the write is committed. Key and value are limited to 4 KiB in total. */
   set(key: string, value: string): Promise<string | null>;
   /** Resolves to the previous value once the deletion is committed. */
   delete(key: string): Promise<string | null>;
-  /** Sets the name that the room sees. The host keeps 16 characters. */
+  /** Sets the display name shown to the room. The host truncates it to 16 characters. */
   setName(name: string): void;
-  /** Gives up the node's id, and deletes its log. */
+  /** Gives up the node ID and deletes the node's log. */
   leave(): void;
-  /** Stops the node as a crash does. Its store stays. */
+  /** Stops the node as if it had crashed. Its stored data is kept. */
   close(): void;
 }
 
 /**
- * Resolves to a node once it is a member of the invitation's cluster. It waits while the relay or the leader is away.
- * It rejects with an error that has a `code`, such as `expired`, `full`, `no-storage` or `other-tab`.
+ * Resolves to a node once it has joined the invitation's cluster. Waits while the relay or the leader is unavailable.
+ * Rejects with an error that has a `code`, such as `expired`, `full`, `no-storage` or `other-tab`.
  */
 export function join(invitation: string | URL, options?: Options & { signal?: AbortSignal }): Promise<Tab>;

@@ -1,4 +1,4 @@
-// workerd compiles no WebAssembly from bytes. It takes a module as an import.
+// Entry point for workerd, which cannot compile WebAssembly from bytes and must import the module.
 import compiled from "./quorumscope_bg.wasm";
 import { start } from "./start.js";
 

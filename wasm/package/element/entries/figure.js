@@ -1,4 +1,4 @@
-// quorum-scope.figure.js: the player. It fetches the engine from its own folder.
+// Entry point of quorum-scope.figure.js: the player, which fetches the engine from its own directory.
 
 import init from "engine";
 import { download, opener } from "../engine.js";
@@ -17,7 +17,7 @@ async function complete({ first, exports, idle }) {
   try {
     link(first, exports, await load(`quorum-scope.rest.wasm?${buildOf(first)}`));
   } finally {
-    // Each call that trapped has left its frames on the engine's stack.
+    // Restore the globals, because a call that traps leaves its frames on the engine's stack.
     for (const [global, value] of idle) {
       if (global.value !== value) global.value = value;
     }

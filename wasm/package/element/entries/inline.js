@@ -1,4 +1,4 @@
-// quorum-scope.inline.js: the player with the whole engine inside. It fetches nothing.
+// Entry point of quorum-scope.inline.js: the player with the whole engine embedded, so it needs no download.
 
 import init from "engine";
 import { opener } from "../engine.js";

@@ -1,10 +1,11 @@
-// quorum-scope.js: valid as a classic script and as a module. It fetches the rest from its own folder.
+// Entry point of quorum-scope.js, which works as a classic script and as an ES module. It fetches the player from its
+// own directory.
 
 import { watchBlocks } from "../blocks.js";
 import { create, register } from "../element.js";
 
 const PLAYER_FILE = "./quorum-scope.figure.js";
-// A module has no currentScript, and resolves a relative import by itself.
+// `currentScript` is null in an ES module, where a relative import already resolves against the module's URL.
 const ownAddress = globalThis.document?.currentScript?.src;
 
 async function fetchPlayer() {

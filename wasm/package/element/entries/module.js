@@ -1,9 +1,9 @@
-// `quorumscope/element`: for bundlers, which put the dynamic import in a chunk of its own.
+// Entry point of `quorumscope/element`, for bundlers. They split the dynamic import into a separate chunk.
 
 import { watchBlocks } from "../blocks.js";
 import { create, register } from "../element.js";
 
-/** Defines the element and draws code blocks. The import calls it; a second call does nothing. */
+/** Registers the element and renders figures for code blocks. Runs on import; later calls are no-ops. */
 function define() {
   if (register(() => import("./quorum-scope.inline.js"))) watchBlocks();
 }

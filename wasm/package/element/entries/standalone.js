@@ -1,4 +1,4 @@
-// quorum-scope.standalone.js: one classic script with everything inside, for pages opened from disk.
+// Entry point of quorum-scope.standalone.js: a self-contained classic script for pages opened from disk.
 
 import { watchBlocks } from "../blocks.js";
 import { create, register } from "../element.js";
