@@ -1,5 +1,5 @@
 // node xtask/dist.test.mjs EXECUTABLE (`cargo xtask dist` calls this)
-// Copies the executable alone into an empty folder, and opens its pages in Chromium.
+// Copies only the executable into an empty directory, and opens the pages that it serves in Chromium.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { copyFileSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
@@ -18,7 +18,7 @@ after(() => browser.close());
 const SERVE = ["serve", "--listen", "127.0.0.1:0"];
 const OPEN = ["open", "etcd-slow-disk", "--page"];
 
-/** Runs the executable with these arguments, and a check in a tab. The console must stay empty. */
+/** Defines a test that starts the executable with `words` and runs `check` in a tab. Fails on console output. */
 function served(name, words, check) {
   test(name, async (context) => {
     const server = await startServer("./quorumscope", words, { cwd: folder });
@@ -39,7 +39,7 @@ test("the examples of the top-level help work", () => {
   assert.deepEqual(readdirSync(folder), ["quorumscope"]);
 });
 
-served("the laboratory comes compressed and under its policy, and elects a leader", SERVE, async (tab) => {
+served("the laboratory is served with brotli and a CSP, and elects a leader", SERVE, async (tab) => {
   const headers = await (await tab.goto("/#laboratory")).allHeaders();
   assert.equal(headers["content-encoding"], "br");
   assert.match(headers["content-security-policy"], /script-src [^;]*'sha256-/);
@@ -48,7 +48,7 @@ served("the laboratory comes compressed and under its policy, and elects a leade
   await tab.locator('[data-node][data-role="leader"]').first().waitFor();
 });
 
-served("the story shows its example", SERVE, async (tab) => {
+served("the log viewer shows its example", SERVE, async (tab) => {
   await tab.goto("/story.html");
   await tab.getByTestId("example").click();
   await tab.getByTestId("lanes").waitFor();
@@ -59,7 +59,7 @@ served("the map draws a federation", SERVE, async (tab) => {
   await tab.locator("#picture [data-pick]").first().waitFor({ state: "attached" });
 });
 
-served("the documentation runs a figure and finds a page", SERVE, async (tab) => {
+served("documentation figures and search work", SERVE, async (tab) => {
   await tab.goto("/docs");
   await tab.getByRole("heading", { level: 1 }).waitFor();
   await tab.goto("/docs/lessons/snapshot.html");
@@ -68,7 +68,7 @@ served("the documentation runs a figure and finds a page", SERVE, async (tab) =>
   await tab.getByRole("option").first().waitFor();
 });
 
-served("`open --page` shows the story of a log", OPEN, async (tab) => {
+served("`open --page` shows the analysis of a log", OPEN, async (tab) => {
   await tab.goto("/story.html#story.json");
   await tab.getByTestId("lanes").waitFor();
 });

@@ -16,13 +16,13 @@ const [destination = "dist/docs"] = process.argv.slice(2);
 const STAGING = "target/docs.new";
 const output = join(root, STAGING);
 const images = new Map();
-/** The markup of all pages. Node would not take the file for a module by its name. */
+/** Markup shared by all pages. Imported as a data URL because Node would treat this `.js` file as CommonJS. */
 const shell = await import(`data:text/javascript,${encodeURIComponent(read("web/static/shell-parts.js"))}`);
 
-/** A link to the source of one of these pages opens the page. */
+/** Maps an application's source file to its URL, so that a link to the source opens the application. */
 const APPLICATIONS = { "web/index.html": "", "web/static/story.html": "story.html", "web/static/map.html": "map.html" };
 
-/** Turns a link between files of the repository into a relative link of the site. "/" is the site's root. */
+/** Converts a link between repository files into a relative link within the site. "/" is the site's root. */
 function resolve(href, { source, base }) {
   if (/^([a-z]+:|#)/.test(href)) return href;
   if (href.startsWith("/")) return base + href.slice(1);
@@ -35,7 +35,7 @@ function resolve(href, { source, base }) {
   return `${reference.repository}/blob/main/${path}${fragment}`;
 }
 
-/** Points an image at its copy, and reserves its space. */
+/** Points an image at its copy in the site, and sets its width and height to prevent layout shift. */
 function place(image, { source, base }) {
   const path = posix.join(posix.dirname(source), image.attrGet("src"));
   if (!images.has(path)) throw new Error(`${source} shows ${path}, which is no image in docs/`);
@@ -56,7 +56,7 @@ function amend(markdown) {
       if (token.type === "th_open" && !tokens[index + 1].content) token.tag = tokens[index + 2].tag = "td";
     }
   });
-  // A wide table scrolls, also by keyboard.
+  // Wrap tables in a focusable container, so that wide ones can be scrolled with the keyboard.
   markdown.renderer.rules.table_open = () => '<div class="table" tabindex="0"><table>';
   markdown.renderer.rules.table_close = () => "</table></div>";
 }

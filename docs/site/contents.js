@@ -1,4 +1,4 @@
-// The pages of the site, and the order of its menu. A new file in docs/ appears under "Project" until it is named here.
+// The site's pages and menu order. A new file in docs/ appears under "Project" until it is listed here.
 import * as generated from "./generated.js";
 import { documents, read } from "./sources.js";
 
@@ -61,7 +61,7 @@ sections.Decisions = others.filter(({ url }) => url.startsWith("decisions/"));
 
 export const pages = [...Object.values(sections).flat(), ...generated.scenarios(), ...generated.witnesses()];
 
-/** These pages have the name of the product as their heading. */
+/** Title overrides for pages whose heading is just the product name. */
 const TITLES = { "index.html": "Start here", "package.html": "The npm package", "project/readme.html": "Overview" };
 for (const page of pages) page.title = TITLES[page.url] ?? page.markdown.match(/^# (.*)/m)[1].replace(/[`\\]/g, "");
 

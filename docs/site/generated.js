@@ -1,4 +1,4 @@
-// The pages that are made from the code. Each is `{ url, source, markdown }`; a link to `source` leads to the page.
+// Pages generated from the code. Each is `{ url, source, markdown }`; a link to `source` resolves to the page.
 import { execFileSync } from "node:child_process";
 import { basename } from "node:path";
 import { binary, list, read } from "./sources.js";
@@ -11,12 +11,12 @@ const RULE_GROUPS = { ...PROTOCOLS, session: "Client sessions", epoch: "Epochs" 
 const page = (url, source, ...parts) => ({ url, source, markdown: parts.flat(Infinity).join("\n\n") });
 const fence = (language, code) => `\`\`\`${language}\n${code.trim()}\n\`\`\``;
 const table = (head, rows) => [head, head.map(() => "---"), ...rows].map((row) => `| ${row.join(" | ")} |`).join("\n");
-/** Plain text as one line of Markdown. */
+/** Escapes plain text as a single line of Markdown. */
 const plain = (text) => text.trim().replace(/[\\`*_<[|]/g, "\\$&").replace(/\s+/g, " ");
 const uncomment = (lines) => lines.replace(/^ *\/\/\/ ?/gm, "").trim();
 
 function lessonPart(id, part, number) {
-  // The figure waits just before the question's moment, and stops where the lesson does.
+  // The figure starts paused just before the moment that the question is about, and ends with this lesson part.
   const span = `start="${Math.max(part.start_ms - 1, 0)}ms" end="${Math.ceil(part.end_ms)}ms"`;
   return [
     `## Part ${number}`,
@@ -74,7 +74,7 @@ export const scenarios = () =>
 
 const witnessFiles = list("tests/scenarios/witness", ".toml");
 
-/** Every rule, with the comment of its definition and its witness file, if it has one. */
+/** Returns every rule with its doc comment and its witness file, if it has one. */
 function definedRules() {
   const code = list("core/src", "rules.rs").map(read).join("\n");
   const definitions = [...code.matchAll(/((?:^ *\/\/\/.*\n)+) *\d+ \w+ = "(.+)", (\w+);/gm)];
@@ -110,7 +110,10 @@ export function witnesses() {
 
 const TYPES = { bool: "boolean", f64: "number", String: "string", Self: "Simulation" };
 
-/** The methods of `Simulation`, read from Rust because `./run` does not build the package. A test compares the two. */
+/**
+ * Parses the methods of `Simulation` from the Rust source, because `./run` does not build the package.
+ * A test compares the result with the package's type declarations.
+ */
 export function methods() {
   const [exported] = read("wasm/src/simulation.rs").match(/^#\[wasm_bindgen\]\nimpl Simulation \{[^]*?^\}/m);
   const pattern = /((?:^ *\/\/\/.*\n)+)((?: *#\[.*\n)*) *pub fn (\w+)\(([^]*?)\) (?:-> (.+) )?\{/gm;

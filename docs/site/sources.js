@@ -1,4 +1,4 @@
-// Reads the repository: its files, and the code blocks of its Markdown.
+// Helpers for reading repository files and the code blocks in Markdown files.
 import { readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -8,7 +8,7 @@ export const binary = process.env.QUORUMSCOPE_BIN ?? join(root, "target/debug/qu
 
 export const read = (path) => readFileSync(join(root, path), "utf8");
 
-/** The paths below a folder that have this ending. The site's own sources are no documentation. */
+/** Recursively lists the paths in `folder` that end in `ending`. A listing of docs/ excludes docs/site/. */
 export function list(folder, ending) {
   const names = readdirSync(join(root, folder), { recursive: true });
   const isTool = (name) => folder === "docs" && name.startsWith("site/");
@@ -21,7 +21,7 @@ export const documents = () => [
   ...["wasm/package/README.md", "README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "STATUS.md", "CHANGELOG.md", "SECURITY.md"],
 ];
 
-/** The fenced blocks of a text, each with its heading. A block that follows "`NAME`:" holds the file NAME. */
+/** Returns the fenced code blocks with their section headings. A block after "`NAME`:" holds the file NAME. */
 export function blocks(markdown) {
   const found = [];
   let section;

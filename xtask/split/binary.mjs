@@ -13,7 +13,7 @@ export const OP = {
 export const [I32, FUNCREF, VOID] = [0x7f, 0x70, 0x40];
 const HEADER = [0x00, 0x61, 0x73, 0x6d, 1, 0, 0, 0];
 
-/** A cursor in a Buffer. */
+/** A read cursor over a Buffer. */
 export class Reader {
   at = 0;
   constructor(bytes) { this.bytes = bytes; }
@@ -22,7 +22,7 @@ export class Reader {
   take(length = this.number()) { return this.bytes.subarray(this.at, (this.at += length)); }
   list(item) { return Array.from({ length: this.number() }, () => item(this)); }
 
-  /** An LEB128 number. */
+  /** Reads an LEB128 integer. */
   number(isSigned = false) {
     for (let value = 0, scale = 1; ; scale *= 128) {
       const byte = this.byte();
@@ -31,7 +31,7 @@ export class Reader {
     }
   }
 
-  /** The bytes that `read` consumes. */
+  /** Calls `read` and returns the bytes that it consumed. */
   span(read) {
     const from = this.at;
     read(this);
@@ -45,7 +45,7 @@ export const list = items => [unsigned(items.length), items];
 export const sized = parts => list(flatten(parts));
 export const text = string => list(Buffer.from(string));
 
-/** Joins nested arrays of bytes. */
+/** Flattens nested byte arrays into a Buffer. */
 function flatten(parts) {
   const bytes = [];
   const add = part => (typeof part === "number" ? bytes.push(part) : part.forEach(add));
@@ -53,11 +53,11 @@ function flatten(parts) {
   return Buffer.from(bytes);
 }
 
-/** An instruction: its opcode and its immediate numbers. */
+/** Creates an instruction from its opcode and immediates. */
 export const instruction = (op, ...args) => ({ op, args });
 export const accessesMemory = op => op >= 0x28 && op <= 0x3e;
 
-/** How many numbers follow the instructions with the prefix 0xfc. Passive segments are not supported. */
+/** Number of immediates for each 0xfc-prefixed instruction. Passive segments are not supported. */
 const PREFIXED = { 10: 2, 11: 1, 14: 2, 15: 1, 16: 1, 17: 1 };
 const WITHOUT_NUMBER = new Set([OP.unreachable, 0x01, OP.else, OP.end, OP.return, 0x1a, 0x1b, OP.isNull]);
 const WITH_ONE_NUMBER = new Set([OP.br, OP.brIf, OP.call, 0x3f, 0x40, OP.null]);
@@ -71,7 +71,7 @@ function readInstruction(reader) {
   if (op === OP.const) return instruction(op, reader.number(true));
   if (op === OP.callIndirect || accessesMemory(op)) return instruction(op, reader.number(), reader.number());
   if (op === OP.brTable) return instruction(op, ...numbers(reader.number() + 1));
-  // Block types and the constants of i64, f32 and f64 stay as bytes.
+  // Block types and i64, f32 and f64 constants are kept as raw bytes.
   if (opensBlock(op) || op === 0x42) return { op, raw: reader.span(() => reader.number()) };
   if (op === 0x43 || op === 0x44) return { op, raw: reader.take(op === 0x43 ? 4 : 8) };
   if (op === 0xfc) {
@@ -133,12 +133,12 @@ function readSegment(reader, content) {
   return { at: readConstant(reader).args[0], content: content() };
 }
 
-/** A module as plain data. `sections` has the bytes of each section by its id, or by its name if it is custom. */
+/** Parses a module. `sections` maps each section's id, or a custom section's name, to its bytes. */
 export function readModule(bytes) {
   const sections = new Map();
   for (const reader = new Reader(bytes.subarray(HEADER.length)); !reader.done; ) {
     const [id, section] = [reader.byte(), new Reader(reader.take())];
-    // Section 12 only counts the data segments.
+    // Section 12 (data count) only holds the number of data segments.
     expect(id === 12 || Object.values(SECTION).includes(id), true, `section ${id}`);
     sections.set(id || section.take().toString(), section.bytes.subarray(section.at));
   }
@@ -158,7 +158,7 @@ export function readModule(bytes) {
   };
 }
 
-/** Encodes a module whose bodies are decoded. */
+/** Encodes a module. Its function bodies must be in decoded form (see `readBody`). */
 export function writeModule(module) {
   const section = (id, items, write) => (items?.length ? [id, sized(list(items.map(write)))] : []);
   return flatten([
@@ -176,19 +176,19 @@ export function writeModule(module) {
   ]);
 }
 
-/** Appends a custom section with a text to an encoded module. */
+/** Appends a custom section containing the string `value` to an encoded module. */
 export function withCustomSection(bytes, name, value) {
   return Buffer.concat([bytes, flatten([SECTION.custom, sized([text(name), Buffer.from(value)])])]);
 }
 
-/** The index of a function type, which is added if the module lacks it. */
+/** Returns the index of a function type, adding the type to the module if it is missing. */
 export function typeIndex({ types }, params, results) {
   const same = (a, b) => a.length === b.length && a.every((type, index) => type === b[index]);
   const found = types.findIndex(type => same(type.params, params) && same(type.results, results));
   return found < 0 ? types.push({ params, results }) - 1 : found;
 }
 
-/** A reader for one subsection of the custom section `name` or `linking`. */
+/** Returns a reader for subsection `wanted` of the `name` or `linking` custom section. */
 export function subsection(reader, wanted) {
   for (;;) {
     const [id, content] = [reader.byte(), reader.take()];

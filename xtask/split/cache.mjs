@@ -1,4 +1,4 @@
-// Keeps the last result of each slow step, so that an unchanged page builds quickly.
+// Caches the latest result of each slow build step, so that an unchanged page rebuilds quickly.
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
@@ -6,7 +6,7 @@ import { deserialize, serialize } from "node:v8";
 
 const FOLDER = fileURLToPath(new URL("../../target/page-cache/", import.meta.url));
 
-/** The result of `make`, from the last call of this name if that had the same `inputs`, a list of Buffers. */
+/** Returns the result cached under `name` if `inputs` (a list of Buffers) is unchanged. Otherwise calls `make`. */
 export async function cached(name, inputs, make) {
   const key = createHash("sha256").update(process.version).update(Buffer.concat(inputs)).digest();
   const file = FOLDER + encodeURIComponent(name);

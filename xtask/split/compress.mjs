@@ -1,11 +1,11 @@
-// node compress.mjs FOLDER: writes FILE.br and FILE.gz beside each text file and module below the folder.
+// node compress.mjs FOLDER: writes FILE.br and FILE.gz next to each text file and wasm module under FOLDER.
 import { readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { brotliCompress, constants, gzip } from "node:zlib";
 import { cached } from "./cache.mjs";
 
-/** These have no budget, and brotli's highest level would add seconds to the build. */
+/** These files have no size budget, and brotli's highest level would add seconds to the build. */
 const QUICK = /^docs|standalone/;
 
 const [folder] = process.argv.slice(2);

@@ -1,7 +1,8 @@
-// Which constant data can the first part do without?
+// Finds the constant data that the first part does not need.
 //
-// Reading missing data would go unnoticed, so no profile decides this. The linker's relocations name every pointer in
-// code and in data (WebAssembly tool conventions, Linking.md). All that the first part's code can reach stays with it.
+// A read of missing data would not trap, so this uses reachability instead of profiling. The linker's relocations list
+// every pointer in code and data (WebAssembly tool conventions, Linking.md). All data that is reachable from the first
+// part's code stays in the first part.
 import { OP, Reader, SECTION, accessesMemory, subsection } from "./binary.mjs";
 
 const [SEGMENT_INFO, SYMBOL_TABLE] = [5, 8];
@@ -10,7 +11,7 @@ const [UNDEFINED, EXPLICIT_NAME] = [0x10, 0x40];
 const ADDRESS_RELOCATIONS = [3, 4, 5];
 const INDEX_RELOCATIONS = [0, 1, 2, 6, 7, 13, 20, 26];
 
-/** A shorter gap saves less than a data segment costs. */
+/** Minimum length of a range to move. A shorter one saves less than the overhead of a data segment. */
 const GAP_BYTES = 12;
 
 function linking(linked, id) {
@@ -18,7 +19,7 @@ function linking(linked, id) {
   return subsection(new Reader(linked.sections.get("linking").subarray(1)), id);
 }
 
-/** The addresses of each constant. Other symbols are undefined. */
+/** Returns each symbol's address range, or `undefined` if the symbol is not a constant. */
 function readConstants(linked) {
   const names = linking(linked, SEGMENT_INFO).list(r => [r.take().toString(), r.number(), r.number()][0]);
   return linking(linked, SYMBOL_TABLE).list(reader => {
@@ -37,7 +38,7 @@ function readConstants(linked) {
   });
 }
 
-/** The pointers to constants in one section: where each stands, its target and its value. */
+/** Returns the offset, target and value of each pointer to a constant in one relocation section. */
 function readPointers(bytes, constants) {
   if (!bytes) return [];
   const reader = new Reader(bytes);
@@ -62,13 +63,13 @@ function pointersInData(linked, constants) {
   return new Map(pointers);
 }
 
-/** One flag for each address: 1 if it belongs to a constant that `functions` cannot reach. */
+/** Returns one flag per address: 1 if the address belongs to a constant that `functions` cannot reach. */
 function unreachable(linked, functions) {
   const constants = readConstants(linked);
   const flags = new Uint8Array(Math.max(...linked.data.map(({ at, content }) => at + content.length)));
   for (const { from, to } of constants.filter(Boolean)) flags.fill(1, from, to);
 
-  // wasm-bindgen has moved the code since the link, but each pointer still has its value.
+  // wasm-bindgen moved the code after linking, so relocation offsets are stale. Match pointers by value instead.
   const values = new Set();
   for (const { op, args } of functions.flatMap(({ code }) => code)) {
     if (op === OP.const || accessesMemory(op)) values.add(args.at(-1) | 0);
@@ -88,7 +89,7 @@ function unreachable(linked, functions) {
   return flags;
 }
 
-/** Divides data segments into those for `functions`, with zeros in the gaps, and those that fill the gaps. */
+/** Splits data segments into `first`, with the ranges unreachable from `functions` zeroed, and `rest`, those ranges. */
 export function splitData(segments, linked, functions) {
   const flags = unreachable(linked, functions);
   const rest = [];

@@ -1,6 +1,6 @@
-// Runs wasm-bindgen's glue any number of times in one process. As an ES module it could hold only one instance.
+// Instantiates wasm-bindgen's glue code repeatedly in one process. As an ES module it could hold only one instance.
 
-/** Instantiates `module` with the glue whose text is `source`. Returns what the glue exports, and `exports`. */
+/** Instantiates `module` with the glue code `source`. Returns the glue's exports, plus the instance's as `exports`. */
 export function instantiate(source, module) {
   const names = [...source.matchAll(/^export (?:class|function) (\w+)/gm)].map(match => match[1]);
   const script = source.replace(/^(import |export \{).*|^export /gm, "").replaceAll("import.meta", "({})");

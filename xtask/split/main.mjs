@@ -1,5 +1,5 @@
 // node main.mjs LINKED.wasm STEM
-// Splits wasm-bindgen's STEM_bg.wasm into STEM.first.wasm and STEM.rest.wasm, and removes its names.
+// Splits wasm-bindgen's STEM_bg.wasm into STEM.first.wasm and STEM.rest.wasm, and strips its name section.
 import { readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { cached } from "./cache.mjs";
 import { instantiate } from "./glue.mjs";

@@ -1,11 +1,11 @@
-// Moves long branches that did not run into functions of their own, so that they can go with the rest.
+// Outlines long branches that did not run during profiling, so that they can move to the second part (`rest`).
 //
 // The optimiser inlines every function that has one caller, so one function often holds the code of all protocols.
-// A branch here reaches from a point that never ran to the end of its block. LLVM leaves the operand stack empty there;
-// otherwise the result would not validate. Locals go in as parameters and come back as results.
+// A branch here extends from an instruction that never ran to the end of its block. LLVM leaves the operand stack empty
+// there; otherwise the result would not validate. Locals are passed in as parameters and returned as results.
 import { I32, OP, VOID, instruction, opensBlock, typeIndex } from "./binary.mjs";
 
-/** A shorter branch saves little more than its call costs, and each one is another reason to wait for the rest. */
+/** Outlining a shorter branch saves little more than the call costs, and adds a point that can wait for `rest`. */
 const LEAST_INSTRUCTIONS = 40;
 
 const jumps = op => op >= OP.br && op <= OP.brTable;
@@ -16,7 +16,7 @@ const bit = local => 1n << BigInt(local);
 /** Whether a branch can start at this instruction. */
 export const startsBranch = (code, at) => at === 0 || [OP.end, OP.brIf].includes(code[at - 1].op);
 
-/** For each instruction, the blocks around it, innermost first. A jump to a block goes to its `target`. */
+/** Returns each instruction's enclosing blocks, innermost first. A jump to a block continues at its `target`. */
 function nesting(code, results) {
   let blocks = [{ isPlain: results.length === 0 }];
   return code.map(({ op, raw }, at) => {
@@ -32,7 +32,7 @@ function nesting(code, results) {
   });
 }
 
-/** For each instruction, the bit set of locals whose value may still be read. */
+/** Liveness analysis: returns, for each instruction, the bit set of locals whose value may still be read. */
 function liveness(code, around) {
   const live = Array(code.length + 1).fill(0n);
   for (let changed = true; changed; ) {
@@ -49,7 +49,7 @@ function liveness(code, around) {
   return live;
 }
 
-/** Copies a branch so that it leaves only by jumps. Exit `n` of the copy stands for a jump to depth `exits[n]`. */
+/** Copies a branch so that it exits only by jumps. Exit `n` of the copy stands for a jump to depth `exits[n]`. */
 function detach(branch) {
   const exits = [];
   const exit = depth => (exits.includes(depth) ? exits.indexOf(depth) : exits.push(depth) - 1);
@@ -62,12 +62,12 @@ function detach(branch) {
   return { code, exits };
 }
 
-/** Adds a function to the rest, and returns a call of it. */
+/** Adds a function to the second part, and returns an instruction that calls it. */
 function addLate(module, body) {
   return instruction(OP.call, module.imports.length + module.functions.push({ ...body, late: true }) - 1);
 }
 
-/** Moves a branch out and returns the code that replaces it, or undefined if it cannot move. */
+/** Outlines a branch and returns the code that replaces it, or `undefined` if the branch cannot be outlined. */
 function move(module, branch, { blocks, types, liveIn, live }) {
   if (branch.some(({ op }) => op === OP.return) || (goesOn(branch.at(-1).op) && blocks[0].isLoop)) return undefined;
   const { code, exits } = detach(branch);
@@ -104,7 +104,7 @@ function move(module, branch, { blocks, types, liveIn, live }) {
   ];
 }
 
-/** Moves the branches of `body` that start at an instruction for which `isUnused` holds. */
+/** Outlines the branches of `body` that start at an instruction for which `isUnused` is true. */
 export function outlineBranches(module, body, isUnused) {
   const { code } = body;
   // Only wasm-bindgen's own short functions have `if`.
@@ -124,7 +124,7 @@ export function outlineBranches(module, body, isUnused) {
   }
 }
 
-/** Moves all of a function that has to stay callable in the first part. */
+/** Outlines a whole function body, leaving a stub that stays callable in the first part. */
 export function outlineAll(module, body) {
   const call = addLate(module, body);
   body.locals = [];

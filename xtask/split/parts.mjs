@@ -1,7 +1,7 @@
-// Makes two modules of one. They share the memory, the globals and the tables, and call each other through table 0.
+// Splits a module into `first` and `rest`. They share memory, globals and tables, and call each other through table 0.
 //
-// A function of the rest has an empty slot until the rest is linked. The first part checks a slot before it calls it.
-// If the slot is empty, it calls the last slot, where a test may have put a handler. Without one the call traps.
+// The table slots of functions in `rest` are null until `rest` is linked. `first` checks a slot before calling it. If
+// the slot is null, `first` calls the last slot, where a test may have installed a handler. Without one the call traps.
 // wasm/package/element/rest.js is the loader.
 import { createHash } from "node:crypto";
 import { I32, KIND, OP, VOID, instruction, typeIndex, unsigned, withCustomSection, writeModule } from "./binary.mjs";
@@ -12,7 +12,7 @@ const numbered = indices => new Map(indices.map((old, index) => [old, index]));
 const rewrite = (body, change) => ({ ...body, code: body.code.flatMap(change) });
 const renumber = (item, numbers) => (item.op === OP.call ? instruction(OP.call, numbers.get(item.args[0])) : item);
 
-/** The element segments that put these functions into their slots. */
+/** Returns the element segments that fill the slots of the functions selected by `belongs`. */
 function elements(slots, belongs, numbers) {
   const segments = [];
   slots.forEach((index, at) => {
@@ -24,7 +24,7 @@ function elements(slots, belongs, numbers) {
   return segments;
 }
 
-/** Returns its argument, a slot, once that slot is filled. */
+/** Builds the guard function, which calls the handler if the given slot is null and then returns the slot index. */
 function guard(module, handlerSlot) {
   const code = [
     instruction(OP.get, 0),
@@ -40,7 +40,7 @@ function guard(module, handlerSlot) {
   return { type: typeIndex(module, [I32], [I32]), locals: [], code };
 }
 
-/** What the first part exports and the rest imports, besides functions. */
+/** Returns the memory, tables and globals that `first` exports and `rest` imports. */
 function sharedState({ tables, globals }) {
   return [
     { name: "$memory", kind: KIND.memory, index: 0, type: [0, 0] },
@@ -49,7 +49,7 @@ function sharedState({ tables, globals }) {
   ];
 }
 
-/** Gives a slot to each function that the other part calls. Functions are named by their index in the whole module. */
+/** Assigns a table slot to each function called from the other part. Indices refer to the unsplit module. */
 function plan(module) {
   const all = [...module.imports, ...module.functions];
   const isLate = index => all[index].late === true;
@@ -101,7 +101,7 @@ function restPart(module, { all, isLate, late, borrowed, slots, slotOf }) {
   };
 }
 
-/** Encodes both parts. The functions marked `late` form the rest. `linked` is the module before wasm-bindgen. */
+/** Encodes both parts. Functions marked `late` go into `rest`. `linked` is the module before wasm-bindgen. */
 export function writeParts(module, linked) {
   const layout = plan(module);
   const [first, rest] = [firstPart(module, layout), restPart(module, layout)];

@@ -3,16 +3,19 @@ import { KIND, OP, Reader, instruction, readBody, readModule, subsection, writeM
 import { outlineAll, outlineBranches, startsBranch } from "./outline.mjs";
 import { callees, writeParts } from "./parts.mjs";
 
-/** Probes write to the lowest addresses. They are the far end of Rust's stack of 1 MiB. */
+/** Probes write to the lowest addresses, which are the far end of Rust's 1 MiB stack. */
 const MOST_PROBES = 1 << 19;
 
-/** A call that stops at missing code must not leave an allocator half updated, so these functions stay whole. */
+/** A trap on missing code must not leave an allocator half updated, so these functions are never split. */
 const ALLOCATORS = /talc|__rust_\w*alloc|__externref_/;
 
-/** Which of these run depends on hash seeds, so they stay whole too. */
+/** Code coverage of these functions depends on hash seeds, so they are never split either. */
 const UNPREDICTABLE = /hashbrown|indexmap/;
 
-/** The module with a probe at the start of each branch. Each body gets `probes`: their addresses by instruction. */
+/**
+ * Encodes the module with a coverage probe at the start of each branch. Sets `body.probes` to a map from
+ * instruction index to probe address.
+ */
 function instrument(module) {
   let count = 0;
   const functions = module.functions.map(body => {
@@ -28,7 +31,7 @@ function instrument(module) {
   return writeModule({ ...module, functions });
 }
 
-/** The functions that stay whole, and all that they call. */
+/** Returns the functions that must not be split, and their transitive callees. */
 function keptWhole(module, bodyAt) {
   const found = new Set(module.functions.filter(({ name }) => ALLOCATORS.test(name) || UNPREDICTABLE.test(name)));
   for (const body of found) {
@@ -38,10 +41,10 @@ function keptWhole(module, bodyAt) {
 }
 
 /**
- * Returns the bytes of the `first` part, of the `rest`, and of the `whole` module without names.
+ * Returns the bytes of the `first` part, of the `rest`, and of the `whole` module without its name section.
  *
- * `bound` is wasm-bindgen's output, with names. `linked` is its input, with relocations. `visit` gets the bytes of a
- * module, uses it, and returns the exports of the instances that it made.
+ * `bound` is wasm-bindgen's output, with names. `linked` is its input, with relocations. `visit` receives the bytes of
+ * an instrumented module, runs the profiling workload, and returns the exports of the instances that it created.
  */
 export async function split(bound, linked, visit) {
   const module = readModule(bound);

@@ -1,4 +1,4 @@
-// The figure's engine must compute the same in two parts as in one. Needs `cargo xtask page`.
+// Checks that the split figure engine gives the same results as the unsplit one. Requires `cargo xtask page`.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
@@ -6,17 +6,17 @@ import { instantiate } from "./glue.mjs";
 import visit, { play } from "./visit-figure.mjs";
 
 const read = path => readFileSync(new URL(`../../${path}`, import.meta.url));
-// Node 20 would take a .js file for CommonJS.
+// Imported as a data URL because Node 20 would treat a .js file as CommonJS.
 const loader = read("wasm/package/element/rest.js").toString("base64");
 const { buildOf, link } = await import(`data:text/javascript;base64,${loader}`);
 const compile = ending => new WebAssembly.Module(read(`target/element/engine${ending}.wasm`));
 const [whole, first, rest] = ["_bg", ".first", ".rest"].map(compile);
 const start = module => instantiate(read("target/element/engine.js").toString(), module);
 
-/** `(module (func (export "f") (import "" "f")))`: a table accepts a JavaScript function only from a module. */
+/** `(module (func (export "f") (import "" "f")))`: a table only accepts a JavaScript function wrapped by a module. */
 const WRAPPER = [0, 97, 115, 109, 1, 0, 0, 0, 1, 4, 1, 96, 0, 0, 2, 6, 1, 0, 1, 102, 0, 0, 7, 5, 1, 1, 102, 0, 0];
 
-/** Runs `handler` when the first part calls code that is missing. The call goes on if the handler links the rest. */
+/** Runs `handler` when the first part calls missing code. The call continues if the handler links the second part. */
 function onMissing({ $table0: table }, handler) {
   const wrapper = new WebAssembly.Instance(new WebAssembly.Module(new Uint8Array(WRAPPER)), { "": { f: handler } });
   table.set(table.length - 1, wrapper.exports.f);
@@ -29,11 +29,11 @@ function show({ Figure }, name) {
   return shown;
 }
 
-test("the first part alone runs what it was made for", () => {
+test("the first part runs the profiling workload on its own", () => {
   visit(() => start(first));
 });
 
-test("every built-in scenario looks the same when the rest arrives in the middle of a call", () => {
+test("every built-in scenario renders identically if the second part is linked mid-call", () => {
   const reference = start(whole);
   for (const name of reference.names()) {
     const engine = start(first);
@@ -47,14 +47,14 @@ test("every built-in scenario looks the same when the rest arrives in the middle
   }
 });
 
-test("a call of missing code traps, and other figures go on", () => {
+test("calling missing code traps without affecting other figures", () => {
   const engine = start(first);
   const [figure, reference] = [engine, start(whole)].map(({ Figure }) => new Figure("split-brain", {}));
   assert.throws(() => new engine.Figure("", { protocol: "pbft" }), WebAssembly.RuntimeError);
   assert.deepEqual(play(figure, 400), play(reference, 400));
 });
 
-test("the rest of another build is refused", () => {
+test("linking rejects a second part from another build", () => {
   const bytes = read("target/element/engine.rest.wasm");
   bytes.write("x", bytes.lastIndexOf(buildOf(rest)));
   const other = new WebAssembly.Module(bytes);

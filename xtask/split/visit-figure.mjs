@@ -1,12 +1,12 @@
-// What common Raft figures do. The code that this runs becomes the engine's first part.
+// Profiling workload that exercises common Raft figures. The code that it runs becomes the engine's first part.
 
-/** The scenarios of Raft's lessons, and the best-known others. */
+/** The scenarios of the Raft lessons, plus the best-known other ones. */
 const NAMES = [
   "leader-election", "log-replication", "split-vote", "leader-crash", "split-brain", "quorum-loss", "figure-8",
   "stale-read", "snapshot", "lossy", "check-quorum", "one-way-cut",
 ];
 
-/** An author's own scenario. */
+/** A custom scenario, as a documentation author would write it. */
 const SOURCE = `#: quorum-scope nodes=5
 #: 600ms The network splits.
 nodes = 5
@@ -22,7 +22,7 @@ at = "1.5s"
 heal = true
 `;
 
-/** What the figure's buttons do. */
+/** The commands that the figure's buttons issue. */
 const COMMANDS = [
   'propose = { to = "leader", set = { key = "x", value = "1" } }',
   'crash = "n1"',
@@ -39,7 +39,7 @@ const LOOKS = [
   { width: 340, height: 340, panels: "cluster", theme: "page", still: true, selected: "n1" },
 ];
 
-/** Plays a figure to its end as the element does, in frames of `stepMs`. Returns all that it showed. */
+/** Plays a figure to its end as the element does, in frames of `stepMs`. Returns all rendered output. */
 export function play(figure, stepMs, looks = LOOKS) {
   const { start, end } = figure.info();
   while (!figure.prepare(end));
@@ -52,7 +52,7 @@ export function play(figure, stepMs, looks = LOOKS) {
   return shown;
 }
 
-/** A run may refuse a command, for example if the node is down already. */
+/** Issues a command and ignores a rejection, which happens if the node is already down, for example. */
 function tryCommand(figure, time, step) {
   try {
     while (!figure.command(time, step));
@@ -79,7 +79,7 @@ export default function (instantiate) {
     play(figure, 400);
     figure.free();
   }
-  // Other seeds and commands at other times reach the rarer branches.
+  // Vary the seed and the timing of commands to cover rarer branches.
   for (let seed = 1; seed <= SEEDS; seed++) {
     const figure = new Figure(["", SOURCE, ...NAMES][seed % (NAMES.length + 2)], { seed: `${seed}` });
     const time = figure.info().end * ((seed % 7) + 1) / 8;

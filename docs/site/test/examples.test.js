@@ -24,7 +24,7 @@ function isTestedElsewhere(path, { section, language }) {
   return isRecipe || ["docs/scenarios.md toml", "docs/library.md rust"].includes(`${path} ${language}`);
 }
 
-/** Searches run for minutes, so they get one seed or one second. */
+/** Searches can run for minutes, so they are limited to one seed or one second. */
 const LIMITS = { explore: "--seeds 6..7", exhaust: "--max-seconds 1" };
 
 function quorumscope(line) {
@@ -56,7 +56,7 @@ function shell({ code }) {
   }
 }
 
-/** Runs the commands of a page about real nodes in one shell. A command that ends in `&` is awaited until it serves. */
+/** Runs all commands of a page about real nodes in one shell. After a command ending in `&`, waits until it is up. */
 function session(path, examples) {
   const serve = `serve() {
     n=$((n + 1))
@@ -103,7 +103,7 @@ const RUNNERS = {
   },
 };
 
-/** Blocks in these languages show output. */
+/** Blocks in these languages contain sample output and are not run. */
 const OUTPUT = ["", "text", "json"];
 
 for (const path of documents()) {

@@ -1,4 +1,4 @@
-// Holds the figures of the documentation against their runs. docs/decisions/site.md describes the lines `#: >`.
+// Checks the documentation's figures against their simulation runs. docs/decisions/site.md describes the `#: >` lines.
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
@@ -17,14 +17,14 @@ function quorumscope(...words) {
 
 const quotes = (text) => [...text.matchAll(/^#: > (.+)/gm)].map(([, quote]) => quote);
 
-/** The lessons' own test checks their captions. This one notices when a page tells another story. */
+/** Checks that the quotes still equal the lesson page's captions. The lesson tests check the captions themselves. */
 function checkLessonPage(code, lesson, number) {
   const page = read(`web/figure/lessons/${lesson}.toml`).split("\n[[page]]\n")[number];
   const captions = [...page.matchAll(/\{ at = "\w+", say = "(.+?)"/g)].map(([, caption]) => caption);
   assert.deepEqual(quotes(code), captions);
 }
 
-/** The expectations hold, and each quoted event happens between the caption above it and the one before. */
+/** Checks that the scenario passes, and that each quoted event occurs between its caption and the previous one. */
 function checkScenario(code) {
   writeFileSync(join(cwd, "figure.toml"), code);
   quorumscope("run", "figure.toml", "--trace", "figure.trace");
@@ -42,7 +42,7 @@ function checkScenario(code) {
 for (const path of list("docs", ".md")) {
   const isChecked = ({ code }) => code.startsWith("#: quorum-scope") && (path.includes("/explained/") || quotes(code).length > 0);
   for (const { section, code } of blocks(read(path)).filter(isChecked)) {
-    test(`the figure of "${section}" in ${path} shows what it says`, () => {
+    test(`the figure of "${section}" in ${path} matches its quoted events`, () => {
       assert.notDeepEqual(quotes(code), [], "it quotes no event");
       const [, lesson, number] = code.match(/^.* scenario=([\w-]+)\/(\d+)/) ?? [];
       if (lesson) checkLessonPage(code, lesson, number);

@@ -1,4 +1,4 @@
-// Checks the built site, as `quorumscope serve` sends it.
+// Tests the built site as served by `quorumscope serve`.
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -19,7 +19,7 @@ const PHONE = { viewport: { width: 390, height: 844 }, colorScheme: "dark" };
 const SAMPLES = ["index", "explained/hotstuff", "teaching", "embedding", "lessons/snapshot", "rules/raft.majority-quorum", "reference/commands"];
 const opened = process.env.ALL_PAGES ? [...pages.keys()] : SAMPLES.map((name) => `/docs/${name}.html`);
 
-/** Runs a check in a tab, which must stay silent and ask no other host. */
+/** Runs `check` in a new tab. Fails on any console message or cross-origin request. */
 async function inTab(look, check) {
   const tab = await newTab(browser, { ...look, baseURL: server.url });
   tab.on("request", (request) => new URL(request.url()).origin === server.url || tab.messages.push(request.url()));
@@ -34,12 +34,12 @@ function layoutShifts() {
   return observer.takeRecords().map(({ value, sources }) => `shift of ${value}: ${sources.map(({ node }) => node?.nodeName)}`);
 }
 
-test("every link and anchor leads somewhere, and only links leave the site", () => {
+test("all internal links and anchors resolve, and no resource is external", () => {
   const broken = [];
   for (const [path, html] of pages) {
     for (const [, tag, address] of html.matchAll(/<(\w+)\b[^<>]* (?:href|src)="([^"]*)"/g)) {
       const { host, pathname, hash } = new URL(address, `http://site${path}`);
-      // The laboratory reads its fragment itself.
+      // The laboratory uses the URL fragment for routing, not as an anchor.
       const hasAnchor = !hash || pathname === "/" || pages.get(pathname)?.includes(` id="${decodeURIComponent(hash.slice(1))}"`);
       const works = host === "site" ? existsSync(join(root, "dist", pathname)) && hasAnchor : tag === "a";
       if (!works) broken.push(`${path}: ${address}`);
@@ -50,7 +50,7 @@ test("every link and anchor leads somewhere, and only links leave the site", () 
 });
 
 for (const look of [WIDE, PHONE]) {
-  test(`pages are accessible and do not shift at ${look.viewport.width} pixels`, () =>
+  test(`pages are accessible and have no layout shift at ${look.viewport.width} pixels`, () =>
     inTab(look, async (tab) => {
       for (const path of opened) {
         await tab.goto(path);
@@ -82,7 +82,7 @@ test("every figure starts", () =>
     assert.ok(count > 150, `only ${count} figures`);
   }));
 
-test("the search finds a page by keyboard", () =>
+test("search is usable with the keyboard", () =>
   inTab(WIDE, async (tab) => {
     await tab.goto("/docs/lessons/");
     await tab.getByRole("combobox").fill("reproducing incident");

@@ -1,7 +1,7 @@
 // Starts a server program for a test.
 import { spawn } from "node:child_process";
 
-/** Resolves to `{ url, close }` once the program has printed its address on loopback. */
+/** Resolves to `{ url, close }` once the program has printed its loopback address. */
 export function startServer(program, words, options) {
   const child = spawn(program, words, options);
   return new Promise((resolve, reject) => {

@@ -1,4 +1,4 @@
-// Checks that all pages share one header, one theme and one table of keys. A plain static server sends them from a folder.
+// Checks that all pages share the header, theme and keyboard shortcuts when served statically from a subdirectory.
 import assert from "node:assert/strict";
 import test, { after } from "node:test";
 import { ROOT, axe, launch, newTab, serve } from "../../../wasm/package/element/test/harness.mjs";
@@ -9,7 +9,7 @@ const HOME = `${site.url}/dist/`;
 const PHONE = { viewport: { width: 390, height: 844 }, colorScheme: "light", reducedMotion: "reduce" };
 const WIDE = { ...PHONE, viewport: { width: 1440, height: 900 } };
 
-/** Each link of the header, its address, and something that shows that its page runs. */
+/** For each header link: its label, its URL, and a selector that matches once the page has started. */
 const PAGES = [
   ["Learn", "#learn", "[data-node]"],
   ["Laboratory", "#laboratory", "[data-node]"],
@@ -19,12 +19,12 @@ const PAGES = [
   ["Docs", "docs/", "article"],
 ];
 
-/** Matches only this time. As a string, 1.900 s would also match 11.900 s. */
+/** Returns a regex that matches exactly `time`. A substring match for 1.900 s would also match 11.900 s. */
 const whole = (time) => new RegExp(`^${time.replaceAll(".", "\\.")}$`);
 
 const link = (tab, name) => tab.getByRole("navigation", { name: "Quorumscope" }).getByRole("link", { name, exact: true });
 
-/** Runs in the page. It lists the header's links that a finger can reach without scrolling. */
+/** Runs in the page. Returns the header links that can be tapped without scrolling. */
 function reachable(links) {
   const isOnTop = (link) => {
     const { left, right, top } = link.getBoundingClientRect();
@@ -41,13 +41,13 @@ async function arrive(tab, [name, , running]) {
   await link(tab, name).click();
   await tab.locator(".places [aria-current=page]", { hasText: name }).waitFor();
   await tab.locator(running).first().waitFor({ state: "attached" });
-  // A page dims its picture while it computes, and axe would measure that contrast.
+  // A page dims its picture while computing, which would distort axe's contrast check.
   await tab.locator(".computing").first().waitFor({ state: "detached" });
 }
 
-test("on a phone every page reaches every other, keeps the theme, and answers the same keys", async () => {
+test("on a phone, all pages share navigation, theme and keyboard shortcuts", async () => {
   const tab = await newTab(browser, PHONE);
-  // The theme must be there before the body is.
+  // The theme must be set before the body exists.
   await tab.addInitScript(() => {
     const note = () => document.body && (window.firstTheme ??= String(document.documentElement.dataset.theme));
     new MutationObserver(note).observe(document, { childList: true, subtree: true });
@@ -81,12 +81,12 @@ test("on a phone every page reaches every other, keeps the theme, and answers th
   assert.ok(await tab.locator("quorum-scope").first().evaluate(figureTheme));
   await tab.goto(`${HOME}snippets.html`);
   await check();
-  // A static server has no live cluster, and the browser reports that.
+  // A static server has no live cluster, so 404 errors in the console are expected.
   assert.deepEqual(tab.messages.filter((message) => !message.includes("404")), []);
   await tab.close();
 });
 
-test("laboratory, story and map have the same transport bar, and the same keys move it", async () => {
+test("laboratory, log viewer and map share playback controls and shortcuts", async () => {
   const tab = await newTab(browser, WIDE);
   await tab.goto(`${HOME}#laboratory`);
   await tab.locator("[data-node]").first().waitFor();
@@ -127,7 +127,7 @@ test("laboratory, story and map have the same transport bar, and the same keys m
   await tab.close();
 });
 
-test("the map obeys a key that comes while its cluster starts", async () => {
+test("the map handles a key pressed during cluster startup", async () => {
   const tab = await newTab(browser, WIDE);
   await tab.goto(`${HOME}map.html`);
   const clock = tab.locator("[data-pace=paused] .clock b");
@@ -136,7 +136,7 @@ test("the map obeys a key that comes while its cluster starts", async () => {
   const first = await clock.filter({ hasNotText: whole(start) }).textContent();
   await tab.keyboard.press("Shift+ArrowRight");
   await clock.filter({ hasNotText: whole(first) }).waitFor();
-  // Home starts the cluster again, and the second key comes before any frame.
+  // Home restarts the cluster, and the second key press arrives before the first frame.
   await tab.evaluate(() => {
     for (const keys of [{ key: "Home" }, { key: "ArrowRight", shiftKey: true }]) {
       document.body.dispatchEvent(new KeyboardEvent("keydown", { ...keys, bubbles: true }));
@@ -146,7 +146,7 @@ test("the map obeys a key that comes while its cluster starts", async () => {
   await tab.close();
 });
 
-test("without scripts, the documentation has its links and no dead button", async () => {
+test("without JavaScript, documentation links work and the theme button is hidden", async () => {
   const tab = await newTab(browser, { ...PHONE, javaScriptEnabled: false });
   await tab.goto(`${HOME}docs/rules/raft.majority-quorum.html`);
   assert.ok(await tab.getByTestId("theme").isHidden());
@@ -156,7 +156,7 @@ test("without scripts, the documentation has its links and no dead button", asyn
   await tab.close();
 });
 
-test("the laboratory's own link keeps the run, and in a lecture the logo shows the links", async () => {
+test("the Laboratory link keeps the current run, and hovering over the logo shows the links in lecture mode", async () => {
   const tab = await newTab(browser, { viewport: { width: 1280, height: 720 } });
   await tab.goto(`${HOME}#without=raft.up-to-date-check`);
   await tab.getByTestId("rule-off").waitFor();
