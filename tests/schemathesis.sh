@@ -4,8 +4,8 @@
 # Usage: tests/schemathesis.sh path/to/quorumscope [raft|paxos|pbft|hotstuff|hybrid|federation|shards]
 # EXAMPLES sets the requests for each operation, PORT the base port, and SCHEMATHESIS an installed program.
 #
-# Left out: /raft/members, /faults, /federation/quarantine and /federation/demote dismantle the cluster, /raft/transfer
-# moves the leader away from the tested node, and /raft/commits and /watch never end their answers.
+# Excluded: /raft/members, /faults, /federation/quarantine and /federation/demote break the cluster, /raft/transfer
+# moves leadership away from the tested node, and /raft/commits and /watch stream endless responses.
 set -eu
 program=$1 kind=${2:-raft} port=${PORT:-7700} work=$(mktemp -d)
 program=$(cd "$(dirname "$program")" && pwd)/$(basename "$program")
@@ -25,7 +25,7 @@ shards) options="--nodes 3 --shards 4" status="shards show" ;;
 *) options="--nodes 4 --protocol $kind" status="admin status" ;;
 esac
 export QUORUMSCOPE_CLIENT="$work/cluster/client.toml" QUORUMSCOPE_LOG=warn
-# The tester takes the processor from the nodes. That must not cause an election.
+# Schemathesis competes with the nodes for CPU. A long election timeout keeps that from causing an election.
 QUORUMSCOPE_CONSENSUS_ELECTION_TIMEOUT=2s "$program" cluster --dir cluster $options --port "$port" >/dev/null &
 cluster=$!
 until [ -f "$QUORUMSCOPE_CLIENT" ]; do kill -0 "$cluster"; sleep 0.2; done
@@ -49,7 +49,7 @@ include-operation-id = "call"
 checks.not_a_server_error.expected-statuses = ["2xx", "4xx", "503"]
 checks.negative_data_rejection.expected-statuses = ["4xx", "503"]
 END
-    # The document's examples name this agent. Other voters would redirect most requests.
+    # The OpenAPI examples refer to this agent. Voters other than the tested one would redirect most requests.
     "$program" agent run counter --name visits --timeout 60s
     tested=$("$program" federation status | awk '/cluster/ { print substr($1, 2) }')
 else

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Hunts each bug of raft.py for at most three minutes. Prints the seconds, the check that saw it, and the shrunken size.
+# Searches for each bug of raft.py for up to three minutes. Prints the time, the failed check and the shrunken size.
 # Usage: tests/nodes/hunt.sh QUORUMSCOPE [OPTION...]
 quorumscope=$1
 shift

@@ -4,23 +4,23 @@
     quorumscope test -- python3 tests/nodes/raft.py [BUG...]
 
 Without arguments it follows Figure 2 of the Raft paper. It has one thread and no disk, so it does not survive a restart.
-Reads go through the log. A follower forwards a request once, and the leader answers the client.
+Reads go through the log. A follower forwards a request once, and the leader responds to the client.
 
-Bugs that others have shipped:
+Bugs that have shipped in other implementations:
 
     commit-old-term    The leader commits an entry of an older term by counting its replicas (Figure 8).
     forget-vote        A node clears its vote when it follows a leader of its own term.
-    commit-unverified  A follower commits beyond the prefix that the append has verified.
-    truncate-always    An append removes the entries behind it, even if they match.
-    local-read         The leader answers a read from its own state, without the log.
+    commit-unverified  A follower commits beyond the prefix that AppendEntries has verified.
+    truncate-always    A follower deletes all entries after the received ones, even without a conflict.
+    local-read         The leader serves a read from its local state, bypassing the log.
 
-Dropped rules of Figure 2:
+Violations of the rules in Figure 2:
 
     vote-twice         A node grants its vote although it has voted in this term.
     vote-any-log       A node grants its vote to a candidate whose log is behind its own.
     skip-prev-term     A follower does not compare the term of the entry before the new ones.
-    obey-old-leader    A follower accepts an append of a lower term.
-    answer-early       The leader answers a write when it appends it, and not when it applies it.
+    obey-old-leader    A follower accepts AppendEntries with a stale term.
+    answer-early       The leader acknowledges a write on appending it instead of on applying it.
 """
 
 import json
@@ -36,7 +36,7 @@ BUGS = (
 )
 HEARTBEAT_S = 0.1
 ELECTION_S = (0.3, 0.6)
-# Bounds the size of one append.
+# Maximum number of entries per AppendEntries request.
 MAX_ENTRIES = 32
 
 TEMPORARILY_UNAVAILABLE = 11
@@ -177,7 +177,7 @@ class Raft:
 
     def on_append_entries(self, leader, body):
         def reply(success, index):
-            # `request_term` lets a leader ignore the answer to an append of its earlier term.
+            # `request_term` lets a leader ignore responses to requests that it sent in an earlier term.
             self.send(leader, {
                 "type": "append_entries_res", "term": self.term, "request_term": body["term"],
                 "success": success, "index": index,
@@ -249,11 +249,11 @@ class Raft:
             self.apply()
 
     def apply(self):
-        # Only a bug lets the log end before the commit index.
+        # The log can be shorter than the commit index only if a bug is enabled.
         while self.applied < min(self.commit, self.last_index()):
             self.applied += 1
             request = self.log[self.applied]["request"]
-            # The network may double a forwarded request.
+            # The network may duplicate a forwarded request.
             if (request["client"], request["msg_id"]) in self.executed:
                 continue
             self.executed.add((request["client"], request["msg_id"]))

@@ -1,4 +1,4 @@
-// The store of threads.py with goroutines.
+// A Go port of the key-value store in threads.py, using goroutines.
 package main
 
 import (

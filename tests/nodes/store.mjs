@@ -1,4 +1,4 @@
-// The store of threads.py for Node.
+// A Node.js port of the key-value store in threads.py.
 import { createInterface } from "node:readline";
 
 const data = new Map();

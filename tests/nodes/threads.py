@@ -1,4 +1,4 @@
-"""A store with threads. n0 holds the data, the others forward requests, and all gossip their clocks at random times."""
+"""A threaded key-value store. n0 holds the data, the others forward requests, and all gossip their clocks randomly."""
 
 import json
 import random

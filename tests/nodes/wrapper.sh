@@ -1,4 +1,4 @@
 #!/bin/sh
-# Runs store.mjs as scripts often do: after a substitution, as a child, and in a pipeline.
+# Runs store.mjs like a typical wrapper script: after a command substitution, as a child process, and in a pipeline.
 here=$(dirname "$0")
 node "$here/store.mjs" | cat

@@ -1,4 +1,4 @@
-// One process runs all files, so that no two tests compete for the processor.
+// Runs all test files in one process, so that tests do not compete for CPU.
 import "./storage.mjs";
 import "./cluster.mjs";
 import "./class.mjs";

@@ -1,7 +1,7 @@
-// Three daemons and two tabs under faults: `node tests/tabs/chaos.mjs [MINUTES] [SEED]`.
+// Fault-injection test with three daemons and two tabs: `node tests/tabs/chaos.mjs [MINUTES] [SEED]`.
 //
-// One tab runs in Chromium and one in Firefox. Clients on the tabs and on REST use registers, whose history
-// `quorumscope open` checks, and write keys of their own, which must all be there at the end.
+// One tab runs in Chromium and one in Firefox. Tab and REST clients read and write registers, whose history
+// `quorumscope open` checks. They also write unique keys, and every acknowledged key must exist at the end.
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -13,7 +13,7 @@ import { proxy } from "./proxy.mjs";
 const [minutes, seed] = [Number(process.argv[2] ?? 10), Number(process.argv[3] ?? 1)];
 /** The clients move to a new register after this many operations, which keeps the check short. */
 const OPERATIONS_PER_REGISTER = 40;
-/** An operation without an answer after this time has an unknown outcome. */
+/** An operation with no response within this time has an unknown outcome. */
 const TIMEOUT_MS = 8_000;
 
 let state = seed;

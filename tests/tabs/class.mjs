@@ -1,4 +1,4 @@
-// A class, as its lecturer runs it: the projector, and phones that each have their own storage.
+// End-to-end test of a classroom session: the presenter's projector, and phones that each have their own storage.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -9,10 +9,10 @@ const NAMES = ["Ada", "Grace", "Leslie", "Barbara", "Nancy", "Diego", "Miguel"];
 const press = (page, text) =>
   until(`the button ${text}`, () => page.$$eval("body > tab-room button", (buttons, text) => !buttons.find((it) => it.textContent === text).click(), text));
 const ring = (page) => page.$$eval(".ring [data-node]", (nodes) => nodes.map((node) => ({ ...node.dataset, name: node.querySelector(".chosen")?.textContent })));
-/** Seven pages that draw every frame would starve the nodes on two cores, so they all reduce their motion. */
+/** Sets the theme and reduced motion. Seven pages rendering every frame would starve the nodes on two cores. */
 const theme = (value) => (page) => page.emulateMediaFeatures([{ name: "prefers-color-scheme", value }, { name: "prefers-reduced-motion", value: "reduce" }]);
 
-test("five phones elect a leader, and the presenter swaps, cuts, begins anew and asks a question", async (t) => {
+test("five phones elect a leader, and the presenter replaces a voter, partitions, resets and runs a poll", async (t) => {
   const site = new Site(t);
   const [host, browser] = [await site.serve(["--class", "--places", 6]), await site.browser("chromium")];
   const began = Date.now();
@@ -44,7 +44,7 @@ test("five phones elect a leader, and the presenter swaps, cuts, begins anew and
   await screenshot(projector, "class"), await screenshot(await leader(), "leader"), await screenshot(phones[5], "learner");
   assert.deepEqual(await axe(projector), []);
 
-  // Three locked seats stop the cluster, and unlocking one resumes it.
+  // Locking three of the five voters' phones stops the cluster, and unlocking phones restores the quorum.
   for (const phone of phones.slice(0, 3)) await setHidden(phone, true);
   await untilText(projector, "body > tab-room", /Only 2 of 5 seats answer/);
   await until("three crashes", async () => (await ring(projector)).filter(({ status }) => status === "crashed").length === 3);
@@ -71,7 +71,7 @@ test("five phones elect a leader, and the presenter swaps, cuts, begins anew and
   await until("new ids", async () => (await seated()).every(({ node }) => Number(node.slice(1)) > Math.max(...ids)));
   assert.equal(await surely(phones[0], "get", "x"), null);
 
-  // The seventh phone finds no place, and follows all the same.
+  // The room is full, so the seventh phone cannot join as a node, but it still follows the lesson.
   await scan();
   await untilText(phones[6], "#problem", /room is full/);
   for (const phone of phones.splice(2, 4)) await phone.close();

@@ -1,4 +1,4 @@
-// A tab beside native nodes: on the live view, through other relays, and with what can go wrong.
+// Tests tabs as cluster members: alongside native nodes in the live view, through external relays, and under failures.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -9,11 +9,11 @@ import { otherSite } from "./site.mjs";
 
 const WIDE = { viewport: { width: 1440, height: 900 } };
 
-/** The nodes in the live view's ring. */
+/** Returns the data attributes of the nodes in the live view's ring. */
 const ring = (page) => page.$$eval(".ring [data-node]", (nodes) => nodes.map(({ dataset }) => ({ ...dataset })));
 const click = (page, selector) => until(`a click on ${selector}`, () => page.$eval(selector, (element) => element.dispatchEvent(new MouseEvent("click", { bubbles: true }))));
 
-test("the native leader is killed, the tab votes or wins, a write commits, and the page shows all of it", async (t) => {
+test("a tab helps replace a killed native leader and commit a write, and the live view shows it", async (t) => {
   const site = new Site(t);
   const [host, browser] = [await site.serve(["--nodes", 2, "--profile", "wan"]), await site.browser("chromium")];
   const live = await site.open(browser, host.live, WIDE);
@@ -53,7 +53,7 @@ test("the native leader is killed, the tab votes or wins, a write commits, and t
   assert.deepEqual(site.complaints, []);
 });
 
-test("a cut link, no storage, a full room, a second tab, an old invitation and a lost relay each get their sentence", async (t) => {
+test("a truncated link, no storage, a full room, a second tab, an expired invitation and a lost relay each show an error", async (t) => {
   const site = new Site(t);
   const [host, browser] = [await site.serve(["--nodes", 1, "--places", 1]), await site.browser("chromium")];
   const visitor = async (link, prepare) => site.open(await browser.createBrowserContext(), link, { prepare });
@@ -67,7 +67,7 @@ test("a cut link, no storage, a full room, a second tab, an old invitation and a
   await untilText(late, "#problem", /room is full/);
   await screenshot(late, "full");
   await late.close();
-  // A busy machine can keep the first tab from answering in time. One of the two runs either way.
+  // On a busy machine the first tab may not respond in time. Either way, one of the two tabs keeps running.
   const second = await site.open(browser, host.link);
   const stopped = await until("one tab stops", async () => (await Promise.all([member, second].map(async (page) => /another tab/i.test(await textOf(page, "#problem")) && page))).find(Boolean));
   const running = stopped === member ? second : member;
@@ -82,14 +82,14 @@ test("a cut link, no storage, a full room, a second tab, an old invitation and a
   await untilText(running, "#problem", /does not know this room/);
 });
 
-test("two relays over NATS act as one, and neither a killed relay nor a killed NATS server loses a write", async (t) => {
+test("two relays share a room over NATS, and killing a relay or NATS loses no write", async (t) => {
   const site = new Site(t);
   let nats = await site.nats();
   const relays = [await site.relay("--nats", nats.url), await site.relay("--nats", nats.url)];
   const host = await site.serve(["--class", "--seats", 3, "--relay", relays[0].url, "--relay-token-file", site.token]);
   const [other, browser] = [await otherSite(site), await site.browser("chromium")];
   const page = await site.open(browser, other.url);
-  // Each relay has a seat, and the second has a majority.
+  // Each relay connects at least one voter, and the second relay connects a majority.
   const links = [0, 1, 1].map((at) => host.link.replace(relays[0].url, relays[at].url));
   await page.evaluate(async (links) => {
     const { join } = await import("/tab-join.js");
@@ -115,7 +115,7 @@ test("two relays over NATS act as one, and neither a killed relay nor a killed N
   assert.equal(await relays[0].kill("SIGTERM"), 0);
 });
 
-test("a relay speaks TLS, and a host and its tab keep their ids over a restart", async (t) => {
+test("a relay serves TLS, and a tab keeps its id and data across a host restart", async (t) => {
   const site = new Site(t);
   const [certificate, key] = ["relay.crt", "relay.key"].map((name) => join(site.folder, name));
   const request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=relay -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE";

@@ -1,6 +1,6 @@
-// Processes and browsers for the tests of tabs. All of them listen on loopback, and end with the test that started them.
+// Starts processes and browsers for the browser-tab tests. All listen on loopback and are killed when their test ends.
 //
-// The browsers resolve `lan.test` to loopback. A page from there is no secure context, like one from a LAN address.
+// The browsers resolve `lan.test` to loopback. As with a LAN address, a page from that host is not a secure context.
 
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -20,11 +20,11 @@ export const DIST = process.env.QUORUMSCOPE_PAGE ?? join(ROOT, "dist");
 export const ENGINES = ["chromium", "firefox"];
 export const PHONE = { width: 390, height: 844 };
 
-/** What does not come within this time does not come. */
+/** Timeout for polling, browser startup and page operations. */
 const PATIENCE_MS = 90_000;
 const QUIET = "--disable-gpu --disable-quic --no-first-run --disable-background-networking --disable-component-update --disable-sync";
 
-/** Tries until an attempt gives a truthy value, and returns that. */
+/** Retries `attempt` until it returns a truthy value, and returns that value. Throws after `PATIENCE_MS`. */
 export async function until(what, attempt) {
   let last = "it is not so";
   for (const end = Date.now() + PATIENCE_MS; Date.now() < end; await sleep(50)) {
@@ -41,7 +41,7 @@ function installed(...names) {
   return found;
 }
 
-/** Below the range that the system hands out, so that no client takes the port of a server while that restarts. */
+/** Stays below the ephemeral port range, so that no client takes a server's port while the server restarts. */
 let nextPort = 10_000 + (process.pid % 80) * 250;
 
 async function isFree(port) {
@@ -49,7 +49,7 @@ async function isFree(port) {
   return once(server, "listening").then(() => once(server.close(), "close"), () => false);
 }
 
-/** A port for which all these offsets are free. */
+/** Returns a base port such that `port + offset` is free for all `offsets`. */
 export async function freePort(offsets = [0]) {
   for (;;) {
     const port = (nextPort += 5);
@@ -57,7 +57,7 @@ export async function freePort(offsets = [0]) {
   }
 }
 
-/** Owns a folder, processes and browsers. `end` removes them all. */
+/** Test fixture that owns a temporary directory, processes and browsers. `end` cleans them all up. */
 export class Site {
   folder = mkdtempSync(join(tmpdir(), "quorumscope-tabs-"));
   token = join(this.folder, "relay.token");
@@ -79,7 +79,7 @@ export class Site {
     this.#ends.push(action);
   }
 
-  /** Starts a process. Its `said(pattern)` waits for a match in its output, and returns the first group. */
+  /** Starts a process. The handle's `said(pattern)` waits for a match in the output and returns capture group 1. */
   start(program, words, env = {}) {
     const child = spawn(program, words.map(String), { stdio: ["ignore", "pipe", "pipe"], env: { ...process.env, ...env } });
     const exited = once(child, "exit");
@@ -91,7 +91,7 @@ export class Site {
     return { pid: child.pid, kill, said, again: () => this.start(program, words, env) };
   }
 
-  /** `quorumscope relay` on a port of its own. */
+  /** Starts `quorumscope relay` on a free port. */
   async relay(...words) {
     const port = await freePort();
     const relay = this.start(BINARY, ["relay", "--listen", `127.0.0.1:${port}`, "--token-file", this.token, "--page", DIST, "--allow-host", "lan.test", ...words]);
@@ -105,7 +105,7 @@ export class Site {
     return { ...server, url: `nats://relay:p%40ss@127.0.0.1:${port}` };
   }
 
-  /** `quorumscope serve`, with the presenter's connection. `room()` is the last overview. */
+  /** Starts `quorumscope serve` and connects as the presenter. `room()` returns the latest room state. */
   async serve(words, { port, env } = {}) {
     port ??= await freePort();
     const lan = words.includes("--relay") ? [] : ["--public-url", `http://lan.test:${port}`];
@@ -119,12 +119,12 @@ export class Site {
     this.atEnd(() => socket.terminate());
     const wish = (wish) => socket.send(JSON.stringify(wish));
     const partOf = (node) => room.tabs.find((tab) => tab.node === node)?.part;
-    // The host refuses a vote until it has heard of the native nodes' configuration, so the wish is repeated.
+    // The host rejects a promotion to voter until it knows the native nodes' configuration, so retry the request.
     const seat = (node) => until(`n${node} gets a vote`, async () => partOf(node) === "voter" || (wish({ seat: node }), await sleep(200)));
     return { ...server, live, link, port, room: () => room, wish, partOf, seat };
   }
 
-  /** Daemons that take tabs, and their host. With `relay`, the tabs come through that one. */
+  /** Starts `count` daemons that accept tabs as members, and their host. Tabs connect through `relay` if given. */
   async daemons(count, relay, publicUrl = relay && `http://lan.test:${relay.port}`) {
     const ids = Array.from({ length: count }, (_, at) => at + 1);
     const [port, base, folder] = [await freePort(), await freePort(ids.flatMap((id) => [id, id + 100])), join(this.folder, "cluster")];
@@ -146,7 +146,7 @@ export class Site {
     return { host, nodes, ask };
   }
 
-  /** A browser on the profile of this name. `kill` ends it as a power cut would end its processes. */
+  /** Launches a browser with the named profile. `kill` sends SIGKILL to its process group to simulate a crash. */
   async browser(engine, profile = engine, more = []) {
     const userDataDir = join(this.folder, profile);
     mkdirSync(userDataDir, { recursive: true });
@@ -168,7 +168,7 @@ export class Site {
     const kill = async () => {
       try {
         process.kill(-browser.process().pid, "SIGKILL");
-      } catch {} // It has ended already.
+      } catch {} // The browser has already exited.
       await exited;
     };
     this.atEnd(kill);
@@ -188,13 +188,13 @@ export class Site {
   }
 }
 
-/** The state of the node on tab.html. */
+/** Returns the state of the node running in tab.html. */
 export const stateOf = (page) => page.evaluate(() => import("./tab.js").then(({ tab }) => tab.state));
 
-/** Calls a method of that node. */
+/** Calls a method on the node running in tab.html. */
 export const call = (page, method, ...words) => page.evaluate((method, words) => import("./tab.js").then(({ tab }) => tab[method](...words)), method, words);
 
-/** Waits until the node on tab.html runs in a state that fits, and returns that. */
+/** Waits until the node in tab.html is running and its state satisfies `fits`. Returns that state. */
 export const untilState = (page, what, fits) =>
   until(what, async () => {
     const state = await stateOf(page);
@@ -204,7 +204,7 @@ export const untilState = (page, what, fits) =>
 
 export const untilMember = (page) => untilState(page, "a member", ({ role }) => role !== "joining");
 
-/** Repeats an operation until it has a result. */
+/** Retries a method call until it succeeds, and returns its result. */
 export const surely = async (page, method, ...words) => (await until(`${method} ${words}`, async () => [await call(page, method, ...words)]))[0];
 
 export const textOf = (page, selector) => page.$eval(selector, (element) => element.textContent);
@@ -215,7 +215,7 @@ export const untilText = (page, selector, pattern) =>
     return pattern.test(text) ? text : Promise.reject(new Error(text));
   });
 
-/** Hides or shows a page, as locking a phone does. */
+/** Changes the page's visibility, as locking or unlocking a phone does. */
 export const setHidden = (page, hidden) =>
   page.evaluate((hidden) => {
     Object.defineProperty(document, "hidden", { value: hidden, configurable: true });
@@ -227,7 +227,7 @@ export async function screenshot(page, name) {
   await page.screenshot({ path: join(ROOT, `target/screenshots/tabs-${name}.png`) });
 }
 
-/** Lists what axe-core finds. */
+/** Returns the accessibility violations that axe-core finds. */
 export async function axe(page) {
   await page.evaluate(readFileSync(join(ROOT, "xtask/node_modules/axe-core/axe.min.js"), "utf8"));
   const { violations } = await page.evaluate(() => window.axe.run({ resultTypes: ["violations"], iframes: false }));

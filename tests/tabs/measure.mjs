@@ -1,7 +1,8 @@
-// What does a class cost a phone? `node tests/tabs/measure.mjs [PHONES]`, with a release build and the optimised page.
+// Measures a phone's join time and network traffic in a class: `node tests/tabs/measure.mjs [PHONES]`.
+// Use a release build and the optimised page.
 //
-// Chromium's own throttling does not slow a worker. So the slow phone is a browser whose processes are stopped for three
-// quarters of the time.
+// Chromium's CPU throttling does not apply to workers, so a slow phone is emulated by suspending the browser's
+// processes for three quarters of the time.
 
 import { otherSite } from "./site.mjs";
 import { proxy } from "./proxy.mjs";
@@ -10,7 +11,7 @@ import { PHONE, Site, median, sleep, until, untilMember } from "./harness.mjs";
 const phones = Number(process.argv[2] ?? 60);
 const [IDLE_S, JOINS, SLOWDOWN] = [20, 5, 4];
 
-/** Lets a browser run for one part in `SLOWDOWN`. Returns the function that ends this. */
+/** Throttles a browser to 1/`SLOWDOWN` of the time. Returns a function that stops the throttling. */
 function slowDown(browser) {
   let isSlow = true;
   const group = -browser.process().pid;

@@ -1,10 +1,10 @@
-// A TCP proxy that can be cut, and that counts the bytes towards its clients.
+// A TCP proxy that can simulate a network partition, and counts the bytes sent to its clients.
 
 import { once } from "node:events";
 import { connect, createServer } from "node:net";
 import { freePort } from "./harness.mjs";
 
-/** While `isCut`, connections stay open and carry nothing. They end with the cut, because their streams have gaps. */
+/** While `isCut` is set, connections stay open but drop all data. `mend` closes them, as their streams have gaps. */
 export async function proxy(site, target) {
   const [sockets, own] = [new Set(), { isCut: false, received: 0, port: await freePort() }];
   const server = createServer({ noDelay: true }, (client) => {

@@ -1,4 +1,4 @@
-// Another site that uses `join`, as a user of the npm package does. It can freeze its worker without a trace of an event.
+// A third-party site that calls `join` like a user of the npm package. It can freeze its worker without any event.
 
 import { once } from "node:events";
 import { readFile } from "node:fs/promises";
@@ -10,14 +10,14 @@ const TYPES = { ".js": "text/javascript", ".wasm": "application/wasm" };
 
 const PAGE = `<!doctype html><title>A site</title><link rel="icon" href="data:,">`;
 
-/** A synchronous request stops all of the worker's script, and leaves its socket and its transaction to the browser. */
+/** A synchronous request blocks the worker's script, while the browser keeps its socket and transaction open. */
 const FREEZER = `new BroadcastChannel("freeze").onmessage = () => {
   const request = new XMLHttpRequest();
   request.open("GET", "/frozen", false);
   request.send();
 };`;
 
-/** `frozen()` resolves once a worker is frozen, to the function that thaws it. */
+/** Starts the site. `frozen()` resolves once a worker is frozen, with a function that unfreezes the worker. */
 export async function otherSite(site) {
   const server = createServer(async ({ url }, response) => {
     if (url === "/frozen") return server.emit("frozen", () => response.writeHead(200, { "Cache-Control": "no-store" }).end());

@@ -1,4 +1,4 @@
-// Does a browser keep a node's promises? Each test runs in Chromium and in Firefox, on a page that is no secure context.
+// Tests that browsers persist a node's hard state. Each test runs in Chromium and Firefox, in an insecure context.
 
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
@@ -12,7 +12,7 @@ const FREEZES = 50;
 const promise = ({ node, term, votedFor }) => ({ node, term, votedFor });
 
 for (const engine of ENGINES) {
-  test(`${engine}: a vote survives a reload and SIGKILL, an old profile retires, and cleared storage gives a new id`, async (t) => {
+  test(`${engine}: a vote survives reload and SIGKILL, and a stale profile or cleared storage gets a new id`, async (t) => {
     const site = new Site(t);
     const { host, nodes, ask } = await site.daemons(2);
     let browser = await site.browser(engine);
@@ -28,7 +28,7 @@ for (const engine of ENGINES) {
     await until("the other daemon has the write", async () => (await (await ask(3 - leader, "/kv/city")).json()).value === "Delft");
     await untilState(page, "the daemon leads", (state) => state.leader === 3 - leader && state.votedFor === 3 - leader);
 
-    // Without its relay the tab hears of no newer term, so its store alone must hold the vote.
+    // With its relay stopped the tab cannot learn of a newer term, so the vote can only come from its own storage.
     process.kill(host.pid, "SIGSTOP");
     await untilState(page, "the silence", (state) => state.role === "pre-candidate");
     const voted = promise(await stateOf(page));
@@ -57,7 +57,7 @@ for (const engine of ENGINES) {
     await untilState(page, "another id", (state) => state.role === "learner" && state.node > successor.node);
   });
 
-  test(`${engine}: a second tab takes over from a frozen one, which sends nothing that it decides afterwards`, async (t) => {
+  test(`${engine}: a second tab takes over from a frozen tab and fences it`, async (t) => {
     const site = new Site(t);
     const [host, other, browser] = [await site.serve(["--nodes", 2, "--profile", "throughput"]), await otherSite(site), await site.browser(engine)];
     const pages = [await site.open(browser, other.url), await site.open(browser, other.url)];

@@ -5,12 +5,12 @@ import { once } from "node:events";
 import { createServer } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 
-/** What does not come within this time does not come. */
+/** Timeout for polling. A single WebDriver request may take twice as long. */
 const PATIENCE_MS = 60_000;
-/** The key under which WebDriver names an element. */
+/** The JSON key of a WebDriver element reference. */
 const ELEMENT = "element-6066-11e4-a52e-4f735466cecf";
 
-/** Each engine's command and capabilities. WebKitGTK has no headless mode, so it gets a virtual screen. */
+/** Each engine's driver command and capabilities. WebKitGTK has no headless mode, so it runs under Xvfb. */
 export const ENGINES = {
   firefox: [["geckodriver"], { "moz:firefoxOptions": { args: ["-headless"] } }],
   webkit: [["xvfb-run", "--auto-servernum", "--server-args=-screen 0 1600x1100x24", "WebKitWebDriver"], {}],
@@ -25,7 +25,7 @@ async function freePort() {
   return port;
 }
 
-/** Tries until an attempt gives a truthy value, and returns that. */
+/** Retries `attempt` until it returns a truthy value, and returns that value. Throws after `PATIENCE_MS`. */
 async function patiently(what, attempt) {
   let last = "it is not so";
   for (const end = Date.now() + PATIENCE_MS; Date.now() < end; await sleep(100)) {
@@ -35,11 +35,11 @@ async function patiently(what, attempt) {
   throw new Error(`${what}: ${last}`);
 }
 
-/** Opens a window of an engine. Call `close` to end the browser and its driver. */
+/** Opens a browser window with the given engine. Call `close` to stop the browser and its driver. */
 export async function open(engine) {
   const [[program, ...options], alwaysMatch] = ENGINES[engine];
   const port = await freePort();
-  // Its own process group, so that one signal also ends the screen and the browser.
+  // Use a separate process group, so that one signal also stops Xvfb and the browser.
   const driver = spawn(program, [...options, `--port=${port}`], { stdio: "ignore", detached: true });
   await once(driver, "spawn").catch(() => Promise.reject(new Error(`${program} is not installed; see CONTRIBUTING.md`)));
   const stop = () => driver.exitCode === null && process.kill(-driver.pid);
@@ -70,9 +70,9 @@ export async function open(engine) {
     version: capabilities.browserVersion,
     /** Runs a function in the page. */
     run,
-    /** Runs it until it returns a truthy value. */
+    /** Runs a function in the page until it returns a truthy value. */
     until: (what, script, ...args) => patiently(what, () => run(script, ...args)),
-    /** Loads an address anew, even if only its fragment differs. */
+    /** Loads a URL with a full page load, even if only the fragment differs. */
     visit: (url) => ask("/url", { url: "about:blank" }).then(() => ask("/url", { url })),
     reload: () => ask("/refresh", {}),
     click: (selector) => act(selector, "click", {}),

@@ -1,8 +1,8 @@
-// Contact sheets of all lesson pages and of the classic pictures, after `cargo xtask page`:
+// Renders contact sheets of all lesson pages and of the classic scenarios. Run after `cargo xtask page`:
 //
 //   node tests/walk/sheets.mjs [--only TEXT] [wide-dark] [lecture-light] [phone-dark] …
 //
-// A look is a window (wide, lecture, phone) and a theme. Without one, it takes all six. The sheets go to target/sheets.
+// Each argument names a viewport (wide, lecture, phone) and a theme; the default is all six. Writes to target/sheets.
 
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
@@ -19,7 +19,7 @@ const SHEET_WIDTH = 1900;
 const OUT = join(ROOT, "target/sheets");
 
 const marks = (count) => Array(count).fill("Shift+ArrowRight");
-/** A built-in scenario, and the keys that lead to its picture. */
+/** Built-in scenarios, each with the key presses that lead to the state to capture. */
 const CLASSICS = [
   ["Leader crash", ["x", "1", "3", "Enter", ...marks(2)]],
   ["PBFT's normal case", marks(2)],
@@ -30,7 +30,7 @@ const CLASSICS = [
   ["Snapshot install", marks(2)],
 ];
 
-/** Shoots each page of a lesson before and after its answer. Names the pages whose text needs scrolling. */
+/** Takes a screenshot of each lesson page before and after answering. Logs the pages whose text overflows. */
 async function lesson(page, look, id) {
   const shots = { asked: [], answered: [] };
   await page.evaluate((hash) => (location.hash = hash), `#learn=${id}${look.startsWith("lecture") ? "&lecture" : ""}`);

@@ -1,8 +1,8 @@
-// One walk through dist/ in each engine: a lesson, a crash, a link, the story and a figure.
+// Cross-browser smoke test of dist/: a lesson, a node crash, a share link, the log viewer and a figure.
 //
 //   node tests/walk/walk.mjs [firefox] [webkit] [chromium]
 //
-// It leaves a screenshot of each step in target/walk.
+// Saves a screenshot of each step in target/walk.
 
 import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -13,7 +13,7 @@ import { ENGINES, open } from "./driver.mjs";
 const END_KEY = "\uE010";
 const id = (name) => `[data-testid="${name}"]`;
 
-/** WebDriver has no console, so each page writes its errors into the tab's storage. */
+/** WebDriver cannot read the console, so each page records its errors in `sessionStorage`. */
 function listen() {
   const note = (text) => (sessionStorage.errors = `${sessionStorage.errors ?? ""}${location.pathname}: ${text}\n`);
   addEventListener("error", (event) => note(event.message ?? `cannot load ${event.target.src ?? event.target.href}`), true);
@@ -26,7 +26,7 @@ const text = (selector) => document.querySelector(selector)?.textContent;
 const leader = (not) => [...document.querySelectorAll('[data-role="leader"][data-status="up"]')].map((node) => node.dataset.node).find((node) => node !== not);
 const nodes = () => [...document.querySelectorAll("[data-node]")].map(({ dataset: it }) => [it.node, it.role, it.term, it.status].join()).join(" ");
 
-/** The steps, in order. What one returns must be the same in all engines. */
+/** The test steps, in order. Each step must return the same value in all engines. */
 const STEPS = {
   async lesson(tab, url) {
     await tab.visit(`${url}/#learn=first-election`);
@@ -67,7 +67,7 @@ const STEPS = {
   },
 
   async story(tab) {
-    // The logs go from the laboratory to the story, as a drop from a file manager does.
+    // Simulate dropping log files on the laboratory, which passes them to the log viewer (story.html).
     await tab.run(async () => {
       const dataTransfer = new DataTransfer();
       for (const name of [1, 2, 3].map((member) => `hashicorp-raft-${member}.log`)) {

@@ -1,5 +1,5 @@
-// Does `quorumscope open` name the true cause of a leader change? (`cargo xtask etcd-causes` calls this.)
-// Makes incidents on real etcd (incident.mjs), gives `open` the logs alone, and compares its answer with the truth.
+// Checks that `quorumscope open` finds the true cause of a leader change. Called by `cargo xtask etcd-causes`.
+// Injects faults into real etcd (incident.mjs), gives `open` only the logs, and compares its result with truth.json.
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { checkMachine, fail, isolated } from "./network.mjs";
 
-/** Each fault, and the cause that a story must give for it. */
+/** Maps each injected fault to the cause that the analysis must report. */
 const CAUSES = {
   killed: "process_ended",
   paused: "paused",
@@ -19,7 +19,7 @@ const CAUSES = {
   restarted: "shutdown",
   removed: "configuration_change",
 };
-/** A fault does not always end a leader's term. Such a run shows nothing, so it is made again. */
+/** A fault does not always end the leader's term. Such a run is useless, so it is retried. */
 const ATTEMPTS = 3;
 
 const USAGE = `Usage: cargo xtask etcd-causes [OPTIONS]
@@ -68,10 +68,10 @@ async function make(root, options) {
   return runs.map(run => run.folder);
 }
 
-/** The verdict on one run, and what `open` said. */
+/** Returns the verdict for one run and the cause that `open` reported. */
 function judge(binary, folder, truth) {
   const logs = readdirSync(folder).filter(name => name.endsWith(".log"));
-  // The folder's name tells the cause, so `open` gets the bare names of the files.
+  // The directory name reveals the cause, so `open` gets only the file names.
   const opened = spawnSync(binary, ["open", "--json", ...logs], { cwd: folder, maxBuffer: Infinity });
   if (opened.error) fail(`Cannot run ${binary}: ${opened.error.message}`);
   if (opened.status !== 0) return ["wrong", `exit code ${opened.status} ${opened.stderr}`.trim()];
@@ -85,12 +85,12 @@ function judge(binary, folder, truth) {
   const { cause, sure } = hit.ending;
   const said = `${sure ? "" : "probably "}${cause}`;
   if (cause === CAUSES[truth.cause]) return [sure ? "right" : "unsure", said];
-  // "network_cut" also stands for a cut whose direction the logs do not tell.
+  // "network_cut" also covers a partition whose direction cannot be inferred from the logs.
   if (cause === "unknown" || (cause === "network_cut" && truth.cause === "cut-one-way")) return ["unsure", said];
   return ["wrong", said];
 }
 
-/** Prints the table and each run that is not right. Returns whether none is wrong. */
+/** Prints the summary table and each "unsure" or "wrong" run. Returns true if no run is "wrong". */
 function report(binary, folders) {
   const table = {};
   for (const folder of folders) {

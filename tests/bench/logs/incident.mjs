@@ -1,7 +1,7 @@
 // node incident.mjs FOLDER MEMBERS CAUSE[,CAUSE…] NUMBER ETCD [ETCD'S OPTIONS…] (start it with `isolated`)
-// Starts etcd under a light load, injects a fault into the leader, heals it, and leaves the logs and truth.json in
-// FOLDER. The truth names the leader and the term, because a busy machine also elects by chance. Several causes come
-// one after the other; the truth then tells the last, and lists the others as `earlier`.
+// Starts etcd under a light load, injects a fault into the leader, heals it, and writes the logs and truth.json to
+// FOLDER. truth.json records the leader and term, because a busy machine also causes spurious elections. Multiple
+// causes are injected in sequence; truth.json then describes the last one and lists the others under `earlier`.
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
@@ -10,7 +10,7 @@ import { eventually, machines } from "./network.mjs";
 
 /** etcd removes a member only if the others have been connected for five seconds. */
 const SETTLE_MS = 6000;
-/** How long faults last, by the run's number. etcd notices a silent connection after five seconds: some end before. */
+/** Fault durations by run number. Some are shorter than the five seconds that etcd needs to detect a dead link. */
 const HOLDS_MS = [8000, 12_000, 4000, 20_000, 6000];
 const SYNC_DELAYS_MS = [3100, 4000, 2600, 6000, 3500];
 const WRITE_EVERY_MS = 200;
@@ -52,7 +52,7 @@ async function call(member, path, body) {
   return answer.json();
 }
 
-/** The leader and the term on which all of `some` agree. */
+/** Returns the leader and term if all members in `some` agree on them, and a falsy value otherwise. */
 async function agreed(some) {
   const states = await Promise.all(some.map(async member => (await call(member, "/debug/vars"))["raft.status"]));
   states.forEach((state, index) => (some[index].id = state.id));
@@ -74,7 +74,7 @@ async function stop(leader, signal) {
   return { detail: signal, heal: () => start(leader) };
 }
 
-/** Each injects its fault, and returns a description and the cure. */
+/** Each function injects a fault, and returns a description and, if the fault can be undone, a `heal` function. */
 const FAULTS = {
   killed: leader => stop(leader, "SIGKILL"),
   restarted: leader => stop(leader, "SIGTERM"),
@@ -97,7 +97,7 @@ const FAULTS = {
   },
   async removed(leader, [other]) {
     const asked = pick([other, leader]);
-    // A leader that removes itself may end before it answers. The election shows whether the call worked.
+    // A leader that removes itself may exit before responding. The next election shows whether the call worked.
     await call(asked, "/v3/cluster/member/remove", { ID: decimal(leader) }).catch(() => {});
     return { detail: `through ${asked.name}`, gone: true };
   },
@@ -120,7 +120,7 @@ async function incident(cause) {
 }
 
 const began = Date.now();
-// The member that starts first tends to lead. It changes with the run.
+// The member that starts first tends to become leader, so rotate the start order by run number.
 for (const index of members.keys()) start(members[(index + Number(number) - 1) % members.length]);
 await eventually("the cluster has a leader", () => agreed(members));
 let writes = 0;

@@ -1,11 +1,11 @@
-// Machines on one switch, made of network namespaces. Use it only in a process that `isolated` started: there it
-// needs no root, touches no real interface, and every server ends with that process.
+// Emulates machines on one switch with network namespaces. Use only in a process started by `isolated`: there it
+// needs no root, touches no real interface, and every server exits with that process.
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { openSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
-/** How long any one step may take. Elections take seconds; the rest is for a busy machine. */
+/** Timeout for each step. Elections take seconds; the remainder is margin for a busy machine. */
 const PATIENCE_MS = 40_000;
 
 // Debian keeps `ip` and `nft` outside an ordinary user's PATH.
@@ -14,13 +14,13 @@ process.env.PATH += ":/usr/sbin:/sbin";
 const UNSHARE = ["--map-root-user", "--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"];
 const PACKAGES = { unshare: "util-linux", nsenter: "util-linux", ip: "iproute2", nft: "nftables", strace: "strace" };
 
-/** Ends the program with exit code 2. */
+/** Prints `sentence` to stderr and exits with code 2. */
 export function fail(sentence) {
   console.error(sentence);
   process.exit(2);
 }
 
-/** Says what this machine lacks, and ends the program. `more` maps further programs to their packages. */
+/** Exits with an error if a required program or user namespaces are missing. `more` maps extra programs to packages. */
 export function checkMachine(more) {
   const missing = Object.entries({ ...PACKAGES, ...more })
     .filter(([program]) => spawnSync(program, ["--version"]).error)
@@ -31,13 +31,13 @@ export function checkMachine(more) {
   }
 }
 
-/** Runs a script in namespaces of its own, and tells whether it succeeded. */
+/** Runs a script in new namespaces, and returns whether it succeeded. */
 export async function isolated(script, words) {
   const child = spawn("unshare", [...UNSHARE, process.execPath, script, ...words], { stdio: "inherit" });
   return (await once(child, "exit"))[0] === 0;
 }
 
-/** Asks until the answer is truthy. An error counts as "not yet". */
+/** Polls `ask` until it returns a truthy value, ignoring errors. Throws after `PATIENCE_MS`. */
 export async function eventually(what, ask) {
   for (const end = Date.now() + PATIENCE_MS; Date.now() < end; await sleep(200)) {
     const answer = await ask().catch(() => undefined);
@@ -60,13 +60,16 @@ class Machine {
       nsenter ${this.enter} sh -ec 'ip link set lo up; ip address add ${this.ip}/24 dev eth0; ip link set eth0 up'`);
   }
 
-  /** Starts the server. Its log grows over restarts. */
+  /** Starts the server. Restarts append to the same log. */
   start(program, words) {
     this.process = spawn("nsenter", [this.enter, program, ...words], { stdio: ["ignore", this.log, this.log] });
     this.ended = once(this.process, "exit");
   }
 
-  /** Drops packets from and to the other machines. Each side is an nftables match; "" matches all. Clients pass. */
+  /**
+   * Drops packets from and to the other machines, but not clients. `input` and `output` are nftables matches;
+   * "" matches all packets.
+   */
   drop({ input, output }) {
     const chain = (hook, address, match) =>
       match === undefined
@@ -81,7 +84,7 @@ class Machine {
   }
 }
 
-/** Makes up to nine machines. They write their logs into `folder`. */
+/** Creates `count` machines (at most nine), which write their logs to `folder`. */
 export function machines(folder, count) {
   shell(`mount -t tmpfs tmpfs /run
     ip link set lo up

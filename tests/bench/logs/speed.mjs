@@ -1,6 +1,6 @@
-// How fast does `quorumscope open` read logs, beside jq? (`cargo xtask bench-logs` calls this.)
-// Records six incidents on five members of real etcd, stretches them to the requested size, and times both programs on
-// the same files. Speeds are by processor time. Other work on the machine still lowers them, so use a quiet one.
+// Compares the log throughput of `quorumscope open` with that of jq. Called by `cargo xtask bench-logs`.
+// Records six incidents on a real five-member etcd cluster, pads the logs to the requested size, and times both
+// programs on the same files. Throughput is based on CPU time, but other load still lowers it, so use an idle machine.
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -14,9 +14,9 @@ const LEAST_MB_PER_SECOND = 300;
 const MOST_MEMORY_MB = 200;
 const LEAST_TIMES_JQ = 10;
 const CAUSES = "killed,paused,slow-disk,transfer,cut-both-ways,restarted";
-/** Five busy members write about a megabyte in this time. */
+/** Time in which five busy members log about one megabyte. */
 const MS_PER_MB = 200_000;
-/** What an operator would ask jq. Raw input lets it pass over the lines of gRPC, which are no JSON. */
+/** A typical operator's jq query. Raw input lets jq skip gRPC's log lines, which are not JSON. */
 const FILTER = 'fromjson? | select(.caller | startswith("raft/"))';
 
 const USAGE = `Usage: cargo xtask bench-logs [OPTIONS]
@@ -35,7 +35,7 @@ async function make(folder, megabytes) {
   rmSync(run, { recursive: true });
 }
 
-/** Runs a program under GNU time, which writes its line last. */
+/** Runs a program under GNU time, whose report is the last line of stderr. */
 function measure(words) {
   const ran = spawnSync("time", ["--format=%U %S %M", ...words], { maxBuffer: Infinity, encoding: "utf8" });
   if (ran.status !== 0) fail(`${words[0]} failed: ${ran.stderr}`);

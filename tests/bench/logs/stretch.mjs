@@ -1,10 +1,10 @@
-// Stretches a short real run (incident.mjs) over hours: moves its incidents apart and fills the calm between them with
-// routine lines. Those come from routine.ndjson, which etcd 3.4.23 wrote under a load like that of Kubernetes.
+// Stretches a short real run (incident.mjs) over hours: moves its incidents apart and fills the gaps with routine log
+// lines. Those come from routine.ndjson, which etcd 3.4.23 wrote under a Kubernetes-like load.
 import { closeSync, openSync, readdirSync, readFileSync, writeSync } from "node:fs";
 import { join } from "node:path";
 
 const ROUTINE = readFileSync(new URL("routine.ndjson", import.meta.url), "utf8").split(/(?<=\n)/);
-/** Lines that come together, by their numbers in the file, and how many of 100 groups they make. */
+/** Groups of lines that are logged together: their indices in the file, and the group's frequency in percent. */
 const GROUPS = [
   [[0, 1], 70], // A slow read and its trace: most of what a busy etcd writes.
   [[2], 26], // The trace of a write.
@@ -15,14 +15,14 @@ const GROUP_BYTES = Buffer.byteLength(GROUPS.join("")) / GROUPS.length;
 /** The member that wrote the routine lines. */
 const WRITER = "8e9e05c52164694d";
 const TIME = /\d{4}-\d\d-\d\dT[\d:.]+Z/g;
-/** A calm starts this long before a fault, so the run's start and each incident keep their real pace. */
+/** Each gap is inserted this long before a fault, so that startup and each incident keep their real timing. */
 const LEAD_MS = 1000;
 const WRITE_CHARACTERS = 1 << 20;
 
 const shifted = (text, ms) => text.replace(TIME, time => new Date(Date.parse(time) + ms).toISOString());
 const timeOf = line => Date.parse(line.match(TIME)?.[0]);
 
-/** Writes groups of routine lines over `ms` from `begin`. The same seed gives the same lines. */
+/** Writes about `bytes` of routine lines, spread over `ms` starting at `begin`. Deterministic for a given `seed`. */
 function fill(file, id, seed, begin, ms, bytes) {
   const random = () => (seed = (seed * 48271) % 2147483647) / 2147483647;
   const count = Math.round(bytes / GROUP_BYTES);
@@ -41,7 +41,7 @@ function fill(file, id, seed, begin, ms, bytes) {
   }
 }
 
-/** Writes the run in `from` to `to`, with about this many `bytes` and `ms` in all. Returns the faults, moved too. */
+/** Copies the logs in `from` to `to`, padded to about `bytes` and `ms` in total. Returns the time-shifted faults. */
 export function stretch(from, to, { bytes, ms }) {
   const { earlier = [], ...last } = JSON.parse(readFileSync(join(from, "truth.json")));
   const faults = [...earlier, last];

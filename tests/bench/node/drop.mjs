@@ -1,4 +1,4 @@
-// Drops logs on story.html of the built page, and measures the time to the picture and the page's longest task.
+// Drags and drops logs onto the built story.html, and measures the time to render and the longest main-thread task.
 //
 //     node tests/bench/node/drop.mjs FILE_OR_FOLDER…
 
@@ -16,7 +16,7 @@ if (paths.length === 0) {
 const bytesOf = (path) =>
   statSync(path).isDirectory() ? readdirSync(path).reduce((sum, name) => sum + bytesOf(join(path, name)), 0) : statSync(path).size;
 
-/** Runs in the page. `measured` resolves after the frame that paints the picture. */
+/** Runs in the page. `window.measured` resolves after the frame that paints the lanes. */
 function observe() {
   const tasks = [];
   const observer = new PerformanceObserver((list) => tasks.push(...list.getEntries()));
@@ -46,7 +46,7 @@ try {
     await page.evaluate(observe);
     await drop(page, paths);
     const { pictureMs, longestMs, elements } = await page.evaluate(() => window.measured);
-    // The browser reports no task under 50 ms.
+    // The Long Tasks API does not report tasks under 50 ms.
     const longest = longestMs > 0 ? `${Math.round(longestMs)} ms` : "under 50 ms";
     console.log(`run ${run}: picture after ${Math.round(pictureMs)} ms, longest task ${longest}, ${elements} elements`);
     times.push(pictureMs);

@@ -1,10 +1,10 @@
 // node load.mjs ROUNDS OLD_SERVER OLD_PAGE NEW_SERVER NEW_PAGE (`cargo xtask bench-load` calls this)
-// Times cold visits on a slow connection and a slow processor. Each page comes from its own `quorumscope serve`.
+// Times cold page loads with network and CPU throttling. Each build is served by its own `quorumscope serve`.
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { launch } from "../../../wasm/package/element/test/harness.mjs";
 
-/** Chrome DevTools' preset "Fast 3G", in milliseconds and bytes a second. */
+/** Chrome DevTools' "Fast 3G" preset, in milliseconds and bytes per second. */
 const FAST_3G = { offline: false, latency: 562.5, downloadThroughput: 180_000, uploadThroughput: 84_375 };
 const CPU_SLOWDOWN = 4;
 
@@ -19,7 +19,7 @@ async function serve(program, page) {
   throw new Error(`${program} printed no address`);
 }
 
-/** Runs in the page. The cluster counts as interactive once a crash by hand has come back from the simulation. */
+/** Runs in the page. The page counts as interactive once a click on the crash button has visibly crashed a node. */
 async function watch() {
   const frame = () => new Promise(requestAnimationFrame);
   const painted = async selector => {

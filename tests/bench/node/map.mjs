@@ -1,12 +1,12 @@
-// Measures the frames of map.html with 200 nodes: `node tests/bench/node/map.mjs`, after `cargo xtask page`.
+// Measures frame times of map.html with 200 nodes: `node tests/bench/node/map.mjs`, after `cargo xtask page`.
 //
-// A frame is all that the main thread does from the start of one frame to the next: the engine's answer, the scripts,
-// style, layout, paint and garbage collection. Other threads simulate and rasterise. Chromium's trace gives each task's
-// length and its processor time, which differ on a busy machine. The table also has the speed that the run has kept.
+// Frame time covers all main-thread work from the start of one frame to the next: handling the engine's response,
+// scripts, style, layout, paint and garbage collection. Other threads simulate and rasterise. Chromium's trace gives
+// each task's wall time and CPU time, which differ on a busy machine. The table also shows the playback speed achieved.
 
 import { DIST, launch, newTab, serve } from "../../../wasm/package/element/test/harness.mjs";
 
-/** Each case runs at the speed of real time, from 4 s of simulated time to its end. A failed zone is down by 20 s. */
+/** Each case plays in real time, from 4 s of simulated time to its end time (in s). A failed zone is down by 20 s. */
 const CASES = [
   ["calm", 10, () => {}],
   ["a zone of 40 nodes fails", 22, async (page) => {

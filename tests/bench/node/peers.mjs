@@ -1,5 +1,6 @@
-// Runs the peer loop of the wasm module that lies beside this file; prints what was seen as JSON.
-// Arguments: contender, nodes, bytes of a command, batch, commands of the warm-up, commands, commands between compactions.
+// Runs the peer benchmark loop of the wasm module next to this file, and prints the result as JSON.
+// Arguments: implementation, nodes, bytes per command, batch size, warm-up commands, measured commands, and commands
+// between compactions.
 import { createRequire } from "node:module";
 
 const { Loop, contenders } = createRequire(import.meta.url)("./peers.cjs");
