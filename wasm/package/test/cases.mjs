@@ -1,4 +1,4 @@
-// The package's tests. They import nothing of Node, so that `cargo xtask embed-matrix` can run them in every runtime.
+// The package's tests. They use no Node APIs, so that `cargo xtask embed-matrix` can run them in every runtime.
 import init, { Simulation } from "quorumscope";
 
 export const cases = new Map();
@@ -22,7 +22,7 @@ function throws(attempt, fits) {
   throw new Error(`${attempt} did not throw`);
 }
 
-/** Runs all cases. Returns their number and one digest for each protocol; every runtime must return the same text. */
+/** Runs all cases. Returns the case count and one digest per protocol; every runtime must return the same string. */
 export async function runAll() {
   await init();
   for (const check of cases.values()) await check();
@@ -36,7 +36,7 @@ export async function runAll() {
   return `${cases.size} passed: ${digests.join(" ")}`;
 }
 
-test("a cluster elects, loses and replaces a leader, and commits what is proposed", () => {
+test("a cluster replaces a crashed leader and commits a proposal", () => {
   const sim = new Simulation({ protocol: "raft", nodes: 5, seed: 7, records: true });
   const leader = () => sim.view().nodes.find((node) => node.role === "leader" && node.liveness === "up")?.id;
   sim.runUntil(2000);
@@ -57,7 +57,7 @@ test("a cluster elects, loses and replaces a leader, and commits what is propose
   sim.free();
 });
 
-test("going back repeats the run, and a fork goes its own way", () => {
+test("seeking back restores the digest, and a fork is independent", () => {
   const sim = new Simulation({ nodes: 3, seed: 1 });
   sim.runUntil(1000);
   const [digest, fork] = [sim.digest(), sim.fork()];
@@ -69,7 +69,7 @@ test("going back repeats the run, and a fork goes its own way", () => {
   equal([sim.digest(), fork.digest()], [digest, digest]);
 });
 
-test("a run of another machine takes its commands in words", () => {
+test("a workflow state machine accepts text commands", () => {
   const sim = new Simulation({ scenario: 'protocol = "raft"\nnodes = 3\nmachine = "workflow"\n' });
   sim.runUntil(2000);
   sim.propose({ command: "create case c1 open" });
@@ -82,7 +82,7 @@ test("a run of another machine takes its commands in words", () => {
   throws(() => store.propose({ command: "create case c1 open" }), (error) => error.code === "bad-operation");
 });
 
-test("a wrong argument throws an Error with a code and leaves the run as it was", () => {
+test("an invalid argument throws an Error with a code and leaves the simulation unchanged", () => {
   const sim = new Simulation({ nodes: 3 });
   const before = sim.digest();
   const throwing = { get seed() { throw new TypeError("no"); } };
@@ -108,13 +108,13 @@ test("a wrong argument throws an Error with a code and leaves the run as it was"
   equal(sim.digest(), before);
 });
 
-test("disposing frees a run", () => {
+test("Symbol.dispose frees the simulation", () => {
   const sim = new Simulation({ nodes: 3 });
   sim[Symbol.dispose]();
   throws(() => sim.now(), (error) => error instanceof Error);
 });
 
-test("a second init keeps the runs of the first", async () => {
+test("a second init() keeps existing simulations", async () => {
   const sim = new Simulation({ nodes: 3 });
   sim.runUntil(100);
   await init();

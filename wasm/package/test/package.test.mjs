@@ -1,4 +1,4 @@
-// Does the package work as it is packed? `./test package` runs this in a project that has installed it.
+// Tests the packed npm package. `./test package` runs this file in a project that has installed it.
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { readFileSync, readdirSync } from "node:fs";
@@ -13,7 +13,7 @@ const { memory } = await init();
 
 for (const [name, check] of cases) test(name, check);
 
-test("CommonJS asks for init, and then gives the same run", async () => {
+test("the CommonJS build requires init() and matches the ES module build", async () => {
   const common = createRequire(import.meta.url)("quorumscope");
   assert.throws(() => new common.Simulation(), { code: "not-initialized" });
   await common.init();
@@ -22,7 +22,7 @@ test("CommonJS asks for init, and then gives the same run", async () => {
   assert.equal(runs[0].digest(), runs[1].digest());
 });
 
-test("a long run grows the memory in a few steps", () => {
+test("a long simulation grows wasm memory in few steps", () => {
   const scenario = 'protocol = "raft"\nnodes = 5\nuntil = "3600s"\n[[client]]\nid = "c1"\noperations = 10000\n';
   const sim = new Simulation({ scenario });
   const sizes = new Set();
@@ -35,11 +35,11 @@ test("a long run grows the memory in a few steps", () => {
   sim.free();
 });
 
-test("a server can import the element", async () => {
+test("the element can be imported without a DOM", async () => {
   assert.equal(typeof (await import("quorumscope/element")).create, "function");
 });
 
-test("the provenance lists every file with its digest", () => {
+test("provenance.json lists every file with its digest", () => {
   const { files, version } = JSON.parse(read("provenance.json"));
   assert.equal(version, JSON.parse(read("package.json")).version);
   assert.deepEqual([...Object.keys(files), "provenance.json"].sort(), readdirSync(installed).sort());

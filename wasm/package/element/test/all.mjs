@@ -1,4 +1,5 @@
-// The browser tests of the element, the story, the map and the still picture, in one process so that they share a browser: `./test element`.
+// Browser tests of the element, the log viewer, the map and the loading placeholder: `./test element`.
+// They run in one process so that they share a browser.
 
 import "./playing.mjs";
 import "./hosts.mjs";

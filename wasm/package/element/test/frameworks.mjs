@@ -1,4 +1,4 @@
-// The element in React, Vue and Svelte: properties go in, events come out, and unmounting frees the run.
+// Tests the element in React, Vue and Svelte: setting properties, receiving events, and cleanup on unmount.
 
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
@@ -9,7 +9,7 @@ import { events, inTab, visit, work } from "./pages.mjs";
 const SVELTE = `<script>let nodes = $state(3);</script>
   <quorum-scope {nodes} {captions} autoplay start={0} speed={50} onqs-caption={() => (nodes = 5)}></quorum-scope>`;
 
-/** Each application shows three nodes, and five once it hears of the caption. */
+/** Each application shows three nodes, and switches to five when it receives the caption event. */
 const APPLICATIONS = {
   React: `import React from "react";
     import { createRoot } from "react-dom/client";

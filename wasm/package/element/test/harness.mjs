@@ -1,4 +1,4 @@
-// A browser, a server and axe-core for tests under `node --test`. The packages come from xtask/package.json.
+// Browser, static server and axe-core helpers for `node --test`. The dependencies are in xtask/package.json.
 
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
@@ -32,7 +32,7 @@ export function launch() {
   });
 }
 
-/** Serves a folder on loopback. `files` maps further paths to their content, and `headersOf` a path to headers. */
+/** Serves a directory on loopback. `files` maps extra paths to their content; `headersOf` returns a path's headers. */
 export async function serve(folder, headersOf = () => ({})) {
   const files = new Map([["/favicon.ico", ""]]);
   const server = createServer(async (request, response) => {
@@ -46,7 +46,7 @@ export async function serve(folder, headersOf = () => ({})) {
   return { url: `http://127.0.0.1:${server.address().port}`, files, close };
 }
 
-/** Opens a tab. Its `messages` lists the console and uncaught errors, and its `fetched` the requested paths. */
+/** Opens a tab. `messages` collects console output and uncaught errors, and `fetched` collects requested paths. */
 export async function newTab(browser, options) {
   const page = Object.assign(await browser.newPage(options), { messages: [], fetched: [] });
   page.setDefaultTimeout(60_000);
@@ -56,7 +56,7 @@ export async function newTab(browser, options) {
   return page;
 }
 
-/** Drops files or folders of the disk on a page, as a file manager does. */
+/** Simulates dragging local files or directories from a file manager onto a page. */
 export async function drop(page, files) {
   const devtools = await page.context().newCDPSession(page);
   for (const type of ["dragEnter", "dragOver", "drop"]) {
@@ -64,7 +64,7 @@ export async function drop(page, files) {
   }
 }
 
-/** Lists what axe-core finds, one line for each element. */
+/** Returns the accessibility violations that axe-core finds, one line per element. */
 export async function axe(page) {
   await page.evaluate(tool("axe-core").source);
   const { violations } = await page.evaluate(() => window.axe.run({ resultTypes: ["violations"] }));

@@ -1,4 +1,4 @@
-// How a figure treats the page around it: bytes, layout, keys, theme, policies and memory.
+// Tests a figure's effect on its host page: download size, layout, keyboard, theme, CSP and memory.
 
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -15,7 +15,7 @@ const policy = (scripts) =>
   `<meta http-equiv="Content-Security-Policy" content="default-src 'self'; script-src ${scripts}">${LOADER}`;
 const ownFiles = (page) => page.fetched.filter((path) => path.startsWith("/quorum-scope"));
 
-inTab("an unseen figure costs at most 15 KB, and a running Raft figure 285 KB in brotli", async (page) => {
+inTab("an off-screen figure downloads at most 15 KB, and a running Raft figure 285 KB with brotli", async (page) => {
   const bytes = (pack) => ownFiles(page).reduce((sum, path) => sum + pack(readFileSync(join(DIST, path))).length, 0);
   await visit(page, GAP + figureWith('autoplay speed="100" pause-at="none"'));
   assert.equal(await work(page), 0);
@@ -27,7 +27,7 @@ inTab("an unseen figure costs at most 15 KB, and a running Raft figure 285 KB in
   assert.ok(unseen <= 15_000 && running <= 285_000, ownFiles(page).join(" "));
 });
 
-inTab("nothing shifts while an element and a code block load and play", async (page) => {
+inTab("loading and playing an element and a code block causes no layout shift", async (page) => {
   await page.setViewportSize({ width: 800, height: 1500 });
   await visit(page, `${figureWith('autoplay speed="50"')}<pre><code>${escaped(BLOCK)}</code></pre><p>Text below.</p>`);
   await events(page, "ready", 2);
@@ -35,7 +35,7 @@ inTab("nothing shifts while an element and a code block load and play", async (p
   assert.equal(await page.evaluate(() => waitFrames(3).then(() => seen.shift)), 0);
 });
 
-inTab("figures follow the code blocks that navigation brings and takes", async (page) => {
+inTab("figures are added and removed with dynamically inserted code blocks", async (page) => {
   await visit(page, '<pre>nodes = 5</pre><div id="content"></div>');
   const show = (html) => page.evaluate((html) => void (content.innerHTML = html), html);
   const lines = BLOCK.split("\n").map((line) => `<span class="token-line">${escaped(line) || "\n"}<br></span>`);
@@ -58,7 +58,7 @@ inTab("figures follow the code blocks that navigation brings and takes", async (
   assert.equal(await page.getAttribute("#open", "href"), null);
 });
 
-inTab("keys stay inside a figure until Escape, and it takes neither focus nor wheel", async (page) => {
+inTab("a figure captures keys until Escape, and steals neither focus nor wheel events", async (page) => {
   await visit(page, figureWith('start="500ms" speed="0.01"') + GAP);
   await events(page, "ready");
   assert.equal(await page.evaluate(() => document.activeElement.tagName), "BODY");
@@ -79,7 +79,7 @@ inTab("keys stay inside a figure until Escape, and it takes neither focus nor wh
   await page.waitForFunction(() => scrollY > 0);
 });
 
-inTab("a figure follows its page's theme, and axe-core finds nothing in either", async (page) => {
+inTab("a figure follows the page's theme, and passes axe in both themes", async (page) => {
   await visit(page, '<quorum-scope scenario="split-brain" panels="ring log"></quorum-scope>');
   await events(page, "ready");
   await page.locator('.frame[style*="light"]').waitFor();
@@ -91,7 +91,7 @@ inTab("a figure follows its page's theme, and axe-core finds nothing in either",
   assert.deepEqual(await axe(page), []);
 });
 
-inTab("a moved figure keeps its run, and a removed one leaves nothing behind", async (page) => {
+inTab("a moved figure keeps its state, and a removed one leaks no memory", async (page) => {
   await visit(page, "");
   const { kept, sizes } = await page.evaluate(async () => {
     const result = { kept: true, sizes: [] };
@@ -117,7 +117,7 @@ inTab("a moved figure keeps its run, and a removed one leaves nothing behind", a
   assert.equal(await page.evaluate(() => removed.filter((figure) => figure.deref()).length), 0);
 });
 
-inTab("twenty figures share one engine and 150 MB, and compute nothing out of view", async (page) => {
+inTab("twenty figures share one engine, use under 150 MB, and are idle off screen", async (page) => {
   const one = '<quorum-scope scenario="split-brain" autoplay loop pause-at="none"></quorum-scope>';
   await visit(page, one.repeat(20) + GAP);
   const figures = await page.locator("quorum-scope").all();
@@ -137,12 +137,12 @@ inTab("twenty figures share one engine and 150 MB, and compute nothing out of vi
   assert.ok(bytes < 150e6);
 });
 
-inTab("a figure runs under a policy without inline scripts and styles", async (page) => {
+inTab("a figure runs under a CSP that forbids inline scripts and styles", async (page) => {
   await visit(page, figureWith('autoplay speed="100" panels="ring log lanes"'), policy("'self' 'wasm-unsafe-eval'"));
   await events(page, "caption");
 });
 
-inTab("under a policy without wasm, a figure shows its poster and says why", async (page) => {
+inTab("under a CSP that forbids wasm, a figure shows its poster and an error", async (page) => {
   site.files.set("/poster.svg", '<svg xmlns="http://www.w3.org/2000/svg" width="90" height="90"/>');
   await visit(page, figureWith('poster="/poster.svg" label="Three nodes"'), policy("'self'"));
   await events(page, "error");
@@ -151,7 +151,7 @@ inTab("under a policy without wasm, a figure shows its poster and says why", asy
   assert.ok(!page.fetched.some((path) => path.endsWith(".wasm")));
 });
 
-inTab("from disk the standalone script runs, and the loader names it", async (page) => {
+inTab("on file: URLs the standalone script works, and the loader's error recommends it", async (page) => {
   const folder = mkdtempSync(join(tmpdir(), "quorum-scope-"));
   const open = (script) => {
     const [file, head] = [join(folder, `${script}.html`), `<script src="${pathToFileURL(join(DIST, script))}"></script>`];

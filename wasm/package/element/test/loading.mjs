@@ -1,4 +1,4 @@
-// What a figure downloads, and what happens when the rest of the engine does not arrive.
+// Tests lazy loading of the engine's second part (`.rest.wasm`), including a failed download.
 
 import assert from "node:assert/strict";
 import { events, inTab, visit } from "./pages.mjs";
@@ -6,7 +6,7 @@ import { events, inTab, visit } from "./pages.mjs";
 const REST = /\.rest\.wasm/;
 const modules = (page) => page.fetched.filter((path) => path.endsWith(".wasm"));
 
-inTab("a Raft figure plays and takes commands with the first part alone", async (page) => {
+inTab("a Raft figure plays and accepts commands with only the engine's first part", async (page) => {
   const attributes = 'scenario="split-brain" pause-at="none" speed="100" autoplay';
   await visit(page, `<quorum-scope ${attributes}></quorum-scope>`);
   await events(page, "end");
@@ -15,7 +15,7 @@ inTab("a Raft figure plays and takes commands with the first part alone", async 
   assert.deepEqual(modules(page), ["/quorum-scope.wasm"]);
 });
 
-inTab("another protocol fetches the rest, says if that fails, and tries again", async (page) => {
+inTab("other protocols fetch the second part, report a failed download, and retry", async (page) => {
   await visit(page, '<quorum-scope id="figure" scenario="leader-election"></quorum-scope>');
   const change = (protocol) =>
     page.evaluate((protocol) => Object.assign(figure, { scenario: "", protocol }).ready, protocol);

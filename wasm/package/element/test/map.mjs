@@ -1,4 +1,4 @@
-// map.html, under the relay's content security policy.
+// Tests map.html under the relay's content security policy.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -19,7 +19,7 @@ const isPaused = (page) => page.locator('#map[data-pace="paused"]').waitFor();
 const holder = (page, agent, node) => page.locator(`#picture [data-pick="${agent}"][data-role="holder"][data-node="${node}"]`);
 const button = (page, name) => page.getByRole("button", { name, exact: true });
 
-/** With reduced motion the run waits for Play. The tests then run it at full speed. */
+/** Opens the map, which starts paused because of reduced motion, and selects the highest playback speed. */
 async function open(page, fragment = "") {
   await page.goto(`${site.url}/map.html${fragment}`);
   await isPaused(page);
@@ -34,7 +34,7 @@ async function centre(locator) {
 
 const picture = (page) => page.evaluate(() => ["clock", "entries", "picture"].map((id) => document.getElementById(id).innerText.split("\n").sort()));
 
-inTab("the keyboard alone pulls a plug, the map explains the recovery, and a link restores it", async (page) => {
+inTab("a node can be powered off by keyboard, the map explains the recovery, and a share link restores it", async (page) => {
   await open(page);
   const press = async (...keys) => {
     for (const key of keys) await page.keyboard.press(key);
@@ -42,7 +42,7 @@ inTab("the keyboard alone pulls a plug, the map explains the recovery, and a lin
   await page.locator(".zone button").last().focus();
   await press("Tab", "ArrowDown", "Enter");
   assert.equal(await page.evaluate(() => document.activeElement.textContent), "Pull the plug");
-  // Escape leads back to the node while the engine is still busy with the action.
+  // Escape must return focus to the node even while the engine is still processing the action.
   await page.evaluate(() => {
     const post = Worker.prototype.postMessage;
     window.held = [];
@@ -65,7 +65,7 @@ inTab("the keyboard alone pulls a plug, the map explains the recovery, and a lin
   await page.locator('#picture [data-pick="a1"]').press("Enter");
   assert.match(await page.locator("#why-here").innerText(), /a1 goes to n7 in epoch 2[^]*Not up: n4/);
   assert.match(await page.locator("#why-moved").innerText(), /n4 is suspect[^]*n4 is down/);
-  // Only the program in map-counter.wasm can have counted.
+  // A non-zero count proves that the program in map-counter.wasm ran.
   assert.match(await page.locator("#facts").innerText(), /count\s+[1-9]/);
   assert.deepEqual(await axe(page), []);
 
@@ -80,7 +80,7 @@ inTab("the keyboard alone pulls a plug, the map explains the recovery, and a lin
   await page.getByTestId("shared-note").getByText("Why <b>n7</b> & not n10?").waitFor();
 }, WIDE);
 
-inTab("an agent that is dragged with the mouse moves in six steps", async (page) => {
+inTab("dragging an agent with the mouse migrates it in six steps", async (page) => {
   await open(page);
   const [from, to] = [await centre(holder(page, "a1", 4)), await centre(page.locator('[data-pick="n9"]'))];
   await page.mouse.move(from.x, from.y);
@@ -94,7 +94,7 @@ inTab("an agent that is dragged with the mouse moves in six steps", async (page)
   await holder(page, "a1", 4).waitFor();
 }, WIDE);
 
-inTab("on a phone a finger drags an agent, and the run judges a prediction", async (page) => {
+inTab("on a phone, an agent can be dragged by touch, and a lesson grades predictions", async (page) => {
   await open(page);
   const devtools = await page.context().newCDPSession(page);
   const touch = (type, ...touchPoints) => devtools.send("Input.dispatchTouchEvent", { type, touchPoints });
@@ -115,7 +115,7 @@ inTab("on a phone a finger drags an agent, and the run judges a prediction", asy
   assert.deepEqual(await axe(page), []);
 }, PHONE);
 
-inTab("a witness breaks its invariant, and its saved file passes with all rules", async (page) => {
+inTab("a witness violates its invariant, and its saved file passes with all rules enabled", async (page) => {
   await open(page);
   await page.selectOption("#rule", "restart-new-epoch");
   await button(page, "Run its witness").click();
@@ -132,7 +132,7 @@ inTab("a witness breaks its invariant, and its saved file passes with all rules"
   assert.match(await page.locator("#invariants").innerText(), /hold/);
 }, WIDE);
 
-inTab("an expired token is refused, and a node with a valid one joins and gets a vote", async (page) => {
+inTab("an expired token is rejected, and a node with a valid token joins and becomes a voter", async (page) => {
   await open(page);
   await button(page, "Play").click();
   await page.selectOption("#invitation", "expired");
@@ -145,7 +145,7 @@ inTab("an expired token is refused, and a node with a valid one joins and gets a
   await page.getByRole("button", { name: /^Node n14 voter/ }).waitFor();
 }, WIDE);
 
-inTab("the canvas shows a pulled plug, in the colours of each theme", async (page) => {
+inTab("the canvas draws a powered-off node in each theme's colours", async (page) => {
   await open(page);
   const centreOfN4 = () =>
     page.evaluate(() => {
@@ -167,7 +167,7 @@ inTab("the canvas shows a pulled plug, in the colours of each theme", async (pag
   assert.ok(light === other && light !== dark);
 }, WIDE);
 
-inTab("the keyboard splits a range and moves it, and a witness of the shards breaks its invariant", async (page) => {
+inTab("a range can be split and moved by keyboard, and a sharding witness violates its invariant", async (page) => {
   await open(page, "#lesson=shards");
   await button(page, "g1 in the map: slots 0 to 21844").press("Enter");
   await page.keyboard.press("Enter");
@@ -188,7 +188,7 @@ inTab("the keyboard splits a range and moves it, and a witness of the shards bre
   await holder(page, "a1", 4).waitFor();
 }, WIDE);
 
-inTab("a bad link gets one error, and the map works", async (page) => {
+inTab("an invalid link shows one error, and the map still loads", async (page) => {
   for (const [fragment, error] of [["#run=eJwrKS0qTgUABhQ", /cut short or damaged/], ["#lesson=<b>", /no such lesson/]]) {
     await open(page, fragment);
     await page.getByRole("alert").getByText(error).waitFor();

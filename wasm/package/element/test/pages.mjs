@@ -1,4 +1,4 @@
-// What the element's tests share: one browser, one server, and host pages.
+// Shared fixtures for the element tests: one browser, one server, and host pages.
 
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
@@ -25,7 +25,7 @@ export const figureWith = (attributes = "") =>
 export const documentOf = (body, head = LOADER) =>
   `<!doctype html><html lang="en"><meta charset="utf-8"><title>Host</title>${head}<main><h1>Host</h1>${body}</main>`;
 
-/** Runs in the page before its scripts. It records events, layout shifts, frames and the engine's memories. */
+/** Runs before the page's scripts. Records events, layout shifts, animation frame requests and wasm memories. */
 function observe() {
   const seen = (window.seen = { events: [], shift: 0, frames: 0, memories: new Set() });
   for (const type of "ready error play pause end caption election commit fault violation".split(" ")) {
@@ -49,7 +49,7 @@ function observe() {
   }
 }
 
-/** A test with a fresh tab. It fails on any console message that the test does not take out of `page.messages`. */
+/** Defines a test that runs in a new tab. Fails on any console message that the test leaves in `page.messages`. */
 export function inTab(name, body, options) {
   test(name, { timeout: 240_000 }, async () => {
     const page = await newTab(browser, options);
@@ -63,14 +63,14 @@ export function inTab(name, body, options) {
   });
 }
 
-/** Opens a host page in a folder of its own, so that the loader has to find its files by itself. */
+/** Opens a host page in a different directory than the loader, so that the loader must resolve its own file URLs. */
 export function visit(page, body, head) {
   const path = `/host/${site.files.size}.html`;
   site.files.set(path, documentOf(body, head));
   return page.goto(site.url + path);
 }
 
-/** Waits for `count` events of a type, and returns all of them. An unexpected error ends the wait. */
+/** Waits for `count` events of a type, and returns all of them. Fails on an unexpected error event. */
 export async function events(page, type, count = 1) {
   for (;;) {
     const all = await page.evaluate(() => waitFrames(1).then(() => seen.events));
@@ -80,7 +80,7 @@ export async function events(page, type, count = 1) {
   }
 }
 
-/** How many frames the figures ask for while the browser shows ten. */
+/** Returns the number of animation frames that the figures request during ten browser frames. */
 export function work(page) {
   return page.evaluate(async () => {
     await waitFrames(5);

@@ -1,11 +1,11 @@
-// What a figure does: playing, stopping, commands and errors.
+// Tests figure playback, pausing, commands and errors.
 
 import assert from "node:assert/strict";
 import { SCENARIO, events, figureWith, inTab, site, visit } from "./pages.mjs";
 
 const position = (page) => page.evaluate(() => [figure.state, figure.time]);
 
-inTab("a run stops at its caption, continues, and reports what happens", async (page) => {
+inTab("playback pauses at a caption, resumes, and emits events", async (page) => {
   await visit(page, figureWith('autoplay speed="100" start="0" end="1.5s"'));
   await events(page, "caption");
   assert.deepEqual(await position(page), ["paused", 550]);
@@ -19,7 +19,7 @@ inTab("a run stops at its caption, continues, and reports what happens", async (
   assert.equal((await events(page, "commit"))[0].index, 1);
 });
 
-inTab("pause-at stops exactly at an election, and loop starts again", async (page) => {
+inTab("pause-at pauses exactly at an election, and loop restarts playback", async (page) => {
   await visit(page, figureWith('autoplay loop speed="200" start="0" end="580ms" pause-at="election"'));
   const [{ at }] = await events(page, "election");
   assert.deepEqual(await position(page), ["paused", at]);
@@ -27,7 +27,7 @@ inTab("pause-at stops exactly at an election, and loop starts again", async (pag
   assert.equal((await events(page, "election", 2))[1].at, at);
 });
 
-inTab("methods change the run in the order of their calls, and reset drops the changes", async (page) => {
+inTab("methods apply in call order, and reset() discards their changes", async (page) => {
   await visit(page, '<quorum-scope id="figure" nodes="5" start="0" end="2s"></quorum-scope>');
   const toml = () => page.evaluate(async () => (await figure.export("toml")).text());
   const before = await toml();
@@ -63,7 +63,7 @@ inTab("every protocol commits in a figure", async (page) => {
   }
 });
 
-inTab("a scenario arrives unchanged from a file, a script and create()", async (page) => {
+inTab("a scenario loads unchanged from a file, a script element and create()", async (page) => {
   site.files.set("/host/run.toml", SCENARIO);
   const figures = '<quorum-scope src="run.toml"></quorum-scope><quorum-scope scenario="#s"></quorum-scope>';
   const module = '<script type="module" src="/quorum-scope.js?v=1"></script>';
@@ -75,7 +75,7 @@ inTab("a scenario arrives unchanged from a file, a script and create()", async (
   assert.deepEqual(sources, [SCENARIO, SCENARIO, SCENARIO]);
 });
 
-inTab("a wrong option gets one error, and the figure runs once it is corrected", async (page) => {
+inTab("an invalid option emits one error, and the figure recovers once it is corrected", async (page) => {
   await visit(page, '<quorum-scope id="figure"></quorum-scope>');
   const cases = [
     ["scenario", "split-bran", /split-brain/],
@@ -94,7 +94,7 @@ inTab("a wrong option gets one error, and the figure runs once it is corrected",
   }
 });
 
-inTab("a figure does not play by itself for a reader who prefers reduced motion", async (page) => {
+inTab("prefers-reduced-motion disables autoplay", async (page) => {
   await page.emulateMedia({ reducedMotion: "reduce" });
   await visit(page, figureWith("autoplay"));
   await page.getByRole("button", { name: "Play from the start" }).waitFor();

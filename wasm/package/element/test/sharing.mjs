@@ -1,4 +1,4 @@
-// How a run leaves a figure: links, iframes, snippets and files.
+// Tests sharing and exporting a figure: links, iframes, snippets and files.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -11,7 +11,7 @@ async function popup(page, selector) {
   return opened;
 }
 
-inTab("a moment travels from a figure to Quorumscope, and through Share to the snippet page", async (page) => {
+inTab("a figure's scenario and time carry over to the laboratory and, through Share, to the snippet page", async (page) => {
   await visit(page, figureWith('page="/" start="0"'));
   await page.evaluate(() => Promise.all([figure.seek(400), figure.crash("n2"), figure.seek(437.5)]));
   const app = await popup(page, "#open");
@@ -48,7 +48,7 @@ inTab("each snippet shows the same scenario when it is pasted", async (page) => 
   }
 });
 
-inTab("an iframe tells its parent the height that suits it, and fills the height that it gets", async (page) => {
+inTab("an iframe posts its preferred height to its parent, and fills its actual height", async (page) => {
   const listener = "<script>told = new Promise((resolve) => (onmessage = ({ data }) => resolve(data)))</script>";
   await visit(page, '<iframe width="600" height="420" src="/embed.html#panels=ring+log&src=/x"></iframe>', listener);
   assert.deepEqual(await page.evaluate(() => told), { type: "quorum-scope:height", height: 650 });

@@ -1,4 +1,4 @@
-// The still picture that index.html shows until its module runs.
+// Tests the static placeholder that index.html shows until its wasm module has loaded.
 
 import assert from "node:assert/strict";
 import { axe } from "./harness.mjs";
@@ -8,14 +8,14 @@ const WIDE = { viewport: { width: 1440, height: 900 }, colorScheme: "dark" };
 const PHONE = { viewport: { width: 390, height: 844 }, colorScheme: "light" };
 const MOST_PIXELS_APART = 40;
 
-/** Runs in the page. It returns the centre of each visible node. */
+/** Runs in the page. Returns the centre of each visible node. */
 function centres(root) {
   const boxes = [...(root.shadowRoot ?? root).querySelectorAll("[data-node]")].map((node) => node.querySelector("circle").getBoundingClientRect());
   return boxes.map(({ x, y, width, height }) => [x + width / 2, y + height / 2]);
 }
 
 for (const look of [WIDE, PHONE]) {
-  inTab(`a still picture stands where the cluster appears, at ${look.viewport.width} pixels`, async (page) => {
+  inTab(`the placeholder lines up with the running cluster at ${look.viewport.width} pixels`, async (page) => {
     const html = await (await fetch(site.url)).text();
     site.files.set("/still.html", html.replaceAll('shadowrootmode="closed"', 'shadowrootmode="open"'));
     const held = new Promise((resolve) => page.route("**/*.wasm", resolve));

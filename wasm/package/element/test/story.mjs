@@ -1,4 +1,4 @@
-// story.html, with the samples of tests/samples and under the relay's content security policy.
+// Tests the log viewer (story.html) with the files in tests/samples, under the relay's content security policy.
 
 import assert from "node:assert/strict";
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -51,7 +51,7 @@ async function saved(page, button) {
   return readFileSync(await download.path(), "utf8");
 }
 
-inTab("dropped logs show their leaders and the proving lines, and no request leaves", async (page) => {
+inTab("dropped logs show their leaders and supporting lines, and nothing is uploaded", async (page) => {
   const requests = [];
   page.context().on("request", (request) => requests.push(`${request.method()} ${request.url()}`));
   await open(page, LOGS);
@@ -69,7 +69,7 @@ inTab("dropped logs show their leaders and the proving lines, and no request lea
   assert.deepEqual(requests.filter((request) => !own.test(request)), []);
 }, WIDE);
 
-inTab("a reload opens the story again, until the user lets the browser forget it", async (page) => {
+inTab("a reload restores the analysis, and the user can delete the stored files", async (page) => {
   await open(page, LOGS);
   await page.getByTestId("forget").waitFor();
   await page.reload();
@@ -80,10 +80,10 @@ inTab("a reload opens the story again, until the user lets the browser forget it
   assert.equal(await page.evaluate(async () => (await import("./story-files.js")).kept()), undefined);
 }, WIDE);
 
-/** Our own lines, in the form of etcd's. The text ends without a line feed, as a selection does. */
+/** Synthetic lines in etcd's log format. Like a copied selection, the text has no trailing newline. */
 const NO_LEADER = readFileSync(sample("pasted/no-leader.log"), "utf8").trimEnd();
 
-inTab("pasted lines tell why there is no leader, by the keyboard alone, and a reload keeps them", async (page) => {
+inTab("lines pasted by keyboard explain a missing leader, and survive a reload", async (page) => {
   await open(page);
   await page.getByLabel("Or paste lines of a log").focus();
   await page.keyboard.insertText(NO_LEADER);
@@ -100,7 +100,7 @@ inTab("pasted lines tell why there is no leader, by the keyboard alone, and a re
   assert.equal(await page.getByTestId("leaderless").textContent(), answer);
 }, WIDE);
 
-inTab("pasted lines join a story or replace it, and refused lines stay in the box", async (page) => {
+inTab("pasted lines extend or replace the analysis, and rejected input stays in the text box", async (page) => {
   await open(page, LOGS.slice(0, 2));
   const box = page.getByRole("textbox", { name: "Paste lines of a log" });
   await page.getByTestId("paste").click();
@@ -120,7 +120,7 @@ inTab("pasted lines join a story or replace it, and refused lines stay in the bo
   await page.getByText("1 file", { exact: true }).waitFor();
 }, WIDE);
 
-inTab("each group of a server that runs several shows its own leaders", async (page) => {
+inTab("each group of a multi-Raft server shows its own leaders", async (page) => {
   await open(page, [1, 2, 3].map((server) => sample(`systems/nats/n${server}.log`)));
   const first = await page.getByTestId("leaders").textContent();
   await page.getByTestId("groups").selectOption({ index: 1 });
@@ -128,13 +128,13 @@ inTab("each group of a server that runs several shows its own leaders", async (p
   assert.ok(JSON.parse(await saved(page, "save-story")).other_groups.length > 0);
 }, WIDE);
 
-inTab("a number that the log told earlier has its time", async (page) => {
+inTab("the state panel shows when an earlier value was logged", async (page) => {
   await open(page, LOGS);
   await page.keyboard.press("End");
   await page.getByTestId("state").locator("dd", { hasText: /^\d+ at 23:2\d:\d\d\.\d{3}$/ }).first().waitFor();
 }, WIDE);
 
-inTab("keys, the wheel and a drag move through a story", async (page) => {
+inTab("keyboard, wheel and drag navigate the timeline", async (page) => {
   await open(page, LOGS);
   const whole = await ruler(page);
   await page.keyboard.press("End");
@@ -164,7 +164,7 @@ inTab("keys, the wheel and a drag move through a story", async (page) => {
   assert.equal(await cursor(page), at);
 }, WIDE);
 
-inTab("a bad file gets a sentence, and the rest is still shown", async (page) => {
+inTab("an invalid file shows an error, and the other files still load", async (page) => {
   const binary = file("core.bin", Buffer.from([0x7f, 0x45, 0x4c, 0x46, 0, 0, 0, 0, 255, 254]));
   await open(page);
   await drop(page, [binary]);
@@ -178,7 +178,7 @@ inTab("a bad file gets a sentence, and the rest is still shown", async (page) =>
   await page.getByTestId("notice").getByText("its own server only").waitFor();
 }, WIDE);
 
-inTab("a history opens on its violation, with the operations outlined", async (page) => {
+inTab("a history opens at its violation, with the operations outlined", async (page) => {
   await open(page, [sample("porcupine-data.json")]);
   assert.match(await page.locator(".finding.broken.selected").textContent(), /linearizab/i);
   assert.ok((await page.getByTestId("lanes").locator(".outline").count()) > 0);
@@ -188,7 +188,7 @@ inTab("a history opens on its violation, with the operations outlined", async (p
   assert.equal(await page.locator(".outline").count(), 0);
 }, WIDE);
 
-inTab("a journal opens on the two messages that contradict each other, with the nodes' stderr", async (page) => {
+inTab("a journal opens at the two conflicting messages, with the nodes' stderr", async (page) => {
   await open(page, [sample("journal-lost-entry.jsonl")]);
   assert.match(await page.locator(".finding.broken.selected").textContent(), /leader completeness/);
   const messages = page.getByTestId("contradiction").getByRole("button");
@@ -205,7 +205,7 @@ inTab("a journal opens on the two messages that contradict each other, with the 
   assert.deepEqual(await axe(page), []);
 }, WIDE);
 
-inTab("a counterexample goes state by state, with the changed variables marked", async (page) => {
+inTab("a TLC counterexample steps through its states and marks changed variables", async (page) => {
   await open(page, [sample("tlc-two-leaders.json")]);
   await page.keyboard.press("Home");
   assert.equal(await page.locator(".changed").count(), 0);
@@ -226,7 +226,7 @@ inTab("a counterexample goes state by state, with the changed variables marked",
   assert.deepEqual(await axe(page), []);
 }, WIDE);
 
-inTab("a saved story opens from the server, and a live one keeps the view while it grows", async (page) => {
+inTab("a saved analysis loads from the server, and live updates preserve the view", async (page) => {
   await open(page, LOGS);
   assert.match(await saved(page, "save-report"), /hashicorp-raft-1\.log/);
   const text = await saved(page, "save-story");
@@ -246,7 +246,7 @@ inTab("a saved story opens from the server, and a live one keeps the view while 
   assert.deepEqual(await leaders(page), LEADERS);
 }, WIDE);
 
-inTab("the laboratory hands over a folder of logs, keeps a trace, and continues a story", async (page) => {
+inTab("the laboratory passes a log directory to the viewer, opens traces itself, and continues from an analysis", async (page) => {
   LOGS.forEach((log, member) => cpSync(log, join(scratch, "cluster", `${member}`, "raft.log")));
   await page.goto(`${site.url}/index.html#laboratory`);
   await page.getByTestId("scenario").waitFor();
