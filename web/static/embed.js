@@ -1,6 +1,6 @@
-// embed.html#scenario=split-brain&autoplay shows one figure, and tells the parent window the height that suits it.
+// embed.html#scenario=split-brain&autoplay shows one figure and posts its preferred height to the parent window.
 
-// Anyone can write this address, so it cannot name other addresses to load or to link.
+// The fragment is untrusted, so options that load or link to a URL are ignored.
 const REFUSED = ["src", "poster", "page"];
 
 function show() {

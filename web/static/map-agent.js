@@ -1,10 +1,10 @@
-// Runs agents in the browser's own WebAssembly. core/federation/src/agent/wasm.rs describes the imports; `send` is left out.
+// Runs agents on the browser's wasm engine. The imports are those of core/federation/src/agent/wasm.rs, except `send`.
 //
-// A browser is slow to make instances. So each program has one, and each request gets its first memory back.
+// Instantiation is slow, so each program has one instance, whose memory is reset before each request.
 
 const programs = new Map();
 
-/** Fetches a program and makes it known to `runAgent`. */
+/** Fetches a program and registers it for `runAgent`. */
 export async function install(name, url) {
   const program = {};
   const bytes = (at, length) => new Uint8Array(program.exports.memory.buffer, at >>> 0, length >>> 0);
@@ -28,11 +28,11 @@ export async function install(name, url) {
   programs.set(name, program);
 }
 
-/** Runs one request for the engine. Returns the answer, or nothing if the program is unknown. */
+/** Runs one request. Returns the response, or `undefined` if the program is unknown. */
 export function runAgent(name, request, get, set) {
   const program = programs.get(name);
   if (!program) return undefined;
-  // The request lies in the engine's memory, which `get` and `set` may move.
+  // Copy the request: `get` and `set` may grow the engine's memory.
   program.call = { request: request.slice(), get, set, answer: new Uint8Array() };
   new Uint8Array(program.exports.memory.buffer).set(program.memory);
   program.exports.handle();

@@ -1,4 +1,4 @@
-// Turns a run into the fragment of a link, and back: `#run=SCENARIO&at=MS`, or `#lesson=NAME`.
+// Encodes and decodes a run as a URL fragment: `#run=SCENARIO&at=MS` or `#lesson=NAME`.
 // Either may end with `&note=TEXT`.
 
 import { MAX_NOTE } from "./shell-parts.js";
@@ -6,14 +6,14 @@ import { MAX_NOTE } from "./shell-parts.js";
 export const writeNote = (note) => (note ? `&${new URLSearchParams({ note })}` : "");
 export const readNote = (fragment) => (new URLSearchParams(fragment.slice(1)).get("note") ?? "").slice(0, MAX_NOTE);
 
-/** The scenario is compressed with a checksum, so a link that was cut or changed is refused. */
+/** Encodes a run. The compression has a checksum, so a truncated or corrupt link is rejected. */
 export async function writeLink(text, at) {
   const packed = await new Response(new Blob([text]).stream().pipeThrough(new CompressionStream("deflate"))).arrayBuffer();
   const letters = btoa(Array.from(new Uint8Array(packed), (byte) => String.fromCharCode(byte)).join(""));
   return `#run=${letters.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "")}&at=${at}`;
 }
 
-/** Returns `{ text, at }`, or throws an error that says what is wrong. */
+/** Returns `{ text, at }`. Throws if the link is invalid. */
 export async function readLink(fragment, lessons, maxBytes) {
   const parts = new URLSearchParams(fragment.slice(1));
   if (parts.has("lesson")) {
@@ -27,7 +27,7 @@ export async function readLink(fragment, lessons, maxBytes) {
   return { text, at: Number(at) };
 }
 
-/** Stops soon after `maxBytes`. The engine then refuses the text for its length. */
+/** Decompresses up to just over `maxBytes`, so the engine rejects oversized text. */
 async function unpack(letters, maxBytes) {
   const packed = Uint8Array.from(atob(letters.replaceAll("-", "+").replaceAll("_", "/")), (letter) => letter.charCodeAt(0));
   const stream = new Blob([packed]).stream().pipeThrough(new DecompressionStream("deflate"));

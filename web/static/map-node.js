@@ -1,6 +1,6 @@
-// Paints one node. Nodes lie on a canvas, because the browser's work for each frame grows with the number of SVG elements.
+// Paints one node. Nodes use a canvas because the cost of a frame grows with the number of SVG elements.
 
-/** Outlines in a box from −50 to 50. Each begins at the top, where its gauge begins to fill. */
+/** Node outlines in a box from −50 to 50. Each path starts at the top, where its gauge starts. */
 export const SHAPES = {
   voter: "M0-40a40 40 0 0 1 0 80a40 40 0 0 1 0-80",
   observer: "M0-36H22q14 0 14 14V22q0 14-14 14H-22q-14 0-14-14V-22q0-14 14-14Z",
@@ -10,7 +10,7 @@ export const SHAPES = {
 const LENGTHS = { voter: 252, observer: 267, edge: 258 };
 const MARKS = { crown: "M-17-49-20-70-9-61 0-75 9-61 20-70 17-49Z", off: "M-26-26 26 26M26-26-26 26", paused: "M-11-20V20M11-20V20" };
 const PATHS = Object.fromEntries(Object.entries({ ...SHAPES, ...MARKS }).map(([name, path]) => [name, new Path2D(path)]));
-/** The look of each node status in the log: the sign and the colour of its badge, and its outline. */
+/** The badge glyph, badge colour and outline style for each node status. */
 const STATUSES = {
   suspect: ["?", "warn", { stroke: "warn", width: 7, dash: [13, 8] }],
   down: ["↓", "bad", { fill: "stage", stroke: "faint", dash: [3, 7] }],
@@ -19,14 +19,14 @@ const STATUSES = {
   left: ["→", "mute", { fill: "stage", stroke: "faint", dash: [3, 7] }],
 };
 
-/** The colours and the font of the present theme. */
+/** Returns the current theme's colours and font. */
 export function palette() {
   const style = getComputedStyle(document.documentElement);
   const names = ["font", "stage", "raise", "ink", "soft", "mute", "faint", "accent", "bad", "warn"];
   return Object.fromEntries(names.map((name) => [name, style.getPropertyValue(`--${name}`)]));
 }
 
-/** Paints over the node at `x`, `y` of a canvas. `size` is its width in pixels, and `gauge` goes from 0 to 1. */
+/** Repaints the node at `x`, `y`. `size` is its width in pixels; `gauge` ranges from 0 to 1. */
 export function paintNode(pen, theme, { x, y, size, roomy }, { name, kind, status, power, gauge, leads }) {
   const [sign, badge, judged] = STATUSES[status] ?? [];
   const line = (path, stroke, lineWidth, dash = [], lineCap = "butt") => {
@@ -39,7 +39,7 @@ export function paintNode(pen, theme, { x, y, size, roomy }, { name, kind, statu
     Object.assign(pen, { fillStyle: theme[colour], font, textAlign: "center" }).fillText(words, left, top + (pixels * 36) / size);
   };
   pen.setTransform(...[size / 100, 0, 0, size / 100, x, y].map((it) => it * devicePixelRatio));
-  // Nothing reaches out of this box, and the boxes of two nodes do not overlap.
+  // This box contains the whole node and overlaps no other node's box.
   pen.clearRect(-70, -78, 140, 140);
 
   const outline = {

@@ -1,4 +1,4 @@
-// The words of the map, and the panels that show them. Each function turns the state into markup.
+// The map's user-facing text and panels. Each function renders state as markup.
 
 import { SHAPES } from "./map-node.js";
 
@@ -11,17 +11,17 @@ function escaped(value) {
   return value === false || value == null ? "" : String(value).replace(/[&<>"]/g, (letter) => ESCAPES[letter]);
 }
 
-/** Markup in which values are escaped, because a link can carry any text. `false` and `null` give nothing. */
+/** Template tag that escapes values, since links are untrusted. `false` and `null` render as "". */
 export const html = (parts, ...values) => new Markup(String.raw({ raw: parts }, ...values.map(escaped)));
 
 export const seconds = (ms) => `${(ms / 1000).toFixed(3)} s`;
-/** The hues that look like a warning come last. */
+/** An agent's hue. Warning-like hues are used last. */
 export const hue = (agent) => [1, 3, 4, 6, 5, 2][(agent - 1) % 6];
 const sentence = (text) => (/^[a-z]\d/.test(text) ? text : text[0].toUpperCase() + text.slice(1));
 const phi = (tenths) => `φ ${(tenths / 10).toFixed(1)}`;
 const some = (nodes) => nodes.slice(0, 6).map((node) => `n${node}`).join(", ") + (nodes.length > 6 ? ` and ${nodes.length - 6} more` : "");
 
-/** The label of a node: the most urgent thing that is true of it. */
+/** Returns a node's label, which shows its most important state. */
 export function nodeWords({ kind, status, power, level, leased, leads: [cluster, data] }) {
   const fault = { on: "", off: "off", paused: "paused" }[power];
   const judged = status !== "up" ? status : level >= 5 ? (level >= 80 ? "φ ≥ 8" : phi(level)) : "";
@@ -30,7 +30,7 @@ export function nodeWords({ kind, status, power, level, leased, leads: [cluster,
   return cluster && data ? "leads both" : cluster ? "leads cluster" : data ? "leads data" : kind;
 }
 
-/** The text beside the name of an agent's copy. */
+/** The label next to an agent replica's name. */
 export function roleWords({ count, writes }, role, terse) {
   const holder = writes === "waiting" ? "waits" : terse ? "runs" : String(count);
   return { holder, pending: "no host", standby: "standby", target: "arrives", leaving: "leaves" }[role];
@@ -45,12 +45,12 @@ export const invariants = ({ violation }) =>
 
 export const notice = (text) => html`<div class="notice"><span>${sentence(text)}</span><button data-do="dismiss">Close</button></div>`;
 
-/** The note of a link. */
+/** Renders a link's note. */
 export const note = (text) => html`<div class="from-link" data-testid="shared-note"><span>${text}</span><button data-do="closeNote">Close</button></div>`;
 
-// The strip under the picture
+// Progress bar below the picture
 
-/** The activity that follows each step. */
+/** Describes the work after each step. */
 const DOINGS = {
   suspend: ({ from }) => `The leader waits until the lease of n${from} has ended.`,
   confirm: () => "No node fits, so the agent waits for one.",
@@ -70,11 +70,11 @@ const OUTCOMES = {
   lost: ({ from }, _, last) => `n${from} was lost during the move, at ${seconds(last)}.`,
 };
 
-/** The procedure of the selected agent, or else the first that is under way, or else the one that ended last. */
+/** Renders the selected agent's move or recovery, else the first in progress, else the last to end. */
 export function procedure({ frame, setup, selected }) {
   const rank = (it) => (selected === `a${it.agent}` ? 2e6 : 0) + (it.outcome ? it.changed : 1e6);
   const it = frame.procedures.reduce((best, other) => (!best || rank(other) > rank(best) ? other : best), null);
-  // A lesson has its own words.
+  // Lessons show no hint.
   if (!it) return setup.questions.length > 0 ? "" : html`<p class="hint">Select a node and pull its plug, or drag an agent to another node.</p>`;
   const times = it.steps.map(([, time]) => time).filter((time) => time !== null);
   const [first, last] = [Math.min(...times), Math.max(...times)];
@@ -90,7 +90,7 @@ export function procedure({ frame, setup, selected }) {
     <p class="doing">${it.outcome ? OUTCOMES[it.outcome](it, Math.min(first, it.changed), it.changed) : doing}</p>`;
 }
 
-// The guide
+// Guide
 
 const TRIES = [
   "Select a node, and pull its plug.",
@@ -104,7 +104,7 @@ export const WELCOME = html`<p>Each agent is a WebAssembly program that counts.
   <div class="tries"><h2>Try</h2><ol>${TRIES.map((text) => html`<li>${text}</li>`)}</ol></div>
   <div class="actions"><button class="primary" data-do="nextLesson">Start the lessons</button></div>`;
 
-/** `greeting` is the text for a scenario that has none. */
+/** Renders the guide. `greeting` is the fallback text. */
 export function guide(state, rules, greeting) {
   const { setup, frame } = state;
   const failure = frame.violation && html`<div class="why failure"><h2>This no longer holds</h2>
@@ -121,13 +121,13 @@ export function guide(state, rules, greeting) {
     ${welcome}${expectations}`;
 }
 
-/** How far the open page of a lesson has come: "asked", "running" or "answered". */
+/** The phase of the current lesson page: "asked", "running" or "answered". */
 export function phase({ setup: { questions }, frame, page, picks }) {
   if (frame.answers[page] !== null || frame.time >= questions[page].by) return "answered";
   return picks[page] === undefined ? "asked" : "running";
 }
 
-/** A page of a lesson, with the markup and the words of the laboratory's (`parts/learn.rs`). */
+/** Renders a lesson page with the laboratory's markup and wording (`parts/learn.rs`). */
 function question(state) {
   const { setup: { name, questions }, frame, page, picks, altered, following } = state;
   const [it, picked, answer, now] = [questions[page], picks[page], frame.answers[page], phase(state)];
@@ -146,12 +146,12 @@ function question(state) {
       <button class="${now === "answered" && "primary"}" data-do="forward">${forward}</button></div></div>`;
 }
 
-// The inspector. Its facts change with each frame, so its controls are a part of their own.
+// Inspector. The facts change every frame, so the controls are rendered separately.
 
 export const values = (rows) => html`<dl class="values">${rows.map(([name, value]) => html`<dt>${name}</dt><dd>${value}</dd>`)}</dl>`;
 export const button = (words, step, danger) => html`<button data-step="${step}" class="${danger && "danger"}">${words}</button>`;
 
-/** Returns the facts, the actions and the reasons of the selection. */
+/** Returns the selection's markup: `[facts, actions, reasons]`. */
 export function inspector(state) {
   const [kind, id] = [state.selected?.[0], Number(state.selected?.slice(1))];
   const agent = kind === "a" && state.frame.agents.find((it) => it.id === id);

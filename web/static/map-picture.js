@@ -1,5 +1,5 @@
-// Draws zones, nodes, links and agents. `arrange` is the geometry. A `Picture` keeps its elements from frame to frame
-// and touches only those that change.
+// Draws zones, nodes, links and agents. `arrange` computes the layout. A `Picture` reuses its elements across frames
+// and updates only those that change.
 
 import { paintNode, palette } from "./map-node.js";
 import { hue, nodeWords, roleWords } from "./map-panels.js";
@@ -11,7 +11,7 @@ const DOUBT = 80;
 const clamp = (value, low, high) => Math.min(high, Math.max(low, value));
 const range = (count) => Array.from({ length: count }, (_, index) => index);
 
-/** Gives each zone a column, and each kind of node its rows in all columns. Lengths are pixels. */
+/** Computes the layout in pixels: one column per zone, and the same rows for each node kind. */
 export function arrange(sites, regions, width, height) {
   const order = [...new Set([...regions.flat(), ...sites.map(({ zone }) => zone).sort()])];
   const gap = width < 700 || height < 420 ? 7 : 16;
@@ -32,7 +32,7 @@ export function arrange(sites, regions, width, height) {
     const [across, down] = [(wide - 4) / (index + 1), (height - top - gap - head - 4) / (rows[0] + rows[1] + rows[2])];
     return { columns: index + 1, rows, across, down, fit: Math.min(across, down, 128) };
   });
-  // Of equally roomy grids the widest wins, because links between nodes of one column hide each other.
+  // On a tie the widest grid wins, because links between nodes in one column overlap.
   const { columns, rows, across, down } = grids.reduce((best, grid) => (grid.fit >= best.fit ? grid : best));
   const roomy = across >= 58 && down >= 68;
   const size = roomy ? clamp(Math.min(across * 0.6, down - 42), 28, 80) : Math.min(across, down) * 0.7;
@@ -51,7 +51,7 @@ export function arrange(sites, regions, width, height) {
     }
   }
   const room = Math.max(1, ...sites.map((site) => site.room));
-  // The copies on a node lie below it: one under the other if there is height, or else side by side.
+  // Agent replicas go below their node: stacked if the height allows, otherwise side by side.
   const tall = !roomy ? 15 : size >= 60 ? 26 : 20;
   const stacked = roomy && down - size - 24 >= room * (tall + 3);
   const chip = { width: roomy ? Math.min(tall * 3.8, across - 6) : Math.min(26, across), height: tall, stacked, row: across - 4 };
@@ -62,7 +62,7 @@ export function arrange(sites, regions, width, height) {
   return { zones, bands, nodes, size, roomy, chip, width, height };
 }
 
-/** A link within a row bends over the nodes between its ends. */
+/** Returns a link's path. Within a row, it arcs over other nodes. */
 function curve(from, to) {
   const [x1, y1, x2, y2] = [from.x, from.y, to.x, to.y].map(Math.round);
   if (y1 === y2) return `M${x1} ${y1}Q${(x1 + x2) / 2} ${y1 - Math.min(130, y1 * 0.7, Math.abs(x2 - x1) * 0.26)} ${x2} ${y2}`;
@@ -71,7 +71,7 @@ function curve(from, to) {
 
 const shown = new WeakMap();
 
-/** Calls `update` only if an element's look differs from that of the last call. */
+/** Calls `update` only if `look` has changed since the element's last call. */
 function ifChanged(element, look, update) {
   if (shown.get(element) !== look) {
     shown.set(element, look);
@@ -88,7 +88,7 @@ export class Picture {
     this.root = root;
   }
 
-  /** Takes a new layout. Only other sites, another size or another theme make new elements. */
+  /** Sets the layout. Rebuilds the DOM only if sites, size or theme changed. */
   layOut(layout, regions) {
     const { clientWidth: width, clientHeight: height } = this.root;
     [this.layout, this.regions, this.version] = [layout, regions, (this.version ?? 0) + 1];
@@ -101,7 +101,7 @@ export class Picture {
     const focused = this.root.contains(document.activeElement) && document.activeElement.dataset.pick;
     const node = ({ kind }, at, area) => `<button class="site" data-kind="${kind}" data-pick="n${at + 1}" tabindex="${at ? -1 : 0}"
       style="margin:${nodes[at].y - area.y - size / 2}px 0 0 ${nodes[at].x - area.x - size / 2}px">${roomy ? "<span></span>" : ""}</button>`;
-    // Margins place the nodes, because the browser looks at each positioned element in each frame.
+    // Use margins, because every positioned element adds work to every frame.
     const group = (area) => `<div class="sites" style="${box(area)}">${area.tiers.flat().map((at) => node(sites[at], at, area)).join("")}</div>`;
     this.root.className = `${roomy ? "roomy" : "dense"} ${size < 22 ? "tiny" : size < 44 ? "small" : ""}`;
     this.root.style.cssText = `--size:${size}px;--chip:${chip.height}px`;
@@ -118,7 +118,7 @@ export class Picture {
     [this.wires, [this.route], this.chips] = [all(".wires > path"), all(".route"), new Map()];
     [this.theme, this.look, this.places] = [palette(), screenLook(), []];
     all("canvas").forEach((canvas, index) => {
-      // A canvas is sharp only if its pixels are those of the screen.
+      // Align the canvas to device pixels to keep it sharp.
       const whole = (length) => Math.round(length * devicePixelRatio) / devicePixelRatio;
       const area = Object.fromEntries(["x", "y", "width", "height"].map((side) => [side, whole(zones[index][side])]));
       Object.assign(canvas, { style: box(area), width: Math.round(area.width * devicePixelRatio), height: Math.round(area.height * devicePixelRatio) });
@@ -128,7 +128,7 @@ export class Picture {
     if (focused) this.root.querySelector(`[data-pick="${focused}"]`)?.focus();
   }
 
-  /** The box of one of a node's `count` copies. Node 0 stands for the corner where agents without a host wait. */
+  /** The box for replica `index` of `count` on a node. Node 0 is the corner for agents without a host. */
   slot(node, index, count) {
     const { nodes, size, roomy, chip } = this.plan;
     if (node === 0) return { x: 20 + index * Math.min(104, (this.plan.width - 120) / count), y: this.plan.height - chip.height - 4, width: 100 };
@@ -150,7 +150,7 @@ export class Picture {
 
   drawNode(frame, { status, power, phi, lease }, id, chosen) {
     const element = this.sites[id - 1];
-    // A small gauge fills in quarters.
+    // Small gauges use 25% steps.
     const grain = this.plan.roomy ? 1 : DOUBT / 4;
     const level = status === "up" && phi ? Math.min(DOUBT, phi[1] - (phi[1] % grain)) : 0;
     const [first, second] = [frame.leaders[0] === id, frame.leaders[1] === id];
@@ -183,7 +183,7 @@ export class Picture {
     this.bands.forEach((band, at) => draw(band, band, "region", `r${at + 1}`, this.regions[at].every(isCut)));
   }
 
-  /** While a large cluster plays, its links are drawn anew every two seconds at most. */
+  /** Draws the links. A large cluster redraws them at most every 2 s of playback. */
   drawLinks(frame, selected, playing) {
     const { sites, links, cuts, alone } = this.layout;
     const path = (pairs) => pairs.map(([from, to]) => curve(this.plan.nodes[from - 1], this.plan.nodes[to - 1])).join("");
@@ -202,7 +202,7 @@ export class Picture {
     ifChanged(this.route, d, () => this.route.setAttribute("d", d));
   }
 
-  /** The holder keeps its element when the agent gets another host, so it glides there. */
+  /** Draws the agents. A migrating agent keeps its element, so the move animates. */
   drawAgents(frame, selected) {
     const [taken, gone] = [new Map(), new Set(this.chips.keys())];
     const everywhere = frame.agents.flatMap(copiesOf).map(([node]) => node);
@@ -242,7 +242,7 @@ export class Picture {
     return element;
   }
 
-  /** The number of the node under a point of the window, if there is one. Its surroundings count as well. */
+  /** Returns the ID of the node at or near a viewport position, if any. */
   nodeAt(clientX, clientY) {
     const { left, top } = this.root.getBoundingClientRect();
     const { nodes, size, roomy } = this.plan;
@@ -251,7 +251,7 @@ export class Picture {
     return least < size / 2 + (roomy ? 30 : 8) ? distances.indexOf(least) + 1 : undefined;
   }
 
-  /** Moves the focus from a node to the nearest one in a direction. The nodes are one stop of the Tab key. */
+  /** Moves focus to the nearest node in a direction. All nodes share one tab stop. */
   walk(element, [dx, dy]) {
     const from = this.plan.nodes[this.sites.indexOf(element)];
     const costs = this.plan.nodes.map(({ x, y }) => {

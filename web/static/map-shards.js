@@ -1,10 +1,10 @@
-// The map of partitioned state. Each group has a lane, which stands for all slots from left to right. Each function turns
-// the state into markup. A range is its first slot and the slot after its last.
+// The map's shard view. Each Raft group has a lane that spans all slots from left to right. Each function renders
+// state as markup. A range is `[start, end]`, with `end` exclusive.
 
 import { button, html, hue, values } from "./map-panels.js";
 
 const SLOTS = 65536;
-/** A key stays marked for this long after a write. */
+/** How long a key is highlighted after a write. */
 const FRESH_MS = 120;
 const STAGES = {
   expect: ({ to }) => `g${to} hears of the move first, so that a target without a quorum freezes nothing.`,
@@ -21,7 +21,7 @@ const hueOf = (name) => (isShard(name) ? hue(Number(name.slice(1))) : 0);
 const slots = ([start, end]) => `slots ${start} to ${end - 1}`;
 const place = ([start, end]) => `left:${(start / SLOTS) * 100}%;width:${((end - start) / SLOTS) * 100}%`;
 
-/** The map and the nodes. They are buttons, so they are a part of their own, which seldom changes. */
+/** Renders the range and node buttons, separately from the lanes so they are rarely replaced. */
 export function head({ frame, selected }) {
   const pick = (name) => html`data-pick="${name}" aria-pressed="${String(selected === name)}"`;
   const range = ([ends, group]) =>
@@ -30,13 +30,13 @@ export function head({ frame, selected }) {
   return html`<b>the map</b><div class="slots">${frame.ranges.map(range)}</div>${frame.up.map(node)}`;
 }
 
-/** The revision of each key in each group with the time of its write, and the time of the last picture. */
+/** Maps group name + key to `[revision, write time]`. */
 const written = new Map();
 let drawnAt = -Infinity;
 
-/** One lane per group, with the state in that group's own log. */
+/** Renders one lane per group, from that group's own log. */
 export function lanes({ frame }) {
-  // After a jump in time the picture does not know which writes are recent.
+  // After a seek, it is unknown which writes are recent.
   const now = frame.time >= drawnAt && frame.time - drawnAt < FRESH_MS ? frame.time : -Infinity;
   if (now < 0) written.clear();
   drawnAt = frame.time;
@@ -72,7 +72,7 @@ export const WELCOME = html`<p>A key's hash is its slot, and the map gives each 
   each group's own log says what it serves.</p><div class="tries"><h2>Try</h2><ol><li>Select a range of the map, and split it.</li>
   <li>Move one part to another group.</li><li>During a move, pull the plug of the node that drives it.</li></ol></div>`;
 
-/** Returns the facts and the actions of the selection, and no reasons. */
+/** Returns the selection's markup: `[facts, actions, ""]`. */
 export function inspector({ frame, selected }) {
   const [kind, id] = [selected?.[0], Number(selected?.slice(1))];
   const [ends, owner] = (kind === "s" && frame.ranges.find(([[start]]) => start === id)) || [];

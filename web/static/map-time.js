@@ -1,4 +1,4 @@
-// The map's timeline and clock. They have the laboratory's classes, and so its look.
+// The map's timeline and clock. They reuse the laboratory's CSS classes.
 
 import { html, seconds } from "./map-panels.js";
 
@@ -6,16 +6,16 @@ import { html, seconds } from "./map-panels.js";
 export const SPEEDS = [["1/10 ×", 0.1], ["1/4 ×", 0.25], ["1/2 ×", 0.5], ["1 ×", 1], ["4 ×", 4], ["16 ×", 16]];
 /** The timeline grows in steps of this many milliseconds. */
 const GROWTH_MS = 30_000;
-/** The timeline has room for about this many marks, and leaves out those that would touch. */
+/** The approximate number of marks that fit. Overlapping marks are omitted. */
 const MAX_MARKS = 60;
 const MAX_TICKS = 6;
-/** The outline of each kind of entry that is a mark. */
+/** The SVG path for each kind of mark. */
 const SIGNS = { action: "M0 5-5.5-5h11Z", decision: "M0-3.8a3.8 3.8 0 1 1 0 7.6a3.8 3.8 0 1 1 0-7.6Z" };
 
 const $ = (id) => document.getElementById(id);
 const update = (element, name, value) => element.getAttribute(name) === String(value) || element.setAttribute(name, value);
 
-/** The times of the log's entries, and the entries that are marks. */
+/** The times of all log entries, and the entries shown as marks. */
 let [events, marks] = [[], []];
 let drawn;
 
@@ -23,7 +23,7 @@ export function forget() {
   [events, marks, drawn] = [[], [], null];
 }
 
-/** Takes new entries of the log, and tells whether one of them is a mark. */
+/** Adds new log entries. Returns whether a mark was added. */
 export function take(log) {
   const before = marks.length;
   for (const entry of log) {
@@ -36,7 +36,7 @@ export function take(log) {
 export const eventBefore = (time) => events.findLast((at) => at < time);
 export const markBefore = (time) => marks.findLast((mark) => mark.time < time)?.time;
 
-/** Of the marks in one place, an action hides the decisions. */
+/** Drops overlapping marks, preferring actions to decisions. */
 function thinned(placeOf) {
   const shown = [];
   for (const mark of marks) {
@@ -56,7 +56,7 @@ function drawStrip(start, span, placeOf) {
   Object.assign($("seek"), { min: start, max: span });
 }
 
-/** Draws the bar. It writes only what has changed, because each write costs the frame a layout. */
+/** Draws the timeline. Skips unchanged values, as each DOM write costs a layout. */
 export function draw({ frame: { time, end }, setup: { start }, goal, speed }, isRunning) {
   const span = Math.ceil(Math.max(end, time + 1) / GROWTH_MS) * GROWTH_MS;
   const placeOf = (at) => (Math.max(0, at - start) / (span - start)) * 100;
@@ -73,7 +73,7 @@ export function draw({ frame: { time, end }, setup: { start }, goal, speed }, is
   update($("buttons"), "speed", speed);
 }
 
-/** The shell's buttons. They need their speeds before they enter the page. */
+/** Creates the playback controls. `speeds` must be set before insertion. */
 export function buttons() {
   const element = Object.assign(document.createElement("shell-transport"), { id: "buttons" });
   element.setAttribute("speeds", SPEEDS.map(([label]) => label).join("|"));

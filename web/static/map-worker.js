@@ -1,7 +1,7 @@
-// Runs the map's engine beside the page, so that no burst of the simulation delays a frame. The engine is the crate map/.
+// Runs the map's engine (the crate in map/) in a worker, so that simulation never delays a frame.
 //
-// A message is `[name, agent, ...values]`: one of `CALLS`, the selected agent's number, and the call's arguments. Its
-// answer has the call's `result` and the run's present state, or an `error`. The page sends one message at a time.
+// A request is `[name, agent, ...values]`: a key of `CALLS`, the selected agent's ID, and the arguments. The response
+// has the call's `result` and the run's current state, or an `error`. Only one request is in flight at a time.
 
 import init, { Run, catalogue, sandbox, witness } from "./map_engine.js";
 import { install } from "./map-agent.js";
@@ -15,7 +15,7 @@ const CALLS = {
   },
   sandbox,
   witness,
-  /** An invalid scenario keeps the old run. */
+  /** Keeps the old run if the scenario is invalid. */
   load(text) {
     const next = new Run(text);
     run?.free();
@@ -24,7 +24,7 @@ const CALLS = {
   },
   act: (step) => run.act(step),
   step: (end) => run.step(end),
-  /** Simulates towards a time, for about `budget` ms of real time. */
+  /** Simulates towards `end` for about `budget` ms of real time. */
   runUntil(end, budget) {
     const deadline = performance.now() + budget;
     while (run.tick(end) && performance.now() < deadline);

@@ -1,4 +1,4 @@
-// Runs map.html: the state, the clock and the input. The engine runs in map-worker.js.
+// Controller for map.html: state, playback and input. The engine runs in map-worker.js.
 
 import { readLink, readNote, writeLink, writeNote } from "./map-link.js";
 import * as panels from "./map-panels.js";
@@ -8,20 +8,20 @@ import * as timeline from "./map-time.js";
 import { copyAddress, onCommands } from "./shell.js";
 
 const SIZES = [6, 12, 24, 48, 100, 200];
-/** The speed while a move or a recovery takes its quick steps. */
+/** The playback speed during the fast steps of a move or recovery. */
 const SLOW_MOTION = 1 / 32;
-/** The engine simulates for this long before it reports. A frame that plays counts no more than twice this real time. */
+/** The engine's real-time budget per call. A frame counts at most twice this much elapsed time. */
 const SLICE_MS = 28;
 const MAX_LAG_MS = 1000;
-/** A search for the next mark simulates this far at a time, and gives up after `LEG_MS`. */
+/** The search for the next mark advances by this step and gives up after `LEG_MS`. */
 const STRIDE_MS = 100;
 const LEG_MS = 10_000;
 const MAX_ENTRIES = 120;
-/** The log consists of blocks, so that a new entry makes the browser paint only the first. */
+/** Log entries are grouped into blocks, so that a new entry repaints only the first block. */
 const BLOCK_ENTRIES = 8;
-/** Text is slow to lay out, so the log gets at most this many entries per turn. */
+/** Text layout is slow, so at most this many log entries are added per turn. */
 const TURN_ENTRIES = 2;
-/** The live region speaks at most this often. */
+/** The minimum interval between ARIA announcements. */
 const ALOUD_MS = 2000;
 const ARROWS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] };
 
@@ -29,37 +29,37 @@ const $ = (id) => document.getElementById(id);
 const titleOf = (lesson) => /^name = "(.*)"/.exec(lesson)[1];
 const { html } = panels;
 const picture = new Picture($("picture"));
-/** The scenarios and the rules by their names, the names of the rules for agents and for shards, and the longest file. */
+/** Scenarios and rules by name, the rule names for agents and for shards, and the file size limit. */
 let scenarios, rules, ruleNames, maxBytes;
-/** The words and the panels of this kind of run. */
+/** The panel module for this run: shards or agents. */
 const view = () => (state.setup.shards ? shards : panels);
 
 const state = {
-  /** The scenario, with a step for each action. */
+  /** The scenario's TOML, plus a step per user action. */
   text: "",
   setup: null,
   layout: null,
-  /** The run's present instant, and why the selected agent is where it is. */
+  /** The run's current state. `why` explains the selected agent's placement. */
   frame: null,
   why: null,
   /** The name of a node, zone, region or agent. */
   selected: null,
   mode: "live",
   playing: false,
-  /** The position in `timeline.SPEEDS`. */
+  /** An index into `timeline.SPEEDS`. */
   speed: 2,
   /** Whether the run stops at its next mark. */
   leg: false,
-  /** The note of the link. */
+  /** The note from a shared link. */
   note: "",
-  /** The time that playback has reached, with its fraction. */
+  /** The playback position, in fractional milliseconds. */
   clock: 0,
-  /** The time that the run hurries to, if it seeks. */
+  /** The seek target, or `null` if not seeking. */
   goal: null,
-  /** The question that the guide shows, and each question's predicted choice; −1 if it was skipped. */
+  /** The current question's index. `picks` has each predicted choice, or −1 if skipped. */
   page: 0,
   picks: [],
-  /** Whether the run is no longer the one that its questions were written for. */
+  /** Whether the run differs from the one its questions were written for. */
   altered: false,
   /** The text of the next lesson, if there is one. */
   following: undefined,
@@ -75,12 +75,12 @@ worker.onmessage = ({ data }) => onAnswer(data);
 worker.onerror = ({ message = "map-worker.js did not load" }) =>
   onAnswer((failure = { error: state.frame ? `the engine has stopped: save or share the run, then reload (${message})` : message }));
 
-/** Runs a task after all earlier ones. Only such a task may call the engine, so none sees a run that is half changed. */
+/** Queues a task. Only queued tasks may call the engine, so none sees a partially updated run. */
 function enqueue(task) {
   queue = queue.then(task).catch((error) => tell(error.message)).then(redraw);
 }
 
-/** Calls the engine, and takes the run's state from its answer. `onResult` runs in between. */
+/** Calls the engine, passes the result to `onResult`, then updates `state`. */
 async function call(name, values = [], onResult = () => {}) {
   const agent = state.selected?.[0] === "a" ? Number(state.selected.slice(1)) : 0;
   const { error, result, frame, why } = failure ?? await new Promise((resolve) => {
@@ -104,7 +104,7 @@ function take(frame, why) {
 
 // Runs
 
-/** Begins a run. If the text is no scenario, it throws an error that begins with `refusal`, and keeps the old run. */
+/** Loads a scenario. If it is invalid, keeps the old run and throws an error prefixed with `refusal`. */
 async function load(text, { at = 0, playing = false, keep = false, refusal = "" } = {}) {
   const onSetup = (json) => {
     const setup = JSON.parse(json);
@@ -130,7 +130,7 @@ async function load(text, { at = 0, playing = false, keep = false, refusal = "" 
   await call("load", [text], onSetup).catch((error) => Promise.reject(new Error(refusal + error.message)));
 }
 
-/** Begins a run that the user has chosen. One without questions plays at once. */
+/** Starts a run that the user chose. Autoplays unless it has questions. */
 async function begin(text, options) {
   await load(text, options);
   state.playing = state.setup.questions.length === 0;
@@ -141,7 +141,7 @@ async function begin(text, options) {
 
 const sandbox = (size = 12) => call("sandbox", [size]);
 
-/** Runs the scenario again with another value of a key, or without the key. */
+/** Restarts the scenario with `key` set to `value`, or removed if `null`. */
 function change(key, value) {
   const rest = state.text.replace(new RegExp(`^${key} *=.*\\n?`, "m"), "");
   return begin(value === null ? rest : `${key} = ${value}\n${rest}`);
@@ -172,17 +172,17 @@ const isLesson = () => state.setup.questions.length > 0;
 
 const isRunning = () => state.playing || state.goal > state.setup.start;
 
-/** The run waits at the first question that has no prediction. */
+/** The time of the first question without a prediction. Playback stops there. */
 const barrier = () => state.setup.questions[state.picks.length]?.at ?? Infinity;
 
-/** Lets the run pass the question at which it waits: first the guide turns to it, then it is skipped. */
+/** Unblocks playback at a question: the first call shows the question, the second skips it. */
 function pass() {
   if (state.frame.time < barrier()) return;
   if (state.page < state.picks.length) state.page = state.picks.length;
   else state.picks.push(-1);
 }
 
-/** Puts the run into the address. */
+/** Saves the run in the URL. */
 async function remember() {
   const lesson = [...scenarios].find(([, it]) => it === state.text)?.[0];
   history.replaceState(null, "", (lesson ? `#lesson=${lesson}` : await writeLink(state.text, state.goal ?? state.frame.time)) + writeNote(state.note));
@@ -208,12 +208,12 @@ async function follow(fragment) {
 
 const written = new WeakMap();
 let [requested, advancing, lastFrame, lastAloud, turn, unspoken, drawnSetup] = [false, false, 0, 0, 0, null, null];
-/** Whether a question has got its answer, or an invariant has broken, since the last frame. */
+/** Whether a question was answered or an invariant violated since the last frame. */
 let hasOutcome = false;
-/** The entries of the log that are not shown yet. */
+/** Log entries not yet rendered. */
 let backlog = [];
 
-/** Replaces an element's content if it differs. The focus goes to the control at the same place, or to the last. */
+/** Replaces an element's content if it changed. Refocuses the control at the same index, or the last one. */
 function write(element, content) {
   const markup = String(content);
   if (written.get(element) === markup) return;
@@ -251,13 +251,13 @@ function onFrame(now) {
   if (!state.playing && state.goal === null) return void (state.leg = false);
   if (!advancing && TURNS[turn] === drawPicture) {
     advancing = true;
-    // The engine begins after this frame is painted, so that the two do not compete for a processor.
+    // Start the engine after this frame is painted, so the two do not compete for the CPU.
     setTimeout(enqueue, 0, advance);
   }
   redraw();
 }
 
-/** Lets the engine simulate one slice: towards the goal, or else up to the clock. */
+/** Simulates one time slice, towards the seek target or else the playback position. */
 async function advance() {
   const seeks = state.goal !== null;
   const end = seeks ? Math.min(state.goal, barrier()) : state.clock;
@@ -275,7 +275,7 @@ async function advance() {
   else if (over || time >= barrier()) state.playing = false;
 }
 
-/** Finishes the start of the cluster. A step forward begins there, also if its key came earlier. */
+/** Simulates until the cluster has started, so that an early key press steps from there. */
 async function started() {
   while (state.goal !== null && state.goal <= state.setup.start) await advance();
 }
@@ -301,7 +301,7 @@ function drawPanels() {
   if ($("mode") && $("mode").value !== state.mode) $("mode").value = state.mode;
 }
 
-/** While a crowded picture plays, each frame draws the next of these parts. */
+/** While a large cluster plays, each frame draws one of these, round-robin. */
 const TURNS = [drawPicture, drawLog, drawPicture, drawProcedure, drawPicture, drawLog, drawPicture, drawPanels];
 
 function draw(slow) {
@@ -359,7 +359,7 @@ function showTab(tab) {
 function select(name) {
   state.selected = name;
   if (name) showTab("inspector");
-  // Each answer of the engine has the reasons of the selected agent.
+  // Make a no-op call to fetch the agent's placement reasons.
   if (name?.[0] === "a") enqueue(() => call("runUntil", [0, 0]));
 }
 
@@ -371,12 +371,12 @@ function goBack(at = 0) {
 
 const setSpeed = (speed) => (state.speed = Math.max(0, Math.min(speed, timeline.SPEEDS.length - 1)));
 
-/** The commands of the shell by their names, and the command of each button by its id or its `data-do`. */
+/** Command handlers, keyed by shell command name or by a button's `id` or `data-do`. */
 const COMMANDS = {
   play() {
     const wasRunning = isRunning();
     if (!wasRunning) pass();
-    // A seek stops too, but not before the cluster has started.
+    // Pausing also cancels a seek, except for cluster startup.
     if (state.goal !== null && wasRunning) state.goal = state.frame.time < state.setup.start ? state.setup.start : null;
     Object.assign(state, { clock: state.frame.time, playing: !wasRunning, leg: false });
   },
@@ -426,7 +426,7 @@ const COMMANDS = {
     state.picks.push(Number(choice));
     state.playing = true;
   },
-  /** From the question to the run, to the answer, and to the next page. */
+  /** Advances a lesson: question, run, answer, next page. */
   forward() {
     const { page, setup: { questions } } = state;
     const now = panels.phase(state);
@@ -436,7 +436,7 @@ const COMMANDS = {
     Object.assign(state, { page: page + 1, playing: true });
     $("guide").scrollTop = 0;
   },
-  /** Back to the question, and from there to the page before. */
+  /** Returns to the question, or from it to the previous page. */
   async back() {
     const page = Math.max(0, state.page - Number(panels.phase(state) === "asked"));
     await load(state.text, { at: state.setup.questions[page].at, keep: true });
@@ -492,17 +492,17 @@ function onClick({ target, detail }) {
   const { pick, step, tab, do: command = button?.id, with: argument } = button?.dataset ?? {};
   if (pick) {
     select(pick);
-    // From the keyboard, a selection leads on to its actions. Escape leads back.
+    // Keyboard selection moves focus to the actions. Escape moves it back.
     if (detail === 0) (drawPanels(), $("actions").querySelector("button, select")?.focus());
   } else if (tab) showTab(tab);
-  // The second click of a double click may still meet the button of the old run.
+  // Ignore the second click of a double click: the button may be stale.
   else if (detail > 1 && (step || button?.dataset.do)) return;
   else if (step) enqueue(() => act(step));
   else if (button) enqueue(() => COMMANDS[command]?.(argument));
   else if ($("picture").contains(target)) select(target.closest(".zone")?.firstChild.dataset.pick ?? null);
 }
 
-/** On a node, the arrows go to its neighbours. The shell has all other keys. */
+/** Moves focus between nodes on arrow keys. The shell handles other keys. */
 function onKey(event) {
   const { key, target } = event;
   if (event.ctrlKey || event.metaKey || event.altKey || event.shiftKey || !(key in ARROWS && target.matches(".site"))) return;
@@ -560,7 +560,7 @@ async function start() {
   on("click", onClick);
   $("picture").addEventListener("keydown", onKey);
   onCommands((name, value) => {
-    // The next key needs the focus that Escape moves, so Escape does not wait for the engine.
+    // Escape bypasses the queue, because the next key press depends on the focus it sets.
     if (name === "escape") (COMMANDS.escape(), redraw());
     else if (Object.hasOwn(COMMANDS, name)) enqueue(() => COMMANDS[name](value));
   });

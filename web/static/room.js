@@ -1,10 +1,10 @@
-// The presenter's view of the tabs of a live cluster: the invitation, who votes, and a class's predictions.
+// The presenter's view of a live cluster's tab nodes: the invitation, the voters, and a class's predictions.
 //
-// It talks to the host through `/desk` with the token of the live view, and fills each `<tab-room>`. A class also gets
-// one beside the page, which stays during a lesson. Names are always set as text.
+// Connects to the host at `/desk` with the live view's token and renders each `<tab-room>`. Class mode adds one as a
+// sidebar that stays visible during lessons. Names are always set as text.
 
 const REFUSAL_MS = 8_000;
-/** The light margin of a QR code, in modules. */
+/** A QR code's quiet zone, in modules. */
 const MARGIN = 3;
 
 const make = (tag, properties, ...children) => {
@@ -19,7 +19,7 @@ let [socket, room, refusal, shownSlide] = [];
 
 const wish = (wish) => socket.readyState === WebSocket.OPEN && socket.send(JSON.stringify(wish));
 
-/** Its name brings the focus back after the next drawing. */
+/** `name` is used to restore focus after a redraw. */
 const button = (text, wanted, properties) => make("button", { name: JSON.stringify(wanted), onclick: () => wish(wanted), ...properties }, text);
 
 function code(rows) {
@@ -100,7 +100,7 @@ function draw() {
   }
 }
 
-/** Tells the class which page of a lesson is open. */
+/** Sends the current lesson page to the class. */
 function present() {
   const page = document.querySelector(".page[data-link]");
   const choices = page && [...page.querySelectorAll(".choices button")].map((choice) => choice.textContent);
@@ -121,7 +121,7 @@ function take(message) {
     refusal = message.refused;
     setTimeout(() => refusal === message.refused && ((refusal = undefined), draw()), REFUSAL_MS);
   } else if (message.tabs) {
-    // The live view records one cluster.
+    // A new round is a new cluster: reload.
     if (room && room.round !== message.round && location.hash.startsWith("#live")) return location.reload();
     if (!room && message.seats !== null) openClass();
     room = message;
@@ -138,7 +138,7 @@ function connect(token) {
   socket.onclose = draw;
 }
 
-/** Shows the room, if this token is that of a server with tabs. */
+/** Shows the room if the token's server accepts tab nodes. */
 export function open(token) {
   document.head.append(make("link", { rel: "stylesheet", href: new URL("room.css", import.meta.url) }));
   connect(token);

@@ -1,4 +1,4 @@
-// The keys of all pages. This table decides which command a key sends, and it fills the help sheet.
+// Keyboard shortcuts for all pages. One table maps keys to commands and fills the help dialog.
 
 const LABORATORY = ["laboratory", "live"];
 const LECTURES = ["learn", ...LABORATORY];
@@ -6,8 +6,8 @@ const PLAYERS = [...LABORATORY, "story", "map"];
 const EVERYWHERE = ["learn", ...PLAYERS, "docs", "other"];
 
 /**
- * Each row has its keys with their commands, its pages, and its meaning. A key without a command belongs to the control
- * that has the focus. A test of `web/src/keys.rs` reads this table, one row a line.
+ * Each row is `[{ key: command }, pages, description]`. A key with a `null` command is handled by the focused
+ * control. A test in `web/src/keys.rs` parses this table, so keep one row per line.
  */
 export const KEYS = [
   [{ Space: "play" }, ["learn", ...PLAYERS], "play, pause"],
@@ -47,14 +47,14 @@ export const KEYS = [
   [{ "?": "help" }, EVERYWHERE, "this sheet"],
 ];
 
-/** The table's names for what the browser calls otherwise. */
+/** Maps `KeyboardEvent.key` to the names in `KEYS`. */
 const NAMES = { " ": "Space", ArrowLeft: "←", ArrowRight: "→", Escape: "Esc", "-": "−", _: "−", "=": "+" };
 
 export const keysOf = (page) => KEYS.filter(([, pages]) => pages.includes(page));
 
-/** The command of a key press on a page, if it has one. */
+/** Returns the command for a key press on `page`, if any. */
 export function commandOf({ key, shiftKey, ctrlKey, metaKey, altKey }, page) {
-  // Some keyboards need AltGr, which is Ctrl and Alt, or Option to type a bracket.
+  // Some keyboard layouts need AltGr (Ctrl+Alt) or Option to type a bracket.
   const isSign = /^[^\w\s]$/.test(key);
   if (altKey && !isSign) return undefined;
   const name = NAMES[key] ?? (/^[1-9]$/.test(key) ? "1 … 9" : key.length === 1 ? key.toUpperCase() : key);
@@ -63,6 +63,6 @@ export function commandOf({ key, shiftKey, ctrlKey, metaKey, altKey }, page) {
   return (shiftKey && commands[`${control}Shift ${name}`]) || commands[control + name];
 }
 
-/** The first key of a command on a page. */
+/** Returns the first key bound to `command` on `page`. */
 export const keyOf = (command, page) =>
   keysOf(page).flatMap(([keys]) => Object.entries(keys)).find(([, name]) => name === command)?.[0];

@@ -1,6 +1,6 @@
-// The words, icons and markup that all pages share. The site's build and the figure use them too, so this file needs no DOM.
+// Strings, icons and markup shared by all pages. The site build and the element import it, so it must not use the DOM.
 
-/** Outlines on a grid of 16 pixels. Those of the transport bar are filled. */
+/** SVG paths on a 16 px grid. The playback icons are filled. */
 export const TRANSPORT_ICONS = {
   "previous-mark": "M14 3.5v9c0 .4-.4.6-.7.4L8 8.8v3.7c0 .4-.4.6-.7.4L1.9 8.5a.6.6 0 0 1 0-1L7.3 3.1c.3-.2.7 0 .7.4v3.7l5.3-4.1c.3-.2.7 0 .7.4Z",
   "step-back": "M13 3.2v9.6c0 .4-.4.6-.7.4L6 8.5a.6.6 0 0 1 0-1l6.3-4.7c.3-.2.7 0 .7.4ZM2.6 2.8h1.8v10.4H2.6z",
@@ -10,7 +10,7 @@ export const TRANSPORT_ICONS = {
   "next-mark": "M2 3.5v9c0 .4.4.6.7.4L8 8.8v3.7c0 .4.4.6.7.4l5.4-4.4a.6.6 0 0 0 0-1L8.7 3.1c-.3-.2-.7 0-.7.4v3.7L2.7 3.1c-.3-.2-.7 0-.7.4Z",
 };
 
-/** The buttons of the transport bar in their order, each with its command and its label. */
+/** The playback buttons in display order, as command: label. */
 export const TRANSPORT = {
   "previous-mark": "To the previous mark",
   "step-back": "One event back",
@@ -30,7 +30,7 @@ const ICONS = {
 export const icon = (name) =>
   `<svg class="icon${name in ICONS ? "" : " solid"}" data-icon="${name}" viewBox="0 0 16 16" aria-hidden="true"><path d="${ICONS[name] ?? TRANSPORT_ICONS[name]}"/></svg>`;
 
-/** The pages of the header. `about` opens the help sheet, and `manual` names the page's documentation. */
+/** The pages in the header. `about` is the help dialog's intro; `manual` links to the docs. */
 export const PAGES = {
   learn: {
     title: "Learn",
@@ -69,7 +69,7 @@ export const PAGES = {
   },
 };
 
-/** The header. `root` is the address of the laboratory, and ends with a slash. `current` names a page. */
+/** Renders the header. `root` is the laboratory's URL with a trailing slash; `current` is a page name. */
 export function header(root, current) {
   const link = ([page, { title, path }]) => `<a href="${root}${path}" data-page="${page}"${page === current ? ' aria-current="page"' : ""}>${title}</a>`;
   const button = (command, label, content, id = command) =>
@@ -89,7 +89,7 @@ export function header(root, current) {
   </header>`;
 }
 
-/** What a page can offer in the share dialog: a command, its label, and what it gives. */
+/** The share dialog's actions, as command: [label, description]. */
 export const OFFERS = {
   "save-trace": ["Save as a trace file", "All records of this run."],
   embed: ["Embed or export", "A live figure, an image or a video."],
@@ -98,7 +98,7 @@ export const OFFERS = {
   "save-story": ["Save the story", "JSON. This page opens it again."],
 };
 
-/** What the share dialog says first, for each kind of link. */
+/** The share dialog's intro text for each kind of link. */
 export const LINKS = {
   run: "The link holds the whole run. No server stores it.",
   lesson: "The link opens this page of the lesson. If the lesson is your own, the link holds all of it.",
@@ -122,5 +122,5 @@ export const WORDS = {
   notCopied: "The browser did not let the page copy. The link is in the address bar.",
 };
 
-/** The longest note, as in `lab/src/scenario/share.rs`. */
+/** Maximum note length, as in `lab/src/scenario/share.rs`. */
 export const MAX_NOTE = 280;

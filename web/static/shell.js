@@ -1,17 +1,17 @@
-// What all pages share: the header, the keys, the help sheet, the share dialog and the buttons of the transport bar.
+// The UI shared by all pages: header, keyboard shortcuts, help and share dialogs, and playback controls.
 //
-// A key or a button sends a command: the event `shell-command` on the document, with `{ name, value }`. A page carries
-// out the commands that it knows, and describes its state in the attributes of two elements:
+// Keys and buttons dispatch a `shell-command` event on the document, with `{ name, value }`. Each page handles the
+// commands that it supports and exposes its state through the attributes of two elements:
 //
 //   <shell-header page link offers note lecture blank>
-//     page     a name of `PAGES`, or "other"
-//     link     a name of `LINKS`; "page" if it is missing
-//     offers   names of `OFFERS`
-//     note     the note of the link
-//     lecture  "true" or "false"; missing if the page has no lecture mode
+//     page     a key of `PAGES`, or "other"
+//     link     a key of `LINKS`; default "page"
+//     offers   keys of `OFFERS`
+//     note     the shared link's note
+//     lecture  "true" or "false"; absent if the page has no lecture mode
 //     blank    "true" while any key must send "escape"
 //   <shell-transport playing speeds speed>
-//     speeds   the labels of the speeds, divided by "|"; `speed` is the index of the chosen one
+//     speeds   the speed labels, separated by "|"; `speed` is the selected index
 
 import { commandOf, keyOf, keysOf } from "./shell-keys.js";
 import { LINKS, MAX_NOTE, OFFERS, PAGES, TRANSPORT, WORDS, header, icon } from "./shell-parts.js";
@@ -23,13 +23,13 @@ const top = () => document.querySelector("shell-header");
 const said = (name) => top()?.getAttribute(name);
 const send = (name, value = "") => document.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value } }));
 
-/** Calls back with the name and the value of each command. */
+/** Calls `callback` with each command's name and value. */
 export const onCommands = (callback) => document.addEventListener("shell-command", ({ detail }) => callback(detail.name, detail.value));
 
-/** Copies the address, and resolves to whether the browser allowed it. */
+/** Copies the page URL. Resolves to whether the browser allowed it. */
 export const copyAddress = async () => navigator.clipboard?.writeText(location.href).then(() => true, () => false);
 
-/** A button's tooltip names its key. */
+/** Sets a button's tooltip, including its shortcut. */
 function entitle(button) {
   const key = keyOf(button.dataset.command, said("page"));
   button.title = button.getAttribute("aria-label") + (key ? ` (${key})` : "");
@@ -39,7 +39,7 @@ class Header extends HTMLElement {
   static observedAttributes = ["page", "lecture"];
 
   connectedCallback() {
-    // The documentation brings the markup along, because it works without scripts.
+    // Documentation pages pre-render the header, so they work without scripts.
     if (!this.firstElementChild) this.innerHTML = header(ROOT);
     this.attributeChangedCallback();
   }
@@ -64,7 +64,7 @@ class Transport extends HTMLElement {
       <label class="speed"><span>${WORDS.speed}</span><select data-testid="speed" aria-label="${WORDS.speed}"></select></label>`;
     const list = this.querySelector("select");
     list.append(...this.getAttribute("speeds").split("|").map((label, index) => new Option(label, index)));
-    // After a choice with a pointer, keys go to the page again.
+    // Blur after a pointer selection, so that shortcuts work again.
     let byPointer = false;
     list.onpointerdown = list.onkeydown = ({ type }) => void (byPointer = type === "pointerdown");
     list.onchange = () => (send("speed", list.value), byPointer && list.blur());
@@ -85,7 +85,7 @@ class Transport extends HTMLElement {
 
 // Dialogs
 
-/** Opens a dialog. It lies in the header, so lecture mode enlarges it. The browser keeps the focus in it. */
+/** Opens a modal dialog. It is a child of the header so that lecture mode scales it. */
 function openSheet(id, title, content) {
   top().insertAdjacentHTML("beforeend", `<dialog class="sheet" data-testid="${id}" aria-label="${title}">
     <div class="sheet-title"><h2>${title}</h2><button id="${id}-close" aria-label="${WORDS.close}">${icon("close")}</button></div>${content}
@@ -93,7 +93,7 @@ function openSheet(id, title, content) {
   const dialog = top().lastElementChild;
   dialog.onclose = () => dialog.remove();
   dialog.querySelector("button").onclick = () => dialog.close();
-  // The backdrop reports its events as the dialog's own.
+  // Backdrop events target the dialog, so check the coordinates.
   dialog.onpointerdown = ({ clientX: x, clientY: y }) => {
     const { left, right, top, bottom } = dialog.getBoundingClientRect();
     dialog.onclick = x < left || x > right || y < top || y > bottom ? () => dialog.close() : null;
@@ -102,7 +102,7 @@ function openSheet(id, title, content) {
   return dialog;
 }
 
-/** A page may add its own signs to `#help-more`. */
+/** Opens the help. Pages may add a legend to `#help-more`. */
 function openHelp() {
   const { about, manual } = PAGES[said("page")] ?? {};
   const row = ([keys, , meaning]) => `<div><dt>${Object.keys(keys).map((key) => `<kbd>${key}</kbd>`).join(" ")}</dt><dd>${meaning}</dd></div>`;
@@ -135,22 +135,22 @@ function openShare() {
 
 function onClick(event) {
   const { target, detail } = event;
-  // In the laboratory, its own link would replace the open run.
+  // Following the link to the laboratory from within it would discard the run.
   const isPlain = !(event.ctrlKey || event.metaKey || event.shiftKey);
   if (isPlain && target.matches?.('.places [data-page="laboratory"][aria-current]')) event.preventDefault();
-  // A link that kept the focus would hold the links open in a lecture.
+  // A focused link would keep the dropdown open in lecture mode.
   if (detail > 0) target.closest?.(".places a")?.blur();
   const button = target.closest?.("[data-command]");
   if (!button) return;
   button.closest("dialog")?.close();
-  // After a click with a pointer, Space plays. It does not press the same button again.
+  // Blur after a click, so that Space toggles playback instead of this button.
   if (detail > 0) document.activeElement.blur();
   send(button.dataset.command);
 }
 
 const FIELDS = "textarea, select, input:not([type=range], [type=checkbox], [type=file])";
 
-/** Whether the element that has the focus uses this key itself. */
+/** Whether the focused element handles this key itself. */
 function isTaken({ target, key }) {
   if (target.matches(FIELDS)) return true;
   if (key === "Enter") return target.matches("button, a, summary, input, [data-keys]");
@@ -174,7 +174,7 @@ function onKey(event) {
   send(command, key);
 }
 
-/** The commands that the shell carries out itself. `theme.js` has one more. */
+/** The commands that the shell handles itself. `theme.js` handles "theme". */
 const COMMANDS = {
   help: openHelp,
   share: openShare,

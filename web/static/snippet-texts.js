@@ -1,4 +1,4 @@
-// The snippet for each place where a figure can go. `options` maps attribute names to texts; a flag has the text "true".
+// Generates the embed snippet for each platform. `options` maps attribute names to strings; a set flag is "true".
 
 const SCRIPT = '<script src="/quorum-scope.js"></script>';
 const COPY = "Copy the files dist/quorum-scope.* to the root of your site.";

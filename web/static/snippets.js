@@ -6,7 +6,7 @@ const find = (selector) => document.querySelector(selector);
 const figure = find("quorum-scope");
 const form = find("#options");
 const FIELDS = ["scenario", "panels", "start", "end", "speed", "theme", "autoplay", "loop"];
-/** How far a figure reaches around a shared moment that lies outside its scenario's steps. */
+/** Padding around a shared time that is outside the scenario's default range. */
 const MARGIN_MS = 500;
 let exporting;
 

@@ -3,7 +3,7 @@ import init, { start } from "./quorumscope_web.js";
 
 const sibling = name => new URL(name, import.meta.url).href;
 
-/** Compiles a download. Streaming needs the right type, and some servers send another. */
+/** Compiles a wasm response. Some servers omit the MIME type that streaming needs. */
 async function compile(response) {
   if (!response.ok) throw new Error(`${response.url} answered with status ${response.status}`);
   const streams = response.headers.get("content-type") === "application/wasm";
@@ -18,7 +18,7 @@ function startWorker() {
   }
 }
 
-/** Sends dropped or chosen files to story.html, unless they are one trace, lesson or scenario. A live page keeps its recording. */
+/** Forwards files to story.html, except one trace, lesson or scenario. Off in live mode, to keep the recording. */
 function watchFiles() {
   let returned;
   const openTrace = file => {
@@ -33,7 +33,7 @@ function watchFiles() {
     if (files.length === 0 || isOurs || event === returned || document.querySelector(".bar .live")) return;
     event.preventDefault();
     event.stopImmediatePropagation();
-    // A drop's folders are gone once its event has ended.
+    // Dropped directories are only accessible during the event.
     const entries = [...(source.items ?? [])].map(item => item.webkitGetAsEntry());
     if (event.type === "change") source.value = "";
     import("./story-files.js").then(
@@ -44,26 +44,26 @@ function watchFiles() {
   for (const kind of ["drop", "change"]) addEventListener(kind, divert, { capture: true });
 }
 
-/** Shows the tabs of the live cluster whose token is in the address, or that this tab remembers. */
+/** Shows a live cluster's tab nodes, using the token from the URL or session storage. */
 function openRoom() {
   let remembered;
   try {
     remembered = sessionStorage.getItem("quorumscope.live");
   } catch {}
   const token = [location.hash, remembered].map(fragment => /^#live=.*&token=([^&]+)/.exec(fragment)?.[1]).find(Boolean);
-  // Without the room, the page still shows the cluster.
+  // If room.js fails to load, the page still works.
   if (token && window === top) import("./room.js").then(room => room.open(token), () => {});
 }
 
 /** Starts the page. Rejects if the browser cannot load or run it. */
 export default async function () {
-  // The still picture is that of the first lesson.
+  // The placeholder only matches the first lesson.
   if (location.hash.length > 1) document.querySelectorAll("#still > div").forEach(picture => picture.remove());
   let worker = startWorker();
   worker?.addEventListener("error", () => (worker = undefined));
   const module = await compile(await fetch(sibling("quorumscope_web_bg.wasm")));
   await init({ module_or_path: module });
-  // No `await` between these two: the page has to listen before the worker answers.
+  // No `await` between these calls: the page must listen before the worker responds.
   worker?.postMessage(module);
   start(worker);
   openRoom();

@@ -1,16 +1,16 @@
-// The browser interface of story.html: files, the worker, a live story, commands and timers. It holds no user-facing text.
+// Browser glue for story.html: files, the worker, live polling, commands and timers. Contains no user-facing text.
 import { MAX_FILES, collect, forget, isTrace, keep, kept, named, replaced } from "./story-files.js";
 
 const EXAMPLE = [1, 2, 3].map((member) => `hashicorp-raft-${member}.log`);
-/** The pause between two requests for a live story. */
+/** The polling interval for a live analysis. */
 const POLL_MS = 1000;
 
 let page, module, worker, ticker;
-/** The files of the story that is shown. */
+/** The files of the current analysis. */
 let shown = [];
-/** Rises with each new source. A source whose turn has passed stops. */
+/** Incremented for each new source, which cancels older ones. */
 let turn = 0;
-/** Ends the read that the worker is busy with. */
+/** Aborts the worker's current read. */
 let interrupt;
 
 function startWorker() {
@@ -20,7 +20,7 @@ function startWorker() {
   worker.postMessage({ module });
 }
 
-/** Resolves to the story's JSON, or to nothing if another source interrupts. */
+/** Resolves to the analysis JSON, or to `undefined` if cancelled. */
 function read(files, onProgress) {
   if (!worker) startWorker();
   return new Promise((resolve, reject) => {
@@ -40,7 +40,7 @@ function read(files, onProgress) {
   }).finally(() => (interrupt = undefined));
 }
 
-/** Stops the current source. Returns a function that tells whether the new one is still current. */
+/** Cancels the current source. Returns a function that checks whether the new one is still current. */
 export function cancel() {
   const mine = ++turn;
   interrupt?.();
@@ -48,7 +48,7 @@ export function cancel() {
   return () => mine === turn;
 }
 
-/** Shows the story of some files. `isKept` says that the browser holds a copy of them already. */
+/** Analyses files and shows the result. `isKept` means they are already in browser storage. */
 async function open(found, earlier = [], isKept = false) {
   const isCurrent = cancel();
   if (location.hash) history.replaceState(null, "", location.pathname);
@@ -85,7 +85,7 @@ async function download(address) {
   return { name, blob: await response.blob(), live: response.headers.get("x-story-live") === "1" };
 }
 
-/** Shows a file of this server, and asks again for as long as the server calls it live. */
+/** Shows a same-origin file, and polls it while the server marks it as live. */
 async function follow(address) {
   const isCurrent = cancel();
   if (new URL(address, location.href).origin !== location.origin) return page.foreign();
@@ -105,7 +105,7 @@ async function follow(address) {
   }
 }
 
-/** Opens the files of the last visit, or those that the laboratory has handed over. */
+/** Opens the stored files: from the last visit, or forwarded by the laboratory. */
 async function openKept() {
   const [isHanded, before] = [location.search === "?dropped", turn];
   if (isHanded) history.replaceState(null, "", location.pathname);
@@ -113,7 +113,7 @@ async function openKept() {
   if (turn !== before) return;
   if (!found) return isHanded && page.not_handed();
   await open(found.files, [], found.isCopy);
-  // Files without a story leave no button to forget them.
+  // Without an analysis there is no button to delete them.
   if (shown.length === 0) await forget();
 }
 
@@ -123,7 +123,7 @@ function onDrop(event) {
   if (files.length > 0) open(collect([...files], [...items].map((item) => item.webkitGetAsEntry())));
 }
 
-/** Connects the running page to the browser's events, and opens what the address asks for. */
+/** Connects the app to browser events and opens the source given in the URL. */
 export function connect(running, compiled) {
   [page, module] = [running, compiled];
   startWorker();
@@ -136,7 +136,7 @@ export function connect(running, compiled) {
   if (!followHash()) openKept();
 }
 
-/** Removes the story's files from the browser's storage. The story stays on the page. */
+/** Deletes the files from browser storage. The analysis stays on screen. */
 export function forgetFiles() {
   forget().then(() => page.kept(false));
 }
@@ -152,10 +152,10 @@ export function openPasted(event, word) {
   const earlier = event.submitter?.value === "add" ? shown : [];
   const text = event.target.querySelector("textarea").value;
   const number = earlier.filter(({ name }) => name.startsWith(word)).length + 1;
-  // A selection mostly ends before the line feed, and a last line without one would count as truncated.
+  // Pasted text often lacks the final newline, so its last line would count as truncated.
   const blob = new Blob([text, text.endsWith("\n") ? "" : "\n"]);
   const before = shown;
-  // The box is gone with the new story, and the focus must not go with it.
+  // The new analysis removes the text area, so move the focus.
   open([{ name: number > 1 ? `${word}-${number}` : word, blob }], earlier).then(() => shown !== before && requestAnimationFrame(() => focus(".answer")));
 }
 
@@ -173,17 +173,17 @@ export function openExample() {
   open(Promise.all(EXAMPLE.map((name) => download(new URL(`example/${name}`, import.meta.url).href))));
 }
 
-/** Makes the page tick every `periodMs`; 0 stops it. */
+/** Calls `page.tick` every `periodMs`; 0 stops it. */
 export function tickEvery(periodMs) {
   clearInterval(ticker);
   if (periodMs > 0) ticker = setInterval(() => page.tick(), periodMs);
 }
 
-// Drawing changes the observed element's height. Within the callback, that would be a loop of notifications.
+// Rendering changes the element's height, so defer it to avoid a ResizeObserver loop.
 const onResize = ([{ contentRect }]) => requestAnimationFrame(() => page.resize(contentRect.width));
 const sizes = globalThis.ResizeObserver && new ResizeObserver(onResize);
 
-/** Tells the page this element's width from now on. */
+/** Reports changes of the element's width to the app. */
 export function measure(element) {
   sizes.disconnect();
   sizes.observe(element);
@@ -191,7 +191,7 @@ export function measure(element) {
 
 const strips = globalThis.ResizeObserver && new ResizeObserver(([{ contentRect }]) => requestAnimationFrame(() => page.resize_strip(contentRect.width)));
 
-/** Tells the page the timeline's width from now on. */
+/** Reports changes of the timeline's width to the app. */
 export function measureStrip(element) {
   strips.disconnect();
   strips.observe(element);

@@ -1,23 +1,23 @@
-// Collects dropped files, and keeps one story's files in the browser: over a reload, and on the way from the
+// Collects dropped files and stores them in IndexedDB, so they survive a reload or the navigation from the
 // laboratory to story.html. A file is `{ name, blob }`.
 
-/** More files than a cluster's rotated logs. It bounds the walk through a wrong folder. */
+/** Bounds the traversal if the wrong directory is dropped. Enough for rotated logs. */
 export const MAX_FILES = 2000;
 /** A trace's header starts with its version. */
 const TRACE_HEAD_BYTES = 256;
-/** Keeping files copies them, and holds them in memory meanwhile. */
+/** Limited because storing files copies them into memory. */
 const MAX_KEPT_BYTES = 64 << 20;
 const STORE = "files";
 
 export const named = (blob) => ({ name: blob.webkitRelativePath || blob.name, blob });
 
-/** Whether a file is a trace of Quorumscope's own. */
+/** Whether a file is a Quorumscope trace. */
 export async function isTrace({ blob }) {
   const head = await blob.slice(0, TRACE_HEAD_BYTES).text().catch(() => "");
   return /^\s*\{\s*"quorumscope_trace"/.test(head);
 }
 
-/** Lists dropped files and the files below dropped folders. It stops after one more than `MAX_FILES`. */
+/** Lists dropped files, recursing into directories. Stops at `MAX_FILES` + 1 files. */
 export async function collect(blobs, entries) {
   if (!entries.some((entry) => entry?.isDirectory)) return blobs.map(named);
   const [files, waiting] = [[], entries.filter(Boolean)];
@@ -28,7 +28,7 @@ export async function collect(blobs, entries) {
       files.push({ name: entry.fullPath.slice(1), blob: await answer(entry, "file") });
       continue;
     }
-    // Each call gives only some of a folder's entries.
+    // `readEntries` returns the entries in batches.
     const reader = entry.createReader();
     for (let some; (some = await answer(reader, "readEntries")).length > 0; ) {
       waiting.push(...some.filter(({ name }) => !name.startsWith(".")));
@@ -37,7 +37,7 @@ export async function collect(blobs, entries) {
   return files.sort((a, b) => a.name.localeCompare(b.name));
 }
 
-/** Runs one request on the store, and waits until its transaction has completed. */
+/** Runs one request on the store and waits for its transaction to complete. */
 function stored(ask) {
   return new Promise((resolve, reject) => {
     const opening = indexedDB.open("quorumscope.story");
@@ -53,27 +53,27 @@ function stored(ask) {
   });
 }
 
-/** Opens story.html with these files. One trace goes back to the laboratory through `openTrace`. */
+/** Opens story.html with these files. A single trace is passed to `openTrace` instead. */
 export async function handOver(blobs, entries, openTrace) {
   try {
     const files = await collect(blobs, entries);
     if (files.length === 1 && (await isTrace(files[0]))) return openTrace(files[0].blob);
-    // Of larger files the browser can store a handle.
+    // If the files are too large, store handles.
     if (!(await keep(files))) await stored((store) => store.put(files, STORE));
   } catch {
-    // story.html finds no files, and asks for them again.
+    // story.html will find no files and prompt again.
   }
   location.assign("story.html?dropped");
 }
 
-/** Tells other tabs that their files are no longer the kept ones. */
+/** Notifies other tabs that their stored files were replaced. */
 export const replaced = new BroadcastChannel("quorumscope.story");
 
-/** Stores these files in place of earlier ones, and tells whether that worked. */
+/** Replaces the stored files. Resolves to whether that succeeded. */
 export async function keep(files, isWanted = () => true) {
   try {
     const isSmall = files.reduce((sum, { blob }) => sum + blob.size, 0) <= MAX_KEPT_BYTES;
-    // Bytes, because WebKit stores no Blob in a private or automated window.
+    // Store bytes: WebKit cannot store Blobs in private or automated windows.
     const copies = isSmall && (await Promise.all(files.map(async ({ name, blob }) => ({ name, bytes: await blob.arrayBuffer() }))));
     if (!isWanted()) return false;
     await forget();
@@ -91,7 +91,7 @@ export async function kept() {
   return files && { files: files.map(({ name, bytes, blob }) => ({ name, blob: blob ?? new Blob([bytes]) })), isCopy: !files[0]?.blob };
 }
 
-/** Removes them from the browser's storage. */
+/** Deletes the files from browser storage. */
 export function forget() {
   replaced.postMessage(null);
   return stored((store) => store.clear()).catch(() => {});

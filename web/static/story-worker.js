@@ -1,7 +1,7 @@
-// Reads files into a story beside story.html, so that the page stays responsive.
+// Analyses files in a worker, so that story.html stays responsive.
 import init, { Reading } from "./quorumscope_story.js";
 
-/** The page redraws its progress bar at most this often. */
+/** The minimum interval between progress reports. */
 const PROGRESS_MS = 100;
 let ready;
 

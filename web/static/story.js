@@ -1,4 +1,4 @@
-// Starts story.html. The page itself is web/story.
+// Starts story.html. The app is in web/story.
 import init, { start } from "./quorumscope_story.js";
 import { connect } from "./story-browser.js";
 

@@ -1,8 +1,8 @@
-// A tab's disk: frames under rising keys in IndexedDB.
+// A tab's storage: frames in IndexedDB, with increasing keys.
 //
-// A page from a LAN address has no other storage that syncs. Each frame is one `add` and an explicit `commit` in a strict
-// transaction. Nothing else may join it: a frozen tab would hold a longer transaction open, and Firefox commits the rest
-// of one whose `add` has failed.
+// A page on a LAN address has no other durable storage. Each frame is one `add` and an explicit `commit` in a strict
+// transaction. Add no other requests: a frozen tab would hold a longer transaction open, and Firefox commits the other
+// requests even if the `add` fails.
 
 const FRAMES = "frames";
 
@@ -18,15 +18,15 @@ const completed = (transaction) =>
     transaction.onabort = () => reject(transaction.error);
   });
 
-/** Whether a write failed because another tab has written its key. */
+/** Whether a write failed because another tab already used its key. */
 export const isTaken = (error) => error?.name === "ConstraintError";
 
-/** Opens the database of this name, and makes it if it is missing. */
+/** Opens the named database, creating it if necessary. */
 export async function openDisk(name) {
   const opening = indexedDB.open(name, 1);
   opening.onupgradeneeded = () => opening.result.createObjectStore(FRAMES);
   const database = await settled(opening);
-  // The user clears the site's data. The next write fails, and ends the node.
+  // Fires if the user clears site data. The next write fails and stops the node.
   database.onversionchange = () => database.close();
   return {
     /** Resolves to all keys and all frames. */

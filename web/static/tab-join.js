@@ -1,8 +1,8 @@
-// A browser tab as a node of a Raft cluster. `tab-join.d.ts` in the npm package describes this interface.
+// Runs a Raft node in a browser tab. `tab-join.d.ts` in the npm package documents the API.
 //
-// The node runs in a worker. The worker ends when the page is frozen or left, so a sleeping tab has really crashed.
+// The node's worker is terminated when the page is frozen or left, so a suspended tab is a crashed node.
 
-/** Why a worker ends, and what the user can do. */
+/** The user-facing message for each exit reason. */
 const ENDINGS = {
   "no-invitation": "This link is no whole invitation, so scan the code again or copy all of the link.",
   "no-storage": "This browser cannot store the node's log, so allow site data, free some space, or use another browser.",
@@ -12,16 +12,16 @@ const ENDINGS = {
 };
 const UNKNOWN = "The node stopped before an answer came. A write may still take effect.";
 const STOPPED = "The node does not run.";
-/** After these problems a tab does not apply again by itself. */
+/** After these errors, a tab does not rejoin automatically. */
 const FINAL = ["left", "removed"];
-/** `join` gives up on these. The others may pass. */
+/** `join` rejects on these errors. Others may be transient. */
 const HOPELESS = [...Object.keys(ENDINGS), ...FINAL, "expired", "no-room", "other-version", "full", "class-full"];
-/** A node whose storage fails starts once more, and at most this often. Cleared storage works again at once. */
+/** A node restarts after a storage failure, at most this often. This recovers from cleared site data. */
 const RETRY_EVERY_MS = 30_000;
 
 const failure = ([code, message]) => Object.assign(new Error(message), { code });
 
-/** A node in this tab. It sends the event `change` whenever `state` is new. */
+/** A Raft node in this tab. Dispatches `change` whenever `state` is updated. */
 export class Tab extends EventTarget {
   state = { node: null, role: "joining", problem: null, runs: false };
   #options;
@@ -49,13 +49,13 @@ export class Tab extends EventTarget {
   predict = (choice) => this.#ask(0, "predict", choice);
   leave = () => this.#ask(0, "leave");
 
-  /** Stops the node as a crash does. Its store stays. */
+  /** Stops the node like a crash. Stored data is kept. */
   close() {
     this.#listening.abort();
     this.#stop();
   }
 
-  /** In a class, a hidden tab is a crashed node. */
+  /** Starts the worker. In class mode, a hidden tab stops it. */
   #resume() {
     if (document.hidden && this.state.isClass) return this.#stop();
     if (this.#worker || FINAL.includes(this.state.problem?.[0])) return;

@@ -1,25 +1,25 @@
-// Runs one start of a node: it handles what has arrived, stores one frame, and only then sends.
+// Runs one incarnation of a node. Each turn handles input, persists one frame, and only then sends.
 //
 // The page sends `{ link, store }` once, and then `{ ask }`. The worker sends `{ state, outcomes }` after each turn, and
-// `{ ended, frame }` at its end.
+// `{ ended, frame }` on exit.
 import init, { Tab, roomOf } from "./quorumscope_tab.js";
 import { isTaken, openDisk } from "./tab-disk.js";
 
-/** A running tab answers a newcomer within this time. A frozen one does not. */
+/** A running tab responds to a probe within this time. A frozen one does not. */
 const ANSWER_MS = 300;
-/** The relay answers a ping every 5 s. */
+/** Idle timeout. The relay answers a ping every 5 s. */
 const SILENT_MS = 15_000;
-/** The shortest and the longest pause before the next connection. */
+/** The minimum and maximum reconnect backoff. */
 const PAUSES_MS = [200, 3_000];
-/** Further frames are dropped while the socket holds this much. */
+/** Outgoing frames are dropped while the socket buffers this much. */
 const MAX_BUFFERED_BYTES = 8 << 20;
-/** A start may lose the race for its key to a tab that has not answered. */
+/** The first write may lose the race for its key to an unresponsive tab. */
 const START_TRIES = 50;
 
 let tab;
 let socket;
 let wake = () => {};
-/** The key of the last frame that was stored. All that this start has sent rests on it or an earlier one. */
+/** The key of the last stored frame. No message sent so far depends on a later one. */
 let stored = 0;
 const early = [];
 
@@ -27,7 +27,7 @@ function connect(url, pause = PAUSES_MS[0]) {
   const own = Object.assign(new WebSocket(url), { binaryType: "arraybuffer" });
   const began = performance.now();
   let silence;
-  // A dead connection reports no end.
+  // A dead socket may never fire `close`.
   const end = () => {
     clearTimeout(silence);
     own.onmessage = own.onclose = null;
@@ -44,7 +44,7 @@ function connect(url, pause = PAUSES_MS[0]) {
   socket = own;
 }
 
-/** Resolves to whether another tab answers for this store. */
+/** Resolves to whether another tab is using this store. */
 function isRunning(channel) {
   return new Promise((resolve) => {
     channel.onmessage = ({ data }) => data === "here" && resolve(true);
@@ -53,7 +53,7 @@ function isRunning(channel) {
   });
 }
 
-/** Takes the store. Resolves to `false` if another tab runs on it. */
+/** Acquires the store. Resolves to `false` if another tab is using it. */
 async function start(link, disk, channel) {
   if ((await disk.read())[0].length > 0 && (await isRunning(channel))) return false;
   for (let tries = 0; tries < START_TRIES; tries++) {
@@ -82,7 +82,7 @@ async function turns(disk) {
       const timer = setTimeout(resolve, Math.ceil(wait));
       wake = () => (clearTimeout(timer), resolve());
     });
-    // What a turn sends is meant for the connection with which it began.
+    // A turn sends only on the connection that was current when it began.
     const [own, frame] = [socket, tab.beginTurn(performance.now())];
     if (frame) await disk.add(frame);
     stored = frame?.[0] ?? stored;
@@ -94,7 +94,7 @@ async function turns(disk) {
   }
 }
 
-/** Resolves to the reason why the node has ended. */
+/** Runs the node. Resolves to its exit reason. */
 async function run({ link, store }) {
   await init();
   const room = roomOf(link);

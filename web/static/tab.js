@@ -1,7 +1,7 @@
-// tab.html: shows the node that runs in this tab. Names and values are always set as text.
+// Renders the node that runs in tab.html. Names and values are always set as text.
 import { Tab } from "./tab-join.js";
 
-/** The hues of terms in style.css. */
+/** The number of term hues in style.css. */
 const HUES = 6;
 
 const $ = (id) => document.getElementById(id);
@@ -11,10 +11,10 @@ const make = (tag, properties, ...children) => {
   element.append(...children);
   return element;
 };
-/** An unchanged text stays, so that a screen reader does not repeat it. */
+/** Sets text only if it changed, so that screen readers do not repeat it. */
 const say = (id, text) => $(id).textContent !== text && ($(id).textContent = text);
 
-/** The node. A browser's console reaches it by `import("./tab.js")`. */
+/** The node. Exported for the browser console: `import("./tab.js")`. */
 export const tab = new Tab(location.href);
 let [timer, received, choices, frame] = [];
 
@@ -23,7 +23,7 @@ function nameOf({ names }, node) {
   return name ? `${name} (n${node})` : `n${node}`;
 }
 
-/** The heading and the sentence under it. */
+/** Returns the status heading and text. */
 function standing(state) {
   const { runs, node, role, leader, term, votedFor, voters, cut, problem } = state;
   if (!runs) return node === null ? [problem ? "Not joined" : "Joining…", ""] : ["Stopped", "Your node does not run."];
@@ -65,7 +65,7 @@ function showNode(state) {
   $("messages").replaceChildren(...messages.map(message));
 }
 
-/** The laboratory computes the lesson's run on this phone. Its page takes the commands of the shell. */
+/** Syncs the lesson with the presenter. It runs locally in an iframe, driven by shell commands. */
 function follow({ link, asks }, prediction) {
   if (!frame) $("lesson").prepend((frame = make("iframe", { title: "The lesson", src: `./${link}` })));
   const inner = frame.contentDocument;
@@ -102,7 +102,7 @@ function draw() {
     received = { state, at: performance.now() };
     timer = state.runs && state.timer;
     const rolledBack = state.wasRolledBack && "This browser had an old copy of your node's log, so you have joined under a new id.";
-    // A follower without a place needs its screen for the lesson.
+    // Hide "class-full" during a lesson to save space.
     const problem = state.slide && state.problem?.[0] === "class-full" ? "" : (state.problem?.[1] ?? (rolledBack || ""));
     say("problem", problem);
     $("problem").hidden = !problem;
@@ -113,7 +113,7 @@ function draw() {
   $("timer").style.strokeDasharray = `${100 * left} 100`;
 }
 
-// A timer needs every frame. Anything else needs one frame after a change.
+// Redraw every frame while a timer runs, otherwise once per change.
 let isDue = false;
 function schedule() {
   if (isDue) return;
@@ -140,5 +140,5 @@ $("asking").onsubmit = async (event) => {
   $("answer").value = await (writes ? tab.set(key, value).then(() => `Committed: ${key} = ${value}`) : tab.get(key).then(read)).catch((error) => error.message);
 };
 $("leave").onclick = () => tab.leave();
-// A new invitation differs only in its fragment, which loads no page.
+// A new invitation changes only the fragment, so force a reload.
 addEventListener("hashchange", () => location.reload());

@@ -1,10 +1,10 @@
-// The theme of every page: the one that the reader chose, or else the system's.
-// This is no module, so it runs before the first paint.
+// Applies the user's chosen theme, or else the system's.
+// A classic script, so that it runs before the first paint.
 {
   const KEY = "quorumscope.theme";
   const system = matchMedia("(prefers-color-scheme: light)");
   const root = document.documentElement;
-  /** If the browser refuses storage, a choice lasts for this page alone. */
+  /** If storage is blocked, the choice applies to this page only. */
   let chosen;
 
   const apply = () => {
@@ -25,7 +25,7 @@
     } catch {}
     apply();
   });
-  // Another tab may choose, and Back may restore a page from before the choice.
+  // Another tab may change the theme, or Back may restore a stale page.
   addEventListener("storage", apply);
   addEventListener("pageshow", apply);
   system.addEventListener("change", apply);

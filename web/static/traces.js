@@ -1,7 +1,7 @@
-// Trace files are read and written by a module of their own, which is fetched when it is first needed.
-// After a failed fetch or a lack of memory it is fetched from a new address, because some browsers cache the failure.
+// Lazily loads the separate wasm module that reads and writes trace files.
+// After a failed fetch or running out of memory, it retries with a new URL, because some browsers cache the failure.
 let module, tries = 0;
-/** Fails with the server's status if there is one. `./run` answers 503 until it has built the module. */
+/** Throws the HTTP error status, if any. `./run` returns 503 until it has built the module. */
 const explain = async error => {
   const answer = await fetch(new URL("quorumscope_traces.js", import.meta.url), { method: "HEAD" });
   throw answer.ok ? error : answer.status;

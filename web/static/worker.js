@@ -1,4 +1,4 @@
-// The simulation beside the page. It runs the same wasm module, which the page downloads and hands over.
+// Runs the simulation in a worker. The page compiles the wasm module and passes it in.
 import { initSync, start } from "./quorumscope_web.js";
 
 function run({ data: module }) {
