@@ -46,6 +46,7 @@ fn heavy_seeds_keep_all_invariants_and_reach_every_counter() {
     assert!(!sweep::is_whole() || coverage.counters().iter().all(|(_, count)| *count > 0), "{coverage:?}");
 }
 
+/// A migration survives a crash of the source or the target at each step, and of both at each pair of steps.
 #[test]
 fn a_move_survives_the_death_of_either_end_at_each_step_and_of_both_at_each_pair() {
     let mut coverage = Coverage::default();
@@ -116,6 +117,7 @@ fn a_leader_in_quarantine_still_finds_a_dead_node() {
     }
 }
 
+/// A partitioned region keeps its own agents, and another region takes over the global agent.
 #[test]
 fn a_region_that_is_cut_off_keeps_its_own_agents_and_another_region_takes_the_global_one() {
     let report = run(&named::script("split-region").unwrap(), &Options { tell: true, ..Options::default() });

@@ -48,21 +48,25 @@ fn answers(lesson: &str) -> Vec<String> {
     answers.collect()
 }
 
+/// A node loses its agent only if it is silent for longer than its lease.
 #[test]
 fn only_a_silence_that_outlasts_the_lease_costs_a_node_its_agent() {
     assert_eq!(answers("declared-dead"), ["It stays up", "a1 stays on n4", "It is down", "a1 stays on its new host"]);
 }
 
+/// Agents are placed by score or on their standby, and do not move back at once.
 #[test]
 fn agents_follow_scores_and_standbys_and_do_not_rush_back() {
     assert_eq!(answers("agent-moved"), ["n9, in z3", "It stays on n9", "Still on n9", "To its standby"]);
 }
 
+/// Only the region with the majority makes decisions.
 #[test]
 fn only_the_region_with_the_majority_decides() {
     assert_eq!(answers("split-region"), ["They wait", "Answers marked as stale", "a1, in r1", "The new one in r1"]);
 }
 
+/// Agents outlive their hub.
 #[test]
 fn agents_outlast_their_hub() {
     assert_eq!(answers("bad-update"), ["It answers writes", "Only stale reads", "It leaves the agents where they are"]);
@@ -112,6 +116,7 @@ fn a_move_that_nobody_asked_for_names_its_cause() {
     }
 }
 
+/// The scenario text reproduces the run, and a rejected action changes neither.
 #[test]
 fn the_text_restores_the_run_and_a_refused_action_leaves_it_alone() {
     let (mut first, mut text) = (started(), examples::sandbox(12));

@@ -1,4 +1,4 @@
-//! Which keys does a file have? A value that `read` may refuse keeps its position.
+//! The TOML schema of a scenario file. Values that `read` may reject keep their position for error messages.
 
 use serde::Deserialize;
 use toml::Spanned;
@@ -6,7 +6,7 @@ use toml::Spanned;
 use super::Status;
 use crate::agents::Service;
 
-/// A name, a time, or one of a few words.
+/// A string value with its position: a name, a time or a keyword.
 pub(super) type Word = Spanned<String>;
 
 #[derive(Default, Deserialize)]

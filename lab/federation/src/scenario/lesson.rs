@@ -1,7 +1,7 @@
-//! How does a lesson become a scenario?
+//! Converts a lesson file into a scenario.
 //!
-//! The pages of a map's lesson share one run, which waits at each page's time. The choices become questions, and the
-//! events become expectations.
+//! All pages of a map lesson share one run, which pauses at each page's time. Choices become questions, and events
+//! become expectations.
 
 use quorumscope_lesson::{Claim, Lesson, Page};
 use toml::Spanned;
@@ -43,7 +43,7 @@ pub(super) fn read(text: &str) -> Read<Scenario> {
     Ok(scenario)
 }
 
-/// The place of a key that only the laboratory's lessons have.
+/// Returns the byte offset of a key that laboratory lessons support but map lessons do not.
 fn unsupported(page: &Page) -> Option<usize> {
     let word = page.until.as_ref().or(page.show.first()).map(|word| word.place);
     let line = |event: &Claim| (!event.lines.is_empty()).then_some(event.place);

@@ -1,7 +1,7 @@
-//! A simulated run as a TOML file: a cluster, steps, expectations, and the questions of a lesson.
+//! Scenario files: a TOML description of a cluster, steps, expectations and, for a lesson, questions.
 //!
-//! `docs/map.md` lists the keys. `file` has their forms, `read` checks them, and a [`Player`] runs the result.
-//! `lesson` reads a file with pages.
+//! `docs/map.md` lists the keys. `file` defines the schema, `read` validates a file, and a [`Player`] runs the result.
+//! `lesson` reads files that have pages.
 
 mod file;
 mod lesson;
@@ -29,17 +29,17 @@ use crate::agents::script::Zones;
 use crate::agents::{Options, Report, Script, Service, World};
 use crate::sim::Live;
 
-/// The longest file.
+/// The maximum size of a scenario file, in bytes.
 pub const MAX_BYTES: usize = 64 << 10;
-/// The latest time in a file. The checker keeps every record, so this bounds its memory.
+/// The latest time that a file may specify. The checker keeps every record, so this bounds its memory use.
 pub const MAX_TIME: Time = Time(600_000_000);
-/// Times in a file are whole multiples of this, and a [`Player`] tests expectations as often.
+/// The time resolution. Times in a file are multiples of it, and a [`Player`] evaluates expectations once per tick.
 pub const TICK: Span = Span::from_millis(1);
 
-/// A checked file.
+/// A parsed and validated scenario file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scenario {
-    /// Its title.
+    /// The scenario's title.
     pub name: String,
     /// The scenario's description.
     pub about: String,
@@ -47,62 +47,63 @@ pub struct Scenario {
     pub script: Script,
     /// The zones of the regions r1, r2, ….
     pub regions: Vec<Zones>,
-    /// The rules that are switched off.
+    /// The disabled rules.
     pub without: Vec<Rule>,
     /// The expectations that the run must meet.
     pub expectations: Vec<Expectation>,
-    /// The questions for a learner, in the order of time.
+    /// The lesson's questions, in chronological order.
     pub questions: Vec<Question>,
-    /// No step and no expectation lies after this time.
+    /// The end of the run. No step or expectation is later than this.
     pub end: Time,
 }
 
-/// An error in a file.
+/// An error in a scenario file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}, column {column}: {message}")]
 pub struct ScenarioError {
-    /// The line, from 1.
+    /// The line number, starting at 1.
     pub line: usize,
-    /// The character in the line, from 1.
+    /// The column in characters, starting at 1.
     pub column: usize,
-    /// The mistake and its correction.
+    /// A description of the error and how to fix it.
     pub message: String,
 }
 
-/// Facts that must hold together at some time of an interval.
+/// Facts that must all hold at the same instant, at some point in a time interval.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expectation {
-    /// The first time of the interval.
+    /// The start of the interval, inclusive.
     pub from: Time,
-    /// Its last time.
+    /// The end of the interval, inclusive.
     pub by: Time,
-    /// The facts.
+    /// The facts that must hold.
     pub facts: Vec<Fact>,
 }
 
-/// A prediction. No file says which choice is right: it is the one that comes true first.
+/// A question that asks the learner to predict the run. The correct choice is the one that comes true first; the file
+/// does not specify it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Question {
-    /// When it is asked.
+    /// The time at which the question is asked.
     pub at: Time,
-    /// The words.
+    /// The lesson page with the text of the question.
     pub page: Page,
-    /// The meaning of each choice.
+    /// The expectation that corresponds to each choice.
     pub choices: Vec<Expectation>,
 }
 
-/// A statement about one instant.
+/// A predicate on the state of the simulation at one instant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fact {
-    /// The log says this about a node.
+    /// The node has this status according to the cluster log.
     Status(NodeId, Status),
-    /// The log names a holder in this place.
+    /// The cluster log assigns the agent to a node in this place.
     Holder(AgentId, Place),
-    /// The log has given the agent this epoch.
+    /// The agent has this epoch according to the cluster log.
     Epoch(AgentId, Epoch),
-    /// The agent's writing client gets this.
+    /// The client that writes to the agent observes this level of service.
     Writes(AgentId, Service),
-    /// The agent's reading client gets this.
+    /// The client that reads from the agent observes this level of service.
     Reads(AgentId, Service),
     /// The cluster group's leader is in this place.
     Leader(Place),
@@ -111,32 +112,32 @@ pub enum Fact {
 /// A node, a zone, a region, or `none`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Place {
-    /// Its name in the file.
+    /// The name used in the file.
     pub name: String,
-    /// Its nodes.
+    /// The nodes that the name refers to. Empty for `none`.
     pub nodes: Vec<NodeId>,
 }
 
-/// A node's state in the log, as one word.
+/// A node's status according to the cluster log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Status {
-    /// It can renew its lease.
+    /// The node can renew its lease.
     Up,
-    /// It cannot, and the leader waits.
+    /// The node cannot renew its lease, and the leader waits before declaring it down.
     Suspect,
-    /// It has no copies.
+    /// The node is considered failed and holds no agent replicas.
     Down,
-    /// It is shut out for good.
+    /// The node is permanently excluded from the cluster.
     Quarantined,
-    /// It is up, and its agents move away.
+    /// The node is up, and its agents are being moved to other nodes.
     Leaving,
-    /// It has left for good.
+    /// The node has left the cluster permanently.
     Left,
 }
 
 impl Status {
-    /// The status of a node. One that has never been up is down.
+    /// Returns the status of `node`. A node that has never been up is `Down`.
     #[must_use]
     pub fn of(cluster: &Cluster, node: NodeId) -> Self {
         match cluster.members.get(&node).map(|member| member.health).unwrap_or_default() {
@@ -189,7 +190,7 @@ impl Display for Expectation {
     }
 }
 
-/// Runs a scenario and judges its expectations.
+/// Runs a scenario and evaluates its expectations.
 pub struct Player {
     scenario: Scenario,
     pub(crate) live: Live<World>,
@@ -200,7 +201,7 @@ pub struct Player {
 }
 
 impl Player {
-    /// A run at time zero, with a time line.
+    /// Creates a run at time zero that records a timeline.
     #[must_use]
     pub fn new(scenario: Scenario, runtime: Arc<dyn Runtime>) -> Self {
         let rules = scenario.without.iter().copied().fold(Rules::default(), Rules::without);
@@ -209,19 +210,19 @@ impl Player {
         Self { scenario, live, met, answers }
     }
 
-    /// The scenario that it runs.
+    /// Returns the scenario being run.
     #[must_use]
     pub fn scenario(&self) -> &Scenario {
         &self.scenario
     }
 
-    /// Goes on with a scenario that is the present one and further steps. These must lie in the future.
+    /// Continues the run with `longer`, which must be the current scenario plus additional steps in the future.
     pub fn extend(&mut self, longer: Scenario) {
         self.live.extend(&longer.script.steps);
         (self.scenario.script.steps, self.scenario.end) = (longer.script.steps, longer.end);
     }
 
-    /// Runs until this time, [`MAX_TIME`] or the first violation.
+    /// Runs until `end`, [`MAX_TIME`] or the first violation, whichever comes first.
     pub fn run_until(&mut self, end: Time) {
         while self.live.now() + TICK <= end.min(MAX_TIME) && self.live.violation().is_none() {
             self.live.run_until(self.live.now() + TICK);
@@ -237,18 +238,18 @@ impl Player {
         }
     }
 
-    /// Each expectation, with the time at which it was met.
+    /// Returns each expectation with the time at which it was first met, if any.
     pub fn expectations(&self) -> impl Iterator<Item = (&Expectation, Option<Time>)> {
         self.scenario.expectations.iter().zip(self.met.iter().copied())
     }
 
-    /// The choice of a question that came true first, and when. Questions and choices count from 0.
+    /// Returns the choice of `question` that came true first, and when. Questions and choices are indexed from 0.
     #[must_use]
     pub fn answer(&self, question: usize) -> Option<(usize, Time)> {
         *self.answers.get(question)?
     }
 
-    /// Ends the run.
+    /// Ends the run and returns its report.
     #[must_use]
     pub fn report(self) -> Report {
         self.live.into_world().report()

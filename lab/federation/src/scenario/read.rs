@@ -1,4 +1,4 @@
-//! How does a file become a scenario? Every name and number is checked, and every error has a position.
+//! Parses and validates scenario files. Every name and number is checked, and every error has a position.
 
 use core::ops::RangeInclusive;
 
@@ -18,13 +18,13 @@ use crate::agents::script::{Action, Invitation, LEADER, When, Zones};
 use crate::agents::{Script, named};
 use crate::sim::{FOREVER, Stall};
 
-/// The bounds keep a run drawable, and fast enough to watch.
+/// These limits keep a run small enough to render and fast enough to watch.
 const MAX_NODES: u32 = 200;
 const MAX_MESH: usize = 50;
 const MAX_ZONES: u32 = 6;
 const MAX_AGENTS: usize = 32;
 const MAX_STEPS: usize = 10_000;
-/// Without `until` a run goes on for this long after its last step.
+/// If `until` is not set, a run continues for this long after its last step.
 pub(super) const AFTERMATH: Span = Span::from_secs(10);
 
 const TOPOLOGIES: [(&str, Topology); 3] =
@@ -39,7 +39,7 @@ const INVITATIONS: [(&str, Invitation); 5] = [
 ];
 const MODES: [(&str, Mode); 2] = [("live", Mode::Live), ("stop-start", Mode::StopStart)];
 
-/// An error at a byte of the text.
+/// An error message with its byte offset in the file.
 pub(super) struct Wrong(pub usize, pub String);
 
 pub(super) type Read<T> = Result<T, Wrong>;
@@ -49,10 +49,10 @@ pub(super) fn wrong<T>(at: &Spanned<T>, message: impl Into<String>) -> Wrong {
 }
 
 impl Scenario {
-    /// Reads a file.
+    /// Parses and validates a scenario or lesson file.
     ///
     /// # Errors
-    /// The first thing that is wrong with it.
+    /// Returns the first error in the file, with its position.
     pub fn read(text: &str) -> Result<Self, ScenarioError> {
         let read =
             if Lesson::is_meant(text) { lesson::read(text) } else { parse(text).and_then(|file| scenario(&file)) };
@@ -142,7 +142,8 @@ fn written(file: &File, name: &Word) -> Read<Script> {
     Ok(script)
 }
 
-/// The nodes go round the zones. The first vote and host nothing, and the last are edge nodes.
+/// Builds the cluster, assigning nodes to zones round-robin. The first nodes are voters and host no agents; the last
+/// are edge nodes.
 fn cluster(file: &File) -> Read<Script> {
     let nodes = number(&file.nodes, 9, 4..=MAX_NODES)?;
     let zones = number(&file.zones, 3, 1..=MAX_ZONES.min(nodes))?;
@@ -192,7 +193,7 @@ pub(super) fn optional<T>(word: &Option<Word>, read: impl FnOnce(&Word) -> Read<
     word.as_ref().map(read).transpose()
 }
 
-/// The delay of a stalled disk's syncs. Without one the disk hangs.
+/// Parses the extra sync latency of a stalled disk. `None` means that the disk hangs.
 pub(super) fn delay(stall: &Option<Word>, delay: &Option<Word>) -> Read<Option<Span>> {
     optional(delay, |delay| match stall {
         Some(_) => Ok(Span(time(delay)?.0)),
@@ -200,7 +201,7 @@ pub(super) fn delay(stall: &Option<Word>, delay: &Option<Word>) -> Read<Option<S
     })
 }
 
-/// The number in a name such as `n4`, if it is from 1 to `count`.
+/// Parses the number in a name such as `n4`. Returns `None` unless it is in `1..=count`.
 pub(super) fn numbered(word: &Word, letter: char, count: usize) -> Option<u32> {
     word.get_ref().strip_prefix(letter)?.parse().ok().filter(|number| (1..=count).contains(&(*number as usize)))
 }
@@ -219,7 +220,7 @@ impl Names {
         numbered(word, 'n', count).map(NodeId).ok_or_else(|| wrong(word, format!("name a node from n1 to n{count}")))
     }
 
-    /// A node, or the leader of the moment.
+    /// Resolves a node name, or `leader` for whichever node is leader when the step runs.
     fn victim(&self, word: &Word) -> Read<NodeId> {
         match word.get_ref().as_str() {
             "leader" => Ok(LEADER),
@@ -237,7 +238,7 @@ impl Names {
         numbered(word, 'z', count).map(Zone).ok_or_else(|| wrong(word, format!("name a zone from z1 to z{count}")))
     }
 
-    /// A zone or a region.
+    /// Resolves a zone or region name to its zones.
     fn area(&self, word: &Word) -> Read<Zones> {
         if !word.get_ref().starts_with('r') {
             return Ok(Zones::of([self.zone(word)?]));
@@ -248,7 +249,7 @@ impl Names {
             .ok_or_else(|| wrong(word, format!("there is no such region: `regions` lists {}", self.regions.len())))
     }
 
-    /// The nodes of a node, a zone or a region.
+    /// Resolves a node, zone or region name to its nodes.
     fn nodes(&self, word: &Word) -> Read<Vec<NodeId>> {
         if !is_area(word) {
             return Ok(vec![self.node(word)?]);
@@ -342,7 +343,7 @@ impl Names {
         })
     }
 
-    /// An expectation with `by` counts from `from`.
+    /// Parses an expectation. One with `at` must hold at that instant; one with `by` may be met from time zero on.
     fn expectation(&self, table: &Spanned<file::Expect>) -> Read<Expectation> {
         let it = table.get_ref();
         let (from, by) = match (optional(&it.at, time)?, optional(&it.by, time)?) {

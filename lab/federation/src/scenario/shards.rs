@@ -1,4 +1,4 @@
-//! A scenario of partitioned state: a file with the table `[shards]`.
+//! Sharding scenarios: files with a `[shards]` table.
 
 use quorumscope_core::types::{NodeId, Span, Time};
 use quorumscope_federation::shard::{GroupId, Rule, Rules, SLOTS, Slot, Stage};
@@ -11,23 +11,23 @@ use super::{MAX_TIME, ScenarioError};
 use crate::shards::{self, Action, Script};
 use crate::sim::{Disturbance, Nodes, Stall, Traffic, When};
 
-/// So many groups fit the picture.
+/// The largest number of groups that the visualization can show.
 const MAX_GROUPS: u32 = 6;
-/// A fault without `for` lasts this long.
+/// The duration of a fault that does not set `for`.
 const FAULT: Span = Span::from_secs(3);
 
-/// A checked file.
+/// A parsed and validated sharding scenario.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShardScenario {
-    /// Its title.
+    /// The scenario's title.
     pub name: String,
     /// The scenario's description.
     pub about: String,
     /// The groups and the steps.
     pub script: Script,
-    /// The rules that are switched off.
+    /// The disabled rules.
     pub without: Vec<Rule>,
-    /// No step lies after this time.
+    /// The end of the run. No step is later than this.
     pub end: Time,
 }
 
@@ -67,16 +67,16 @@ struct Step {
 }
 
 impl ShardScenario {
-    /// Whether a file has the table `[shards]`, at the start of a line.
+    /// Returns whether `text` is a sharding scenario, that is, whether a line starts with `[shards]`.
     #[must_use]
     pub fn is_meant(text: &str) -> bool {
         text.lines().any(|line| line.trim_start().starts_with("[shards]"))
     }
 
-    /// Reads a file.
+    /// Parses and validates a sharding scenario.
     ///
     /// # Errors
-    /// The first thing that is wrong with it.
+    /// Returns the first error in the file, with its position.
     pub fn read(text: &str) -> Result<Self, ScenarioError> {
         parse(text).and_then(scenario).map_err(|error| located(text, error))
     }

@@ -1,4 +1,4 @@
-//! Files that run, and files that are refused.
+//! Tests that valid scenario files run as expected and that invalid ones are rejected.
 
 use super::*;
 use crate::agents::Invariant;
@@ -46,6 +46,7 @@ fn each_kind_of_step_has_its_effect() {
     assert_eq!((unmet, player.live.violation()), (Vec::new(), None));
 }
 
+/// Only a valid invitation admits a node, and that node can then replace a voter.
 #[test]
 fn only_a_valid_invitation_admits_a_node_and_that_node_replaces_a_voter() {
     let player = played(
@@ -148,7 +149,7 @@ fn an_expectation_is_not_met_outside_its_time() {
 fn steps_that_are_added_during_a_run_give_the_run_of_the_longer_file() {
     let mut text = String::from("nodes = 5\nuntil = '3s'\n[[agent]]\n");
     let mut live = player(&text);
-    // The world's own review is due at 2 s as well, and it also asks for missing agents.
+    // The simulation's periodic review is also due at 2 s, and it also requests missing agents.
     for (ms, step) in [(2_000, "start = {}"), (2_250, "crash = 'n1'")] {
         live.run_until(Time((ms - 1) * 1_000));
         text += &format!("[[step]]\nat = '{ms}ms'\n{step}\n");

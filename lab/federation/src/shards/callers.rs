@@ -1,7 +1,7 @@
-//! Who asks the groups?
+//! The callers that send requests to the groups: clients, the operator and movers.
 //!
-//! Clients, the operator and movers each have one open question, and repeat it at the next voter until it is answered.
-//! A client keeps its map until a group refuses it, so it finds a group that serves a key for too long.
+//! Each caller has one outstanding request and retries it on the next voter until it gets a response. A client keeps
+//! its cached shard map until a group rejects its key, which exposes a group that serves a key for too long.
 
 use std::collections::BTreeMap;
 
@@ -26,9 +26,9 @@ const THINKING: (Span, Span) = (Span::from_millis(5), Span::from_millis(150));
 pub struct Caller {
     pub home: NodeId,
     pub job: Job,
-    /// The numbers of the first and the last attempt of the open question.
+    /// The request numbers of the first and the latest attempt of the outstanding request.
     attempts: (u64, u64),
-    /// The voter that it asks next.
+    /// The voter to contact next.
     to: NodeId,
     timer: Time,
 }
@@ -40,25 +40,25 @@ pub enum Job {
 }
 
 pub struct Client {
-    /// When its last answered request began.
+    /// The start time of the last completed request.
     pub served: Option<Time>,
     pub longest_wait: Span,
-    /// `None` for sharded keys.
+    /// The group that stores this client's keys, or `None` for sharded keys.
     scope: Option<GroupId>,
     reads_ppm: u32,
     session: Option<Session>,
-    /// The owner of all its sessions, named after the first.
+    /// Identifies the owner of all this client's sessions: the log index that opened the first one.
     owner: Option<LogIndex>,
     number: RequestNumber,
-    /// `None` after a group has refused a key.
+    /// The cached shard map. Cleared when a group rejects a key.
     map: Option<Map>,
     open: Option<(Request, Time)>,
-    /// The revision of each key, as it last heard it.
+    /// The last revision that this client observed for each key.
     revisions: BTreeMap<String, Option<u64>>,
 }
 
 impl Client {
-    /// When its open request began.
+    /// Returns the start time of the outstanding request.
     pub fn began(&self) -> Option<Time> {
         self.open.as_ref().map(|(_, began)| *began)
     }
@@ -173,7 +173,7 @@ impl World {
         (client.scope.unwrap_or_else(|| map.group_of(Slot::of(&request.key.1))), request.question.clone())
     }
 
-    /// Returns how long the client rests.
+    /// Handles a response. Returns how long the client waits before its next request.
     fn on_answer(&mut self, client: &mut Client, answer: Answer) -> Span {
         let checker = &mut *self.checker.borrow_mut();
         if let Answer::Opened(opened) = answer {
@@ -184,7 +184,7 @@ impl World {
             checker.coverage.wrong_groups += 1;
             client.map = None;
         } else if answer == Answer::NoSession {
-            // The write may have happened, or may still happen.
+            // The outcome is unknown: the write may have been applied, or may be applied later.
             checker.coverage.sessions_forgotten += 1;
             (client.session, client.open) = (None, None);
         } else if let Some((request, began)) = client.open.take() {

@@ -1,7 +1,8 @@
-//! Does a run keep the invariants?
+//! Checks the invariants of the sharding simulation.
 //!
-//! The checker sees each applied entry and each client's answers. It keeps the writes of each key in the order in which
-//! any group first applied them. As in [`crate::agents`], that order must agree with every answer and with real time.
+//! The checker observes every applied entry and every client response. It records the writes to each key in the order
+//! in which any group first applied them. As in [`crate::agents`], that order must be consistent with every response
+//! and with real time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,28 +18,28 @@ use quorumscope_federation::types::{decode, digest};
 use super::{Coverage, Decision, Line, Script};
 use crate::sim::Judge;
 
-/// A property that every run must keep.
+/// A property that must hold in every run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Invariant {
-    /// No key has two owners.
+    /// No key is served by two groups at once.
     #[error("at most one group accepts the commands of a key")]
     OneGroup,
-    /// No write is done twice.
+    /// No write is executed twice.
     #[error("a request runs at most once over all groups, and always gets the same answer")]
     AtMostOnce,
     /// No write is lost.
     #[error("the group that serves a key has its last write")]
     NothingLost,
-    /// Clients see one store.
+    /// The groups together behave as one linearizable store.
     #[error("the history of each key is linearizable")]
     Linearizable,
-    /// The state machine is deterministic, and snapshots are whole.
+    /// The state machine is deterministic, and snapshots capture all of its state.
     #[error("replicas that have applied the same entries have the same state")]
     Agreement,
-    /// The groups recover.
+    /// Liveness: the groups recover after the faults end.
     #[error("after the faults clients are answered, moves end, the map is right, and no group keeps another's keys")]
     Progress,
-    /// The core's own checks.
+    /// No internal invariant check of the Raft implementation fails.
     #[error("no Raft node stops itself")]
     RaftRuns,
 }
@@ -46,11 +47,11 @@ pub enum Invariant {
 /// A key with its group, or with `None` if it is sharded.
 type Key = (Option<GroupId>, String);
 
-/// A get or a write that has begun.
+/// An outstanding get or write.
 pub struct Request {
     pub key: Key,
     pub question: Question,
-    /// How many writes of the key some client had seen by then.
+    /// The number of writes to the key that any client had observed when the request started.
     floor: usize,
 }
 
@@ -59,7 +60,7 @@ struct History {
     /// The value after each write.
     values: Vec<Option<Value>>,
     revision: u64,
-    /// How many of the writes some client has seen.
+    /// The number of writes that any client has observed.
     seen: usize,
 }
 
@@ -72,14 +73,14 @@ impl History {
 pub struct Checker {
     judge: Judge<Invariant>,
     pub coverage: Coverage,
-    /// The lines that the world has not taken yet.
+    /// Timeline entries that the world has not collected yet.
     pub lines: Vec<Line>,
     /// The moves whose target has installed the range.
     pub installed: BTreeSet<MoveId>,
-    /// The latest state that any replica has reached, and the digest after each entry.
+    /// For each group, the latest state that any replica has reached, and the state digest after each entry.
     groups: BTreeMap<GroupId, (Group, Vec<Digest>)>,
     histories: BTreeMap<Key, History>,
-    /// Each request that has run: its group, its result, and the number of its key's writes after it.
+    /// For each executed request: its group, its result, and the number of writes to its key up to that point.
     done: BTreeMap<(Session, RequestNumber), (GroupId, Written, usize)>,
 }
 
@@ -107,7 +108,7 @@ impl Checker {
         self.judge.require(holds, invariant, detail);
     }
 
-    /// A replica has applied an entry.
+    /// Checks and records an entry that a replica has applied.
     pub fn applied(&mut self, id: GroupId, entry: EntryRef<'_>, group: &Group, applied: Option<&Applied>) {
         let (Some((latest, digests)), digest) = (self.groups.get_mut(&id), group.digest()) else { return };
         if let Some(known) = digests.get(entry.index.previous().0 as usize).copied() {
@@ -137,12 +138,12 @@ impl Checker {
         }
     }
 
-    /// A client begins a request.
+    /// Records the invocation of a client request.
     pub fn invoked(&self, key: Key, question: Question) -> Request {
         Request { floor: self.histories.get(&key).map_or(0, |history| history.seen), key, question }
     }
 
-    /// A client has its answer.
+    /// Checks the response to a client request for linearizability.
     pub fn completed(&mut self, Request { key, question, floor }: &Request, answer: &Answer) {
         self.coverage.answers += 1;
         let history = self.histories.entry(key.clone()).or_default();
@@ -170,7 +171,7 @@ impl Checker {
         });
     }
 
-    /// The reason why the cluster is not at rest yet, if there is one.
+    /// Returns the reason why the cluster has not converged yet, if any.
     pub fn unsettled(&self) -> Option<String> {
         let map = self.groups.get(&GroupId::Global)?.0.map()?;
         if let Some(order) = map.moves().first() {
@@ -188,7 +189,7 @@ impl Checker {
         })
     }
 
-    /// `ran` says whether the write changed the group's revision.
+    /// Checks an applied write. `ran` is true if the write changed the group's revision.
     fn wrote(
         &mut self,
         id: GroupId,
@@ -242,7 +243,7 @@ impl Checker {
         }
     }
 
-    /// Another group with the same kind of keys.
+    /// Finds another group that shares the key space of `id` and satisfies `such`.
     fn rival(&self, id: GroupId, such: impl Fn(&Group) -> bool) -> Option<GroupId> {
         let mut others = self.groups.iter().filter(|(other, _)| **other != id && scope(**other) == scope(id));
         others.find(|(_, (group, _))| such(group)).map(|(other, _)| *other)

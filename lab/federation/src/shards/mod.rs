@@ -1,8 +1,8 @@
-//! A seeded simulation of partitioned state.
+//! A deterministic simulation of a sharded key-value store.
 //!
-//! Each group is the core's Raft. The network and its faults are those of [`sim`]. Nodes crash, disks stall,
-//! clients retry with old maps, and an operator splits and moves ranges. The checker tests each [`Invariant`] as the run
-//! goes.
+//! Each group runs the core crate's Raft, on the network and with the faults of [`sim`]. Nodes crash, disks stall,
+//! clients retry with stale shard maps, and an operator splits and moves ranges. The checker verifies each
+//! [`Invariant`] during the run.
 
 mod callers;
 mod check;
@@ -23,43 +23,44 @@ pub(crate) use world::{Progress, World};
 
 use crate::sim::{self, Disturbance, Nodes, Stall, When, World as _, counters};
 
-/// One run.
+/// The configuration and steps of one run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Script {
-    /// It decides all that the script leaves open.
+    /// The seed for all random choices that the script does not fix.
     pub seed: u64,
-    /// The limits, and the rules that are off.
+    /// The groups' limits and disabled rules.
     pub settings: Settings,
     /// Each group with its sorted voters.
     pub groups: Vec<(GroupId, Vec<NodeId>)>,
-    /// Each message takes between these times.
+    /// The minimum and maximum message latency.
     pub latency: (Span, Span),
-    /// So many of a million messages are lost, and as many arrive twice, until the last fault ends.
+    /// The message loss rate in parts per million, also used as the duplication rate. Applies until the last fault
+    /// ends.
     pub loss_ppm: u32,
-    /// Each sync of a disk takes between these times.
+    /// The minimum and maximum disk sync latency.
     pub sync: (Span, Span),
-    /// The clients use the keys k0, k1, … below this number.
+    /// The number of keys. Clients use k0, k1 and so on.
     pub keys: u64,
-    /// Each client's group, or `None` for sharded keys; and how many of a million requests are reads.
+    /// For each client: its group (`None` for sharded keys) and its share of reads in parts per million.
     pub clients: Vec<(Option<GroupId>, u32)>,
-    /// Whether the clients' writes have conditions, such as compare-and-swap.
+    /// Whether clients issue conditional writes, such as compare-and-swap.
     pub swaps: bool,
-    /// The faults and the operator's commands. One that waits for a stage happens while the mover asks for it.
+    /// The faults and operator commands. A step that waits for a stage fires when a mover sends that stage's request.
     pub steps: Vec<(When<Stage>, Action)>,
 }
 
 impl Script {
-    /// The highest number of a node.
+    /// Returns the highest node ID.
     #[must_use]
     pub fn nodes(&self) -> u32 {
         self.groups.iter().flat_map(|(_, voters)| voters).map(|node| node.0).max().unwrap_or(0)
     }
 }
 
-/// A fault, or a command of the operator.
+/// A fault or an operator command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// These nodes lose their memory, and start again after this time.
+    /// The nodes crash, losing their volatile state, and restart after the given duration.
     Crash(Nodes, Span),
     /// The network loses or delays messages.
     Disturb(Disturbance),
@@ -67,7 +68,7 @@ pub enum Action {
     Stall(NodeId, Stall),
     /// The operator splits a range at this slot.
     Split(Slot),
-    /// The operator moves the range with this slot to the group of this number.
+    /// The operator moves the range that contains the slot to the shard group with the given number.
     Move(Slot, u16),
 }
 
@@ -75,35 +76,35 @@ pub enum Action {
 pub type Report = sim::Report<Invariant, Coverage, Line>;
 
 counters! {
-    /// Answers to gets and writes that reached their client.
+    /// Responses to gets and writes that reached their client.
     answers,
-    /// Writes that happened.
+    /// Writes that took effect.
     writes,
     /// Writes whose condition did not hold.
     conditions_unmet,
-    /// Retries that a session answered.
+    /// Retries that were served from a session's cached response.
     retries_recalled,
-    /// Those of them that another group had run.
+    /// Retries served from a cached response whose original request ran in another group.
     recalled_after_a_move,
     /// Requests that reached a group that did not serve their key.
     wrong_groups,
     /// Writes whose session a group had forgotten.
     sessions_forgotten,
-    /// Splits.
+    /// Range splits.
     splits,
-    /// Chunks that a target took.
+    /// Chunks that a target group accepted.
     chunks,
     /// Moves whose target installed the range.
     moves_done,
-    /// Moves whose target refused the range.
+    /// Moves whose target rejected the range.
     moves_refused,
     /// Movers that took over a move from an earlier one.
     moves_resumed,
-    /// Faults that a stage of a move set off.
+    /// Faults triggered by a stage of a move.
     faults_at_stages,
 }
 
-/// Runs a script until an invariant breaks or the groups have settled after the last fault.
+/// Runs a script until an invariant is violated or the groups have converged after the last fault.
 #[must_use]
 pub fn run(script: &Script) -> Report {
     let mut world = World::new(script);
@@ -111,7 +112,7 @@ pub fn run(script: &Script) -> Report {
     world.report()
 }
 
-/// Drops each step without which the script still breaks the same invariant. A script that passes stays as it is.
+/// Removes every step that is not needed to violate the same invariant. A passing script is returned unchanged.
 #[must_use]
 pub fn shrink(mut script: Script) -> Script {
     sim::shrink(&mut script, |script| &mut script.steps, |script| run(script).violation);

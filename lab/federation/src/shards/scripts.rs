@@ -1,4 +1,4 @@
-//! The written scripts, and scripts from seeds.
+//! Hand-written scripts and the random script generator.
 
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, Span, Time};
@@ -7,19 +7,19 @@ use quorumscope_federation::shard::{GroupId, Map, Rule, SLOTS, Settings, Slot, S
 use super::{Action, Invariant, Script};
 use crate::sim::{Dice, Disturbance, Nodes, Traffic, When};
 
-/// The name of the example: a range splits, and the driving node dies while one part moves.
+/// The name of the example script: a range is split, and the node that drives the move of one half crashes.
 pub const EXAMPLE: &str = "range-moves";
 
-/// The example, or the witness of the rule of this name.
+/// Returns the example script, or the witness of the rule called `name`.
 #[must_use]
 pub fn named(name: &str) -> Option<Script> {
     let witness = Rule::ALL.iter().find(|rule| rule.name() == name).map(|rule| witness(*rule).0);
     witness.or_else(|| (name == EXAMPLE).then(|| killed(1, Nodes::of(&[1]), Stage::Install)))
 }
 
-/// A script that passes with all rules, and the invariant that it breaks without this one.
+/// Returns a script that passes with all rules enabled, and the invariant that it violates if `rule` is disabled.
 ///
-/// n1 is the global group, n2 the source and n3 the target. One client writes one key, whose range moves.
+/// n1 hosts the global group, n2 the source and n3 the target. One client writes one key, whose range is moved.
 #[must_use]
 pub fn witness(rule: Rule) -> (Script, Invariant) {
     let slot = Slot::of("k0");
@@ -29,11 +29,11 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
         Action::Disturb(Disturbance { from, to, both_ways: false, traffic: Traffic::Any, delay: None, lasts })
     };
     let (fault, invariant) = match rule {
-        // The client hears nothing of the move, and comes back to the source with its old map.
+        // The client does not learn of the move and contacts the source again with its stale map.
         Rule::CheckAtApply => ((at(2_000), lose(0, 2, 1_500)), Invariant::OneGroup),
-        // The target installs the range, and the mover does not hear of it.
+        // The target installs the range, but its response to the mover is lost.
         Rule::ThawAfterRefuse => ((during(Stage::Install, 4_000), lose(3, 1, 7_000)), Invariant::OneGroup),
-        // The source runs a write, and the client does not hear of it.
+        // The source executes a write, but its response to the client is lost.
         Rule::SessionsTravel => ((at(2_000), lose(2, 0, 1_500)), Invariant::AtMostOnce),
     };
     let groups = [GroupId::Global, GroupId::Shard(from), GroupId::Shard(to)];
@@ -47,7 +47,8 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
     (script, invariant)
 }
 
-/// Three nodes vote in all groups. Two clients use sharded keys, one the global keys, and one those of n3.
+/// A fault-free script. Three nodes vote in the global group and in every shard. Two clients use sharded keys, one uses
+/// global keys, and one uses the local keys of n3.
 pub(super) fn calm(seed: u64, shards: u16) -> Script {
     let shared = (1..=shards).map(GroupId::Shard).chain([GroupId::Global]);
     let local = GroupId::Local(NodeId(3));
@@ -65,8 +66,8 @@ pub(super) fn calm(seed: u64, shards: u16) -> Script {
     }
 }
 
-/// A split and a move in several chunks, with these nodes killed at this stage. n1 drives, n2 leads the source, and n3
-/// leads the target.
+/// A split followed by a multi-chunk move, during which `nodes` crash at `stage`. n1 drives the move, n2 leads the
+/// source, and n3 leads the target.
 pub(super) fn killed(seed: u64, nodes: Nodes, stage: Stage) -> Script {
     let slot = Slot(SLOTS / 8);
     let steps = vec![
@@ -77,13 +78,13 @@ pub(super) fn killed(seed: u64, nodes: Nodes, stage: Stage) -> Script {
     Script { steps, ..small_chunks(seed, 2) }
 }
 
-/// A calm run in which a range travels in several chunks.
+/// A fault-free script with a chunk size so small that moving a range takes several chunks.
 pub(crate) fn small_chunks(seed: u64, shards: u16) -> Script {
     Script { settings: Settings { chunk_bytes: 200, ..Settings::new(shards) }, ..calm(seed, shards) }
 }
 
-/// Two to four shards on three to five nodes, with tight limits, and 12 to 24 faults and commands in ten seconds.
-/// Up to three disks stall.
+/// Generates a random script: two to four shards on three to five nodes, tight limits, and 12 to 24 faults and commands
+/// within ten seconds, plus up to three disk stalls.
 #[must_use]
 pub fn heavy(seed: u64) -> Script {
     let mut dice = Dice(Rng::new(seed, 4));

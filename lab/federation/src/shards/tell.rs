@@ -1,4 +1,4 @@
-//! How does a run read as a time line?
+//! The timeline entries of a sharding run and their text form.
 
 use core::fmt::{self, Display, Formatter};
 
@@ -8,39 +8,39 @@ use quorumscope_federation::shard::{GroupId, Move, MoveId, Range, Refusal, Slot,
 use super::Action;
 use crate::sim::length;
 
-/// One line of a time line.
+/// One entry of the timeline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Line {
     /// A step of the script.
     Did(Action),
-    /// A node begins to drive a move.
+    /// A node starts to drive a move.
     Drives(NodeId, MoveId),
-    /// An entry of a group's log.
+    /// A group applied a log entry.
     Decided(GroupId, Decision),
 }
 
-/// An entry that has changed the map or a move, or that has refused to.
+/// An applied entry that changed the shard map or the state of a move, or a rejected attempt to do so.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// The map refuses a command of the operator.
+    /// The global group rejects an operator command.
     Declined(Refusal),
-    /// The map has a new range from this slot on.
+    /// The shard map has a new range that starts at this slot.
     Split(Slot),
-    /// The map has a new move.
+    /// A new move is added to the shard map.
     Ordered(Move),
-    /// The target awaits the range.
+    /// The target prepares to receive the range.
     Expected(MoveId),
     /// The source stops serving the range.
     Frozen(MoveId, Range),
-    /// The target refuses the range.
+    /// The target rejects the range.
     Refused(MoveId),
-    /// The target takes a chunk with so many keys and sessions. The flag marks the last chunk.
+    /// The target accepts a chunk. The array holds the numbers of keys and sessions; the flag marks the last chunk.
     Took(MoveId, [usize; 2], bool),
-    /// The map has the target's verdict.
+    /// The target's verdict is recorded in the shard map.
     Recorded(MoveId, Verdict),
-    /// The source follows that verdict.
+    /// The source drops the range or resumes serving it, depending on the verdict.
     Released(MoveId, Verdict),
-    /// The map forgets the move.
+    /// The move is removed from the shard map.
     Finished(MoveId),
 }
 

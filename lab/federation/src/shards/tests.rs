@@ -1,4 +1,4 @@
-//! Whole runs: the witnesses, a small sweep, and moves whose nodes are killed.
+//! End-to-end tests: the rule witnesses, a small seed sweep, and node crashes during moves.
 
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::executor::Machine as _;
@@ -17,7 +17,7 @@ fn passes(script: &Script, replay: &str) -> Report {
     report
 }
 
-/// For each client of a run that passes, its longest wait after its first answer.
+/// Runs a script that must pass. Returns each client's longest request latency, excluding its first request.
 fn waits(script: &Script) -> Vec<Span> {
     let mut world = World::new(script);
     world.run_until(Time(u64::MAX));

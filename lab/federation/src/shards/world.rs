@@ -1,7 +1,7 @@
-//! How does a run of shards advance?
+//! The state and event handlers of the sharding simulation.
 //!
-//! Each node runs one replica of each group in which it votes. A crash also ends the node's movers. `callers` has the
-//! clients, the operator and the movers.
+//! Each node runs one replica of each group in which it votes. A crash also stops the node's movers. Clients, the
+//! operator and movers are in `callers`.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -19,9 +19,9 @@ use super::check::{Checker, Invariant};
 use super::{Action, Line, Report, Script};
 use crate::sim::{self, Drive, Host, LOOPBACK, Network, OUTSIDE, Observed, RaftMessage, Sim, Traffic};
 
-/// The groups have this long after the last fault.
+/// The liveness timeout: the groups must converge within this time after the last fault.
 const PATIENCE: Span = Span::from_secs(30);
-/// How often leaders look for moves, and the world looks whether the run is over.
+/// The interval at which leaders poll for pending moves and the simulation checks whether the run is over.
 const REVIEW: Span = Span::from_millis(100);
 
 #[derive(Clone)]
@@ -33,14 +33,14 @@ pub enum Due {
     Review,
 }
 
-/// How far a move has come.
+/// The progress of a range move.
 #[derive(Clone, Copy)]
 pub struct Progress {
-    /// The move, as its latest mover found it in the map.
+    /// The move, as its latest mover read it from the shard map.
     pub order: Move,
-    /// The node of the mover that has asked last.
+    /// The node of the mover that most recently started or changed the stage.
     pub driver: NodeId,
-    /// The stage that this mover asked for.
+    /// The stage that this mover requested.
     pub stage: Stage,
     /// When the move reached that stage.
     pub since: Time,
@@ -51,10 +51,10 @@ pub(crate) struct World {
     pub script: Rc<Script>,
     pub checker: Rc<RefCell<Checker>>,
     pub callers: BTreeMap<ClientId, Caller>,
-    /// How many callers there have been.
+    /// The number of callers created so far, used to assign IDs.
     pub called: u64,
     pub hosts: BTreeMap<NodeId, Host<GroupId>>,
-    /// The moves that have had a mover, the oldest first.
+    /// The moves for which a mover has been started, oldest first.
     pub driven: BTreeMap<MoveId, Progress>,
 }
 
@@ -184,13 +184,14 @@ impl World {
         }
     }
 
-    /// The clients go on for at least a second after a command.
+    /// Submits an operator command. The clients keep running for at least one second afterwards.
     fn operate(&mut self, command: Command) {
         self.add_caller(OUTSIDE, Job::Operator(command));
         self.sim.fault_lasts(Span::from_secs(1));
     }
 
-    /// A mover goes on after its node has lost the lead, so several may drive one move.
+    /// Starts missing movers on the global group's leader. A mover keeps running after its node loses leadership, so
+    /// several movers may drive the same move.
     fn start_movers(&mut self) {
         for node in self.voters(GroupId::Global).to_vec() {
             let leader = self.hosts.get(&node).filter(|host| host.leads(GroupId::Global).is_some());
@@ -210,7 +211,7 @@ impl World {
         }
     }
 
-    /// The first thing that keeps the run from ending.
+    /// Returns the first reason why the run cannot end yet, if any.
     fn unsettled(&self) -> Option<String> {
         let waiting = self.callers.iter().find(|(_, caller)| match &caller.job {
             Job::Client(client) => client.served.is_none_or(|began| began < self.sim.calm),

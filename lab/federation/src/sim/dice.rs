@@ -1,4 +1,4 @@
-//! The draws that scripts from seeds share.
+//! Random choices shared by the script generators.
 
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, Span};
@@ -24,17 +24,17 @@ impl Dice {
         choices[self.0.below(N as u64) as usize]
     }
 
-    /// Shorter than a verdict takes, or long enough for a confirmation.
+    /// A fault duration: either too short for the node to be declared down, or long enough to confirm the failure.
     pub fn length(&mut self) -> Span {
         if self.one_in(3) { self.millis(20, 1_200) } else { self.millis(1_200, 6_000) }
     }
 
-    /// The time of a sync: none, that of a fast disk, or that of a slow one.
+    /// The sync latency range of an instant, fast or slow disk.
     pub fn sync(&mut self) -> (Span, Span) {
         self.pick([(Span(0), Span(0)), (Span(100), Span(2_000)), (Span(1_000), Span(20_000))])
     }
 
-    /// A disk that hangs, or whose syncs take up to more than a node tolerates.
+    /// A disk that hangs or syncs slowly. The delay can exceed what a node tolerates.
     pub fn stall(&mut self) -> Stall {
         Stall { delay: self.one_in(2).then(|| self.millis(50, 1_500)), lasts: self.millis(300, 8_000) }
     }
@@ -43,7 +43,7 @@ impl Dice {
         use Traffic::{Any, Commands, Control, Data, Probes, Views};
         let all = (2 << nodes) - 1;
         let from = if self.one_in(4) { self.0.below(all) & !1 } else { 1 << node.0 };
-        // A node that still hears its clients can do the most harm.
+        // Usually keep the clients connected: an isolated node that clients can still reach does the most harm.
         let to = all & !from & !u64::from(!self.one_in(4)) & if self.one_in(5) { self.0.bits() } else { all };
         let traffic = self.pick([Any, Any, Any, Control, Control, Control, Probes, Commands, Views, Data]);
         let delay = self.one_in(3).then(|| self.millis(50, 3_500));

@@ -1,7 +1,7 @@
-//! How does one simulated machine run its replicas?
+//! A simulated machine that runs one replica per group.
 //!
-//! Each replica is the core's Raft in [`Durable`], as on a native node. A crash keeps only what the stores have synced,
-//! and perhaps some later writes. A snapshot takes no time.
+//! Each replica runs the core crate's Raft in a [`Durable`] executor, as on a native node. A crash preserves synced
+//! writes and possibly some unsynced ones. Taking a snapshot is instantaneous.
 
 use core::any::Any;
 use std::collections::BTreeMap;
@@ -33,11 +33,12 @@ impl<M: Machine + Clone + Any> AnyMachine for M {
     }
 }
 
-/// A state machine that shows each applied entry to a checker. It hides its type, so all groups share one executor.
+/// A state machine that reports each applied entry to a checker. It is type-erased so that all groups can use the same
+/// executor type.
 pub struct Observed(Box<dyn AnyMachine>, Box<Watch>);
 
 impl Observed {
-    /// `watch` gets each entry, the state after it, and its result.
+    /// Wraps `machine`. `watch` is called with each entry, the state after applying it, and its result.
     pub fn new<M: Machine + Clone + Any>(
         machine: M,
         watch: impl Fn(EntryRef<'_>, &M, Option<&Applied>) + 'static,
@@ -49,7 +50,7 @@ impl Observed {
     }
 }
 
-/// A copy only makes a snapshot, so no checker watches it.
+/// Clones are only used to take snapshots, so they do not report to the checker.
 impl Clone for Observed {
     fn clone(&self) -> Self {
         Self(self.0.copy(), Box::new(|_, _, _| {}))
@@ -92,7 +93,7 @@ struct Replica {
 }
 
 impl Replica {
-    /// Makes the snapshots and the writes that are due, and tells Raft.
+    /// Processes pending writes and snapshots, and reports their completion to Raft.
     fn settle(&mut self, time: Time, now: Now, drive: &mut Drive) {
         let Self { executor, blank, store } = self;
         loop {
@@ -113,17 +114,17 @@ impl Replica {
     }
 }
 
-/// One machine: its clocks, its disk, and its replica of each group `G`.
+/// A simulated machine: its clocks, its disk and its replicas, keyed by the group ID type `G`.
 pub struct Host<G> {
     id: NodeId,
     pub clock: Clock,
-    /// Its wall clock is ahead of true time by so many microseconds.
+    /// The offset of the wall clock from true time, in microseconds. Positive means ahead.
     pub wall_offset: i64,
-    /// The number of processes that have started on its disk.
+    /// The number of times a process has started on this disk.
     pub starts: Incarnation,
     pub drive: Drive,
     replicas: BTreeMap<G, Box<Replica>>,
-    /// The stores of the replicas that a crash has ended.
+    /// The disk images of crashed replicas, kept for recovery.
     pub stores: BTreeMap<G, DiskImage<<Raft as Protocol>::Hard>>,
 }
 
@@ -137,7 +138,7 @@ impl<G: Copy + Ord> Host<G> {
         Now { mono: self.clock.read(time).mono, wall: Wall(time.0.saturating_add_signed(self.wall_offset)) }
     }
 
-    /// Starts the replica of a group from its store. Without a store it formats one for the cluster of this number.
+    /// Starts the replica of `group` from its store. If there is no store, formats one with the cluster ID `cluster`.
     pub fn recover(
         &mut self,
         time: Time,
@@ -154,7 +155,7 @@ impl<G: Copy + Ord> Host<G> {
         self.replicas.insert(group, Box::new(Replica { executor, blank: unwatched, store: Store::new(store) }));
     }
 
-    /// Ends all replicas. Returns whether any ran.
+    /// Crashes all replicas. Returns whether any was running.
     pub fn crash(&mut self) -> bool {
         let replicas = core::mem::take(&mut self.replicas);
         let was_up = !replicas.is_empty();
@@ -162,7 +163,7 @@ impl<G: Copy + Ord> Host<G> {
         was_up
     }
 
-    /// Whether any replica runs.
+    /// Returns whether any replica is running.
     pub fn is_up(&self) -> bool {
         !self.replicas.is_empty()
     }
@@ -171,17 +172,17 @@ impl<G: Copy + Ord> Host<G> {
         self.replicas.get(&group).map(|replica| replica.executor.protocol())
     }
 
-    /// The state machine of a replica.
+    /// Returns the state machine of the replica of `group`.
     pub fn state<M: Any>(&self, group: G) -> Option<&M> {
         <dyn Any>::downcast_ref(&*self.replicas.get(&group)?.executor.machine().0)
     }
 
-    /// The term in which it leads a group.
+    /// Returns the current term if this host is the leader of `group`.
     pub fn leads(&self, group: G) -> Option<Term> {
         self.raft(group).filter(|raft| raft.role() == Role::Leader).map(|raft| raft.current_term())
     }
 
-    /// The last entry that a replica has applied.
+    /// Returns the last applied index of the replica of `group`.
     pub fn applied(&self, group: G) -> Option<LogIndex> {
         Some(self.replicas.get(&group)?.executor.applied())
     }
@@ -190,24 +191,24 @@ impl<G: Copy + Ord> Host<G> {
         self.replicas.get(&group)?.executor.next_deadline()
     }
 
-    /// The true time of a replica's deadline or of the end of its sync, whichever comes first.
+    /// Returns the replica's next deadline or the end of its disk sync, whichever is earlier, in true time.
     pub fn next_wake(&self, group: G) -> Option<Time> {
         let due = self.replicas.get(&group)?.store.due();
         self.deadline(group).map(|deadline| self.clock.when(deadline)).into_iter().chain(due).min()
     }
 
-    /// A replica that has not heard of the end of its sync.
+    /// Returns a group whose disk sync has finished but has not been reported to its replica yet.
     pub fn synced(&self, time: Time) -> Option<G> {
         self.replicas.iter().find(|(_, it)| it.store.due().is_some_and(|due| due <= time)).map(|(group, _)| *group)
     }
 
-    /// How long the oldest unfinished write of any replica has waited.
+    /// Returns the age of the oldest unsynced write of any replica.
     pub fn disk_wait(&self, time: Time) -> Span {
         let now = self.now(time).mono;
         self.replicas.values().map(|replica| replica.store.wait(now)).max().unwrap_or_default()
     }
 
-    /// Lets a replica hear its disk, and then an input. Returns its outputs, and why it has stopped.
+    /// Delivers disk completions and then `input` to a replica. Returns its outputs and, if it has halted, the reason.
     pub fn step(
         &mut self,
         time: Time,
@@ -229,12 +230,12 @@ impl<G: Copy + Ord> Host<G> {
     }
 }
 
-/// The host that leads a group in the highest term.
+/// Returns the leader of `group` with the highest term.
 pub fn leader<'a, G: Copy + Ord + 'a>(hosts: impl Iterator<Item = &'a Host<G>>, group: G) -> Option<NodeId> {
     hosts.filter_map(|host| Some((host.leads(group)?, host.id))).max().map(|(_, leader)| leader)
 }
 
-/// Snapshots are frequent, so that short runs restore and transfer them.
+/// The simulation's Raft configuration. Snapshots are frequent so that even short runs restore and transfer them.
 pub fn settings(voters: &[NodeId]) -> raft::Config {
     raft::Config {
         election_timeout: (Span::from_millis(300), Span::from_millis(600)),

@@ -1,4 +1,4 @@
-//! How does a caller watch a run, and act on it?
+//! Interactive runs, which a caller can advance, inspect and extend with steps.
 
 use core::ops::Deref;
 
@@ -7,8 +7,8 @@ use quorumscope_core::types::Time;
 use super::Violation;
 use super::world::{Step, World};
 
-/// A run that advances in slices, and goes on after the groups have settled. Only a violation ends it.
-/// A caller may read the world, and changes it only by steps.
+/// A run that advances incrementally and continues after the groups have converged. Only a violation ends it. A caller
+/// can read the world, but can change it only by adding steps.
 pub struct Live<W>(W);
 
 impl<W> Deref for Live<W> {
@@ -25,12 +25,12 @@ impl<W: World> Live<W> {
         Self(world)
     }
 
-    /// All events up to this time have happened.
+    /// Returns the current simulated time. All events up to this time have been processed.
     pub fn now(&self) -> Time {
         self.0.sim().now
     }
 
-    /// Runs until this time or the first violation.
+    /// Runs until `end` or the first violation.
     pub fn run_until(&mut self, end: Time) {
         self.0.run_until(end);
         if self.violation().is_none() {
@@ -38,7 +38,8 @@ impl<W: World> Live<W> {
         }
     }
 
-    /// Takes the script's steps and further ones. If those lie in the future, the run is that of the longer script.
+    /// Extends the script. `steps` holds the existing steps followed by the new ones. If the new steps are in the
+    /// future, the run is identical to a fresh run of the longer script.
     pub fn extend(&mut self, steps: &[Step<W>]) {
         self.0.sim_mut().extend(steps);
     }
@@ -47,7 +48,7 @@ impl<W: World> Live<W> {
         self.0.sim().violation()
     }
 
-    /// Ends the run.
+    /// Ends the run and returns the world.
     pub fn into_world(self) -> W {
         self.0
     }

@@ -1,8 +1,8 @@
-//! One simulation of many Raft groups. [`agents`](crate::agents) and [`shards`](crate::shards) build on it.
+//! A simulator for multiple Raft groups. [`agents`](crate::agents) and [`shards`](crate::shards) build on it.
 //!
-//! `world` orders the events, the wake-ups and the steps of a script. `host` runs the replicas of one machine,
-//! `store` makes their writes durable, and `network` loses, repeats and delays messages. Each simulation adds its
-//! clients, its checker and its actions.
+//! `world` schedules events, wake-ups and script steps. `host` runs the replicas of one machine, `store` makes their
+//! writes durable, and `network` drops, duplicates and delays messages. Each simulation adds its own clients, checker
+//! and actions.
 
 mod dice;
 mod host;
@@ -26,17 +26,17 @@ pub use store::Stall;
 pub use world::When;
 pub(crate) use world::{Sim, World};
 
-/// A broken invariant. It ends the run.
+/// An invariant violation, which ends the run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this does not hold: {invariant} ({detail})")]
 pub struct Violation<I> {
-    /// The invariant.
+    /// The violated invariant.
     pub invariant: I,
-    /// A description of the event.
+    /// A description of how the invariant was violated.
     pub detail: String,
 }
 
-/// Keeps the first violation of a run. The world and its checker each have a clone.
+/// Records the first violation of a run. The world and its checker share it through clones.
 #[derive(Clone, Debug)]
 pub(crate) struct Judge<I>(Rc<OnceCell<Violation<I>>>);
 
@@ -57,25 +57,25 @@ impl<I> Judge<I> {
 /// The result of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report<Invariant, Coverage, Line> {
-    /// The first broken invariant.
+    /// The first invariant violation, if any.
     pub violation: Option<Violation<Invariant>>,
-    /// The time of the violation, or the time at which the groups had settled.
+    /// The time of the violation, or the time at which the groups converged.
     pub ended: Time,
     /// A digest of the groups' states after each of their entries.
     pub digest: Digest,
     /// The number of simulated events.
     pub events: u64,
-    /// The counts of the run's events.
+    /// The coverage counters.
     pub coverage: Coverage,
-    /// The time line, if the run keeps one.
+    /// The timeline, if the run records one.
     pub lines: Vec<(Time, Line)>,
-    /// The time line of each region.
+    /// The timeline of each region.
     pub regions: Vec<Vec<(Time, Line)>>,
 }
 
 macro_rules! counters {
     ($(#[doc = $doc:literal] $counter:ident,)*) => {
-        /// Counters that show that a sweep was not idle.
+        /// Coverage counters, which show that a seed sweep exercised the interesting cases.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
         pub struct Coverage {
             $(#[doc = $doc] pub $counter: u64,)*
@@ -97,8 +97,7 @@ macro_rules! counters {
 }
 pub(crate) use counters;
 
-/// Drops each of these steps without which the script still breaks the same invariant. A script that passes stays as
-/// it is.
+/// Removes every step that is not needed to violate the same invariant. A passing script is left unchanged.
 pub(crate) fn shrink<S, T, I: PartialEq>(
     script: &mut S,
     steps: impl Fn(&mut S) -> &mut Vec<T>,

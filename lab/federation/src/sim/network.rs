@@ -1,4 +1,4 @@
-//! When does a simulated message arrive?
+//! The simulated network: message latency, loss, duplication and partitions.
 
 use core::fmt::{self, Display, Formatter};
 
@@ -6,19 +6,19 @@ use quorumscope_core::types::{NodeId, Span, Time};
 
 use super::{Sim, World};
 
-/// The length of a fault that never ends.
+/// The duration of a permanent fault.
 pub const FOREVER: Span = Span(u64::MAX);
-/// The home of the clients and of the operator.
+/// The pseudo-node on which the clients and the operator run.
 pub const OUTSIDE: NodeId = NodeId(0);
-/// A node's message to itself takes this long, and no fault meets it.
+/// The latency of a node's messages to itself. Faults do not affect these messages.
 pub const LOOPBACK: Span = Span(50);
 
-/// A set of the nodes n1 to n63. Bit 0 stands for the clients.
+/// A bit set of the nodes n1 to n63. Bit 0 represents the clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Nodes(pub u64);
 
 impl Nodes {
-    /// The set of these numbers.
+    /// Creates a set from node numbers. Numbers above 63 are ignored.
     #[must_use]
     pub fn of(numbers: &[u32]) -> Self {
         Self(numbers.iter().filter_map(|number| 1_u64.checked_shl(*number)).fold(0, |set, bit| set | bit))
@@ -30,7 +30,7 @@ impl Nodes {
         self.0.checked_shr(node.0).is_some_and(|rest| rest & 1 == 1)
     }
 
-    /// The names of its nodes. They stand in braces, unless the format is the alternate one.
+    /// Formats the node names, in braces unless `format` has the alternate flag (`{:#}`).
     pub(crate) fn names(self, format: &Formatter<'_>) -> String {
         let name = |node: NodeId| if node == OUTSIDE { "clients".into() } else { node.to_string() };
         let names: Vec<String> = (0..64).map(NodeId).filter(|node| self.contains(*node)).map(name).collect();
@@ -41,42 +41,42 @@ impl Nodes {
 /// A class of messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Traffic {
-    /// In a disturbance: every message. Of a message: none of the other classes.
+    /// As a disturbance's filter, matches every message. As a message's class, means none of the other classes.
     Any,
-    /// Probes and their answers.
+    /// Failure detector probes and their responses.
     Probes,
     /// Commands to the cluster group.
     Commands,
-    /// Reads of the cluster group, and all its answers and hints.
+    /// Reads of the cluster group, and all its responses and hints.
     Views,
-    /// Questions to the data group, and its answers.
+    /// Requests to the data group, and its responses.
     Data,
-    /// In a disturbance: probes, commands and views. A host that loses them can still write.
+    /// A filter that matches probes, commands and views. A host that loses this traffic can still write.
     Control,
 }
 
 impl Traffic {
-    /// Whether a disturbance of this class meets a message of that class.
+    /// Returns whether a disturbance of this class affects a message of class `message`.
     fn includes(self, message: Self) -> bool {
         let control = matches!(message, Self::Probes | Self::Commands | Self::Views);
         self == message || self == Self::Any || self == Self::Control && control
     }
 }
 
-/// A fault of the network.
+/// A network fault that drops or delays messages between two sets of nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Disturbance {
     /// The senders.
     pub from: Nodes,
     /// The receivers.
     pub to: Nodes,
-    /// Whether the way back is disturbed too.
+    /// Whether the reverse direction is also affected.
     pub both_ways: bool,
-    /// The disturbed messages.
+    /// The class of affected messages.
     pub traffic: Traffic,
-    /// They take this much longer. With `None` they are lost.
+    /// The additional latency, or `None` to drop the messages.
     pub delay: Option<Span>,
-    /// The length of the fault.
+    /// The duration of the fault.
     pub lasts: Span,
 }
 
@@ -97,16 +97,17 @@ impl Display for Disturbance {
     }
 }
 
-/// The length of a fault in words.
+/// Formats the duration of a fault to follow the word "for": "250 ms", or "good" if the fault is permanent.
 pub fn length(span: Span) -> String {
     if span == FOREVER { "good".into() } else { format!("{} ms", span.0 / 1_000) }
 }
 
 pub struct Network {
     latency: (Span, Span),
-    /// So many of a million messages are lost, and as many arrive twice, until the last fault ends.
+    /// The message loss rate in parts per million, also used as the duplication rate. Applies until the last fault
+    /// ends.
     loss_ppm: u32,
-    /// Each disturbance with its end.
+    /// Each disturbance with its end time.
     disturbances: Vec<(Disturbance, Time)>,
 }
 
@@ -125,7 +126,7 @@ impl<W: World> Sim<W> {
         }
     }
 
-    /// Queues the arrival of a message: once, twice, or never.
+    /// Schedules the delivery of a message, which may be dropped or duplicated.
     pub fn send(&mut self, from: NodeId, to: NodeId, traffic: Traffic, message: W::Event) {
         let mut arrival = self.now + self.rng.span(self.network.latency);
         for (fault, _) in self.network.disturbances.iter().filter(|(_, end)| self.now < *end) {

@@ -1,6 +1,6 @@
-//! When is a replica's write durable?
+//! Simulated storage, which determines when a replica's writes become durable.
 //!
-//! Each replica has a store of its own, as on a native node. A fault of the disk meets all stores of a machine.
+//! Each replica has its own store, as on a native node. A disk fault affects all stores of a machine.
 
 use core::fmt::{self, Display, Formatter};
 use std::collections::VecDeque;
@@ -13,12 +13,12 @@ use quorumscope_core::types::{Mono, RecordId, Span, Ticket, Time};
 
 use super::length;
 
-/// A fault of a disk.
+/// A disk fault that slows down or blocks syncs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stall {
-    /// Each sync takes this much longer. With `None` the disk hangs: no sync ends before the fault does.
+    /// The additional latency of each sync. If `None`, the disk hangs: no sync completes until the fault ends.
     pub delay: Option<Span>,
-    /// The length of the fault.
+    /// The duration of the fault.
     pub lasts: Span,
 }
 
@@ -31,21 +31,22 @@ impl Display for Stall {
     }
 }
 
-/// The speed of one machine's disk. It has random draws of its own, so a disk without latency changes no other draw.
+/// The latency model of one machine's disk. It has its own random number generator, so a zero-latency disk does not
+/// affect any other random choice.
 pub struct Drive {
     latency: (Span, Span),
-    /// The delay and the end of each fault.
+    /// The delay and end time of each stall.
     stalls: Vec<(Option<Span>, Time)>,
     rng: Rng,
 }
 
 impl Drive {
-    /// A sync takes between these times.
+    /// Creates a drive. `latency` is the minimum and maximum duration of a sync.
     pub fn new(latency: (Span, Span), seed: u64) -> Self {
         Self { latency, stalls: Vec::new(), rng: Rng::new(seed, 13) }
     }
 
-    /// The fault meets the syncs that begin from now on.
+    /// Injects a stall, which affects syncs that start at or after `now`.
     pub fn stall(&mut self, now: Time, fault: Stall) {
         self.stalls.retain(|(_, end)| now < *end);
         self.stalls.push((fault.delay, now + fault.lasts));
@@ -62,9 +63,9 @@ impl Drive {
 /// The store of a running replica.
 pub struct Store {
     disk: Disk<HardState>,
-    /// The end of the sync under way.
+    /// The completion time of the sync in progress.
     due: Option<Time>,
-    /// Each unfinished write, and when it began.
+    /// The unsynced writes with their submission times.
     unwritten: VecDeque<(Ticket, Mono)>,
 }
 
@@ -78,7 +79,8 @@ impl Store {
         self.disk.write(write, RecordId::default());
     }
 
-    /// Begins a sync if writes wait for one, and ends a sync that is due. Returns the last write of that one.
+    /// Starts a sync if writes are pending, and completes a sync that is due. Returns the last write that the completed
+    /// sync made durable.
     pub fn advance(&mut self, now: Time, drive: &mut Drive) -> Option<Result<Ticket, Gap>> {
         if self.due.is_none() && !self.unwritten.is_empty() {
             self.disk.latency = drive.latency(now);
@@ -95,12 +97,12 @@ impl Store {
         self.due
     }
 
-    /// How long the oldest unfinished write has waited.
+    /// Returns the age of the oldest unsynced write.
     pub fn wait(&self, now: Mono) -> Span {
         self.unwritten.front().map_or(Span(0), |(_, since)| now - *since)
     }
 
-    /// The power fails. The store keeps a prefix of the unfinished writes.
+    /// Simulates a power failure. A prefix of the unsynced writes survives.
     pub fn crash(mut self, drive: &mut Drive) -> DiskImage<HardState> {
         self.disk.crash(&mut drive.rng).expect("the executor has checked that its writes leave no gap");
         std::sync::Arc::unwrap_or_clone(self.disk.image)

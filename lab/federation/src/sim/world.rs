@@ -1,7 +1,7 @@
-//! How does a run advance?
+//! The event loop of the simulation.
 //!
-//! One queue holds every coming event in the order of true time. Steps come before the other events of their time, so
-//! a step that is added during a run acts like one of the script.
+//! One queue holds all future events, ordered by true time. Steps run before other events with the same timestamp, so a
+//! step added during a run behaves as if it had been in the script from the start.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -12,22 +12,22 @@ use quorumscope_core::types::{Digest, Span, Time};
 
 use super::{Judge, Network, Report, Violation};
 
-/// When an action happens.
+/// The trigger of an action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum When<Stage> {
-    /// At this time.
+    /// At a fixed time.
     At(Time),
-    /// This long after a move first reaches this stage. If the stage does not come, at the given time.
+    /// The given delay after a move first reaches the stage, or at the given time if the stage is not reached by then.
     During(Stage, Span, Time),
 }
 
 impl<Stage: Copy> When<Stage> {
-    /// At a time, or earlier when a move reaches a stage.
+    /// Creates a trigger that fires at `time`, or earlier if a move reaches `stage`.
     pub fn new(time: Time, stage: Option<Stage>) -> Self {
         stage.map_or(Self::At(time), |stage| Self::During(stage, Span(0), time))
     }
 
-    /// The action does not happen after this time.
+    /// Returns the latest time at which the action can happen.
     pub fn latest(self) -> Time {
         let (Self::At(time) | Self::During(_, _, time)) = self;
         time
@@ -40,9 +40,9 @@ pub type Step<W> = (When<<W as World>::Stage>, <W as World>::Action);
 /// The parts that a simulation adds to its [`Sim`].
 pub trait World: Sized {
     type Event: Clone;
-    /// It names something that has a deadline.
+    /// Identifies a process that can be woken at a deadline.
     type Process: Copy + Ord;
-    /// A part of a move. A step may wait for it.
+    /// A stage of a move, which can trigger a step.
     type Stage: Copy + Eq;
     type Action: Copy;
     type Invariant: Clone;
@@ -54,7 +54,7 @@ pub trait World: Sized {
     fn on_wake(&mut self, process: Self::Process);
     fn on_step(&mut self, action: Self::Action);
 
-    /// Runs until this time, the first violation, or the end of the run.
+    /// Runs until `end`, the first violation or the end of the run.
     fn run_until(&mut self, end: Time) {
         while let sim = self.sim_mut()
             && let Some(due) = sim.next(end)
@@ -65,7 +65,7 @@ pub trait World: Sized {
                     sim.wakes.remove(&process);
                     self.on_wake(process);
                 }
-                // An earlier wake-up has replaced this one.
+                // This wake-up was superseded by an earlier one.
                 Due::Wake(_) => {}
                 Due::Step(place) => {
                     let Some((_, action)) = sim.steps[place].take() else { continue };
@@ -80,28 +80,28 @@ pub trait World: Sized {
 enum Due<W: World> {
     Event(W::Event),
     Wake(W::Process),
-    /// The script's step at this place.
+    /// The script step with this index.
     Step(usize),
 }
 
-/// The state that every simulation has.
+/// The state common to all simulations.
 pub struct Sim<W: World> {
     pub now: Time,
     pub rng: Rng,
     pub network: Network,
     pub judge: Judge<W::Invariant>,
-    /// The end of the last fault.
+    /// The time at which the last fault ends.
     pub calm: Time,
     pub settled: bool,
-    /// Whether the run goes on after it has settled.
+    /// Whether the run continues after it has converged.
     pub endless: bool,
     /// The number of events so far.
     pub events: u64,
     pub lines: Vec<(Time, W::Line)>,
-    /// A step leaves its place when it happens.
+    /// The script's steps. A step is replaced by `None` when it runs.
     pub steps: Vec<Option<Step<W>>>,
     queue: Queue<Due<W>>,
-    /// The earliest wake-up of each process in the queue.
+    /// The earliest queued wake-up of each process.
     wakes: BTreeMap<W::Process, Time>,
 }
 
@@ -125,7 +125,7 @@ impl<W: World> Sim<W> {
         sim
     }
 
-    /// Takes the steps of a longer script, and queues the new ones.
+    /// Schedules the new steps of an extended script. `steps` includes the existing ones.
     pub fn extend(&mut self, steps: &[Step<W>]) {
         for (place, step) in steps.iter().enumerate().skip(self.steps.len()) {
             self.steps.push(Some(*step));
@@ -133,7 +133,7 @@ impl<W: World> Sim<W> {
         }
     }
 
-    /// Sets off each step that waits for this stage, after its delay and a `jitter`. Returns their number.
+    /// Schedules each step that waits for `stage`, after its delay plus `jitter`. Returns the number of such steps.
     pub fn trigger(&mut self, stage: W::Stage, jitter: impl Fn(&mut Rng) -> Span) -> u64 {
         let mut count = 0;
         for (place, step) in self.steps.iter_mut().enumerate() {
@@ -163,7 +163,7 @@ impl<W: World> Sim<W> {
         self.queue.push(self.now, Due::Wake(process));
     }
 
-    /// Wakes a process at its deadline, unless it wakes earlier anyway.
+    /// Schedules a wake-up of `process` at `deadline`, unless an earlier one is already queued.
     pub fn wake(&mut self, process: W::Process, deadline: Time) {
         let time = deadline.max(self.now + Span(1));
         if self.wakes.get(&process).is_none_or(|wake| time < *wake) {
@@ -176,7 +176,7 @@ impl<W: World> Sim<W> {
         self.lines.push((self.now, line));
     }
 
-    /// A fault lasts for this long from now.
+    /// Records that a fault lasts for `span` from now, which postpones the fault-free period.
     pub fn fault_lasts(&mut self, span: Span) {
         self.calm = self.calm.max(self.now + span);
     }
@@ -186,7 +186,8 @@ impl<W: World> Sim<W> {
         self.now >= self.calm && self.steps.iter().all(Option::is_none)
     }
 
-    /// Whether a calm run has settled. It breaks `progress` if something is `unsettled` for longer than its `patience`.
+    /// Returns whether the run has converged, that is, `unsettled` is `None`. Otherwise reports a violation of
+    /// `progress` once `patience` has elapsed since the last fault.
     pub fn has_settled(&self, unsettled: Option<String>, patience: Span, progress: W::Invariant) -> bool {
         let Some(what) = unsettled else { return true };
         self.judge.require(self.now < self.calm + patience, progress, || what);

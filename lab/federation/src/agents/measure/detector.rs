@@ -279,6 +279,7 @@ mod tests {
         );
     }
 
+    /// The detector gives fewer false verdicts than a fixed timeout, and its detection time is no longer.
     #[test]
     fn at_no_longer_a_time_to_detect_our_detector_errs_less_than_a_fixed_timeout() {
         let hour = Span::from_secs(3_600);
