@@ -1,12 +1,12 @@
-//! What is a lesson?
+//! The lesson file format.
 //!
-//! A lesson is a scenario file with pages. A page has one idea and one question. The learner predicts, and the run
-//! decides: each choice is an expectation, and the one that comes true first is right. A page also lists the events
-//! that its words name, so that a check can hold the words against the run. `docs/teaching.md` describes the file.
+//! A lesson is a scenario file with pages. Each page presents one idea and asks the learner to predict the run. Each
+//! choice is an expectation, and the one that comes true first is correct. A page also lists the events that its text
+//! mentions, so that the text can be checked against the run. `docs/teaching.md` describes the format.
 //!
-//! This crate knows no simulator. It does not interpret a scenario's keys, an expectation or a time. It hands them to
-//! its host as a [`Script`], and traces the host's errors back to the lesson's lines. The laboratory and the map are
-//! its hosts.
+//! This crate does not depend on a simulator and does not interpret scenario keys, expectations or times. It passes
+//! them to its host (the laboratory or the map) as a [`Script`], and maps the host's errors back to lines of the
+//! lesson.
 
 mod read;
 mod script;
@@ -18,7 +18,7 @@ use core::fmt;
 pub use script::Script;
 use script::{Entry, Layer};
 
-/// The longest file. A lesson of ten pages has about a tenth of this.
+/// The maximum size of a lesson file, in bytes. A ten-page lesson is about a tenth of this.
 pub const MAX_BYTES: usize = 64 << 10;
 
 /// A lesson file.
@@ -26,75 +26,75 @@ pub const MAX_BYTES: usize = 64 << 10;
 pub struct Lesson {
     /// The title.
     pub name: String,
-    /// What the learner can say afterwards.
+    /// The learning objective.
     pub about: String,
     /// The built-in scenario that the file builds on.
     pub scenario: Option<Word>,
     /// The pages; at least one.
     pub pages: Vec<Page>,
-    /// The whole file.
+    /// The source text of the file.
     pub text: String,
-    /// The file's own keys of a scenario.
+    /// The scenario keys at the top level of the file.
     layer: Layer,
 }
 
-/// One idea and one question.
+/// A page of a lesson, with one idea and one question.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page {
-    /// The time at which the run waits for the prediction.
+    /// The time at which the run pauses for the learner's prediction.
     pub at: Word,
-    /// The time up to which the run plays on, if the question is decided earlier.
+    /// The time until which the run continues, even if the question is decided earlier.
     pub until: Option<Word>,
-    /// The panels and details to show. A page without its own list has that of the page before.
+    /// The panels and details to show. Defaults to those of the previous page.
     pub show: Vec<Word>,
-    /// The idea.
+    /// The text that introduces the idea.
     pub text: Word,
     /// The question.
     pub ask: Word,
     /// The possible answers.
     pub choices: Vec<Claim>,
-    /// The events that the page's words name.
+    /// The events that the page's text mentions.
     pub events: Vec<Claim>,
-    /// The reason for the answer.
+    /// The explanation of the correct answer.
     pub why: Word,
-    /// Where a paper gives that reason; may be empty.
+    /// A citation for the explanation. May be empty.
     pub source: String,
     /// The page's changes to the scenario.
     with: Layer,
 }
 
-/// A text with its place in the file, in bytes.
+/// A string value with its position in the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Word {
     /// The text.
     pub text: String,
-    /// Its place.
+    /// The byte offset in the file.
     pub place: usize,
 }
 
-/// Words, and the expectation that makes them true.
+/// A choice or an event: a statement, and the expectation that verifies it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claim {
-    /// The words of a choice, or the caption of an event. An event may have none.
+    /// The text of a choice, or the caption of an event. May be empty for an event.
     pub say: String,
-    /// The instant at which the expectation holds, if it names one.
+    /// The time at which the expectation must hold, if specified.
     pub at: Option<Word>,
-    /// Words that the run's own list of events contains.
+    /// Substrings that must occur in the run's event log.
     pub lines: Vec<String>,
-    /// Its place in the file, in bytes.
+    /// The byte offset in the file.
     pub place: usize,
     /// The keys of the expectation.
     expectation: Vec<Entry>,
 }
 
-/// A mistake in a file.
+/// An error in a lesson file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error {
-    /// Its place, in bytes.
+    /// The byte offset in the file.
     pub place: usize,
-    /// Its line, from 1.
+    /// The line number, starting at 1.
     pub line: usize,
-    /// The mistake and its correction.
+    /// A description of the error and how to fix it.
     pub message: String,
 }
 
@@ -114,14 +114,14 @@ impl fmt::Display for Error {
 impl core::error::Error for Error {}
 
 impl Lesson {
-    /// Whether a file is meant as a lesson, and not as a plain scenario. A misspelt `[[page]]` counts.
+    /// Returns whether `text` looks like a lesson rather than a plain scenario. Accepts misspellings of `[[page]]`.
     #[must_use]
     pub fn is_meant(text: &str) -> bool {
         let mut headers = text.lines().filter_map(|line| line.trim_start().strip_prefix('[')?.split_once(']'));
         headers.any(|(name, _)| matches!(name.trim_start_matches('[').trim(), "page" | "pages"))
     }
 
-    /// An error at a place in this file.
+    /// Creates an error at the byte offset `place` in this file.
     #[must_use]
     pub fn error(&self, place: usize, message: impl Into<String>) -> Error {
         Error::at(&self.text, place, message)
@@ -129,26 +129,27 @@ impl Lesson {
 }
 
 impl Claim {
-    /// Whether the expectation has more than a time.
+    /// Returns whether the expectation has any key other than `at`.
     #[must_use]
     pub fn has_facts(&self) -> bool {
         self.expectation.iter().any(|entry| entry.key != "at")
     }
 }
 
-/// The choice that came true first, and when. `came` has each choice's time, if it has come true.
+/// Returns the index and time of the choice that came true first. `came` yields the time at which each choice came
+/// true, if it did.
 pub fn decide<T: Ord + Copy>(came: impl IntoIterator<Item = Option<T>>) -> Option<(usize, T)> {
     came.into_iter().enumerate().filter_map(|(choice, at)| Some((choice, at?))).min_by_key(|(_, at)| *at)
 }
 
 impl Page {
-    /// Whether the page changes the lesson's scenario, and where it first does.
+    /// Returns the byte offset of the page's first override of the lesson's scenario, or `None` if it has none.
     #[must_use]
     pub fn change(&self) -> Option<usize> {
         self.with.place()
     }
 
-    /// The sentence that tells a learner the run's answer.
+    /// Returns the feedback sentence for a learner who picked `chosen`, given the correct choice `answer`.
     #[must_use]
     pub fn verdict(&self, chosen: Option<usize>, answer: Option<usize>) -> String {
         let Some(right) = answer.and_then(|answer| self.choices.get(answer)) else {
@@ -164,7 +165,8 @@ impl Page {
         }
     }
 
-    /// The names and numbers in the page's text, captions and reason that neither an event nor the answer contains.
+    /// Returns the names and numbers in the page's text, captions and explanation that are not backed by an event or by
+    /// the correct choice.
     #[must_use]
     pub fn unbacked(&self, answer: usize) -> Vec<Word> {
         let claims = || self.events.iter().chain(self.choices.get(answer));
@@ -185,7 +187,7 @@ impl Page {
     }
 }
 
-/// The words of a text that contain a digit: names such as `n4`, and numbers.
+/// Returns the words that contain a digit: numbers, and names such as `n4`.
 fn figures(text: &str) -> impl Iterator<Item = &str> {
     text.split(|letter: char| !letter.is_ascii_alphanumeric())
         .filter(|word| word.bytes().any(|byte| byte.is_ascii_digit()))

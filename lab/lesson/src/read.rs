@@ -1,4 +1,4 @@
-//! How does a file become a lesson? Every key of a page is checked, and every error has a line.
+//! Parses and validates lesson files. Every key of a page is checked, and every error has a line number.
 
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -7,9 +7,9 @@ use crate::script::{Entry, Layer};
 use crate::{Claim, Error, Lesson, MAX_BYTES, Page, Word};
 
 const PAGE_KEYS: [&str; 10] = ["at", "until", "show", "with", "text", "ask", "choices", "events", "why", "source"];
-/// More choices do not fit a slide.
+/// More choices would not fit on a slide.
 const MAX_CHOICES: usize = 6;
-/// The host reads a scenario for each page.
+/// Bounds the host's work, because it parses one scenario per page.
 const MAX_PAGES: usize = 40;
 
 type Read<T> = Result<T, Error>;
@@ -77,10 +77,10 @@ pub(crate) fn parse(text: &str) -> Read<DeTable<'_>> {
 }
 
 impl Lesson {
-    /// Reads a file. Its host checks the scenario and the expectations.
+    /// Parses a lesson file. Validating the scenario and the expectations is left to the host.
     ///
     /// # Errors
-    /// The first mistake.
+    /// Returns the first error in the file.
     pub fn read(text: &str) -> Result<Self, Error> {
         if text.len() > MAX_BYTES {
             return Err(Error::at(text, 0, format!("a lesson has at most {MAX_BYTES} bytes")));

@@ -1,8 +1,8 @@
-//! How does a host get a scenario out of a lesson?
+//! Builds the scenario of a lesson page for the host.
 //!
 //! A page's scenario has three layers: the built-in scenario that the lesson names, the lesson's own keys, and the
-//! page's `with`. A later layer replaces values, merges tables key by key, and adds to lists of tables such as the
-//! steps. The result is TOML again, and each of its lines remembers its place in the lesson.
+//! page's `with`. A later layer replaces values, merges tables key by key, and appends to arrays of tables such as the
+//! steps. The result is TOML text, with a map from each line to its position in the lesson.
 
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -52,7 +52,7 @@ struct Section {
     place: usize,
 }
 
-/// Keys of a scenario.
+/// One layer of scenario keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Layer {
     values: Vec<Entry>,
@@ -95,7 +95,7 @@ impl Layer {
         }
     }
 
-    /// Gives all keys one place, because they come from another file.
+    /// Sets the position of all keys to `place`. Used for keys that come from another file.
     fn placed_at(mut self, place: usize) -> Self {
         self.values.iter_mut().for_each(|entry| entry.place = place);
         for section in &mut self.sections {
@@ -111,17 +111,17 @@ fn replace(entries: &mut Vec<Entry>, later: &[Entry]) {
     entries.extend_from_slice(later);
 }
 
-/// TOML for a host to read.
+/// A generated scenario for the host to parse, with a source map.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Script {
-    /// The text.
+    /// The scenario as TOML.
     pub text: String,
-    /// The place in the lesson of each line.
+    /// For each line of `text`, its byte offset in the lesson.
     places: Vec<usize>,
 }
 
 impl Script {
-    /// The place in the lesson that a line of the text comes from. Lines count from 1.
+    /// Returns the byte offset in the lesson that `line` of the text was generated from. Lines start at 1.
     #[must_use]
     pub fn place(&self, line: usize) -> usize {
         self.places.get(line.saturating_sub(1)).or(self.places.last()).copied().unwrap_or_default()
@@ -146,11 +146,11 @@ impl Script {
 }
 
 impl Lesson {
-    /// The scenario of a page. `built_in` gives the text of a named scenario, or says which names exist. The
-    /// expectations of a built-in scenario are left out: they describe another run.
+    /// Builds the scenario of `page`. `built_in` returns the text of a named scenario, or an error that lists the valid
+    /// names. The expectations of a built-in scenario are dropped, because they describe a different run.
     ///
     /// # Errors
-    /// The lesson names a scenario that does not exist.
+    /// Fails if the lesson names a scenario that does not exist or is not valid TOML.
     pub fn script(&self, page: &Page, built_in: &dyn Fn(&str) -> Result<String, String>) -> Result<Script, Error> {
         let mut whole = Layer::default();
         if let Some(name) = &self.scenario {

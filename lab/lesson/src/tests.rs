@@ -1,4 +1,4 @@
-//! Claims about lesson files that hold for every host.
+//! Host-independent tests of the lesson format.
 
 use super::*;
 
