@@ -1,4 +1,4 @@
-//! Prints the report of some log files: `report [--json | --report] FILE…`.
+//! Prints the report for the given log files: `report [--json | --report] FILE…`.
 
 use std::fs::File;
 use std::io::{Read, Write};

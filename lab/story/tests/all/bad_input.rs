@@ -1,4 +1,4 @@
-//! Bad input gets one sentence, the rest is still shown, and the story stays bounded.
+//! Tests invalid input: each problem is reported once, the rest is still analyzed, and the result has a bounded size.
 
 use proptest::prelude::*;
 use proptest::sample::Index;
@@ -7,7 +7,7 @@ use quorumscope_story::{Logs, MarkKind, report};
 
 use crate::{etcd, fault, hashicorp, read, rows};
 
-/// The problems of the etcd sample with one more file, which must not change the leaders.
+/// Returns the problems reported for the etcd sample plus one extra file, which must not change the leaders.
 fn problems_with(name: &str, bytes: impl Into<Vec<u8>>) -> Vec<String> {
     let mut files: Vec<(String, Vec<u8>)> = etcd().into_iter().map(|(name, text)| (name, text.into())).collect();
     files.push((name.to_owned(), bytes.into()));
@@ -55,7 +55,7 @@ fn a_truncated_line_is_not_believed() {
     let mut files = etcd();
     files[1].1 = files[1].1.replacen("at term 2\"}", "at te", 1);
     assert_eq!(read(&files).problems, ["etcd-server-e2.log:12 is truncated, so this line is left out."]);
-    // The term was 23; a leader of term 2 would be a false alarm.
+    // The term was truncated from 23 to 2; accepting it would cause a false election safety violation.
     let mut files = hashicorp();
     files[1].1 += "2026-12-18T23:29:51.000Z [INFO]  raft: election won: term=2";
     let story = read(&files);
@@ -110,7 +110,7 @@ fn a_flood_of_elections_keeps_the_latest_and_says_so() {
     assert!(story.marks.len() <= 5000 && report::text(&story).lines().count() < 250);
 }
 
-/// A file, a place in it, another place, and what to do there.
+/// A file, a target offset, a source offset to copy from, and a byte that selects the mutation.
 type Mutation = (Index, Index, Index, u8);
 
 fn mutate(bytes: &mut Vec<u8>, (_, at, from, byte): Mutation) {
@@ -125,6 +125,7 @@ fn mutate(bytes: &mut Vec<u8>, (_, at, from, byte): Mutation) {
     }
 }
 
+/// Mutated logs cause no panic, no out-of-range ID and no control character in the report.
 #[test]
 fn mutated_logs_never_panic_and_keep_their_ids_in_range() {
     let samples = [etcd(), hashicorp(), fault("etcd-3.4-text-slow-disk"), fault("nomad-json-killed")];

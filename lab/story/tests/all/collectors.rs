@@ -1,4 +1,4 @@
-//! The way in which logs were written, collected and cut does not change their story.
+//! Tests that the analysis does not depend on how logs were formatted, collected or split.
 
 use quorumscope_story::{Logs, Story, is_log};
 use serde_json::{Map, Value, json};
@@ -103,6 +103,7 @@ fn zaps_console_lines_tell_what_its_json_does() {
     assert_eq!(read(&console).leaders, read(&files).leaders);
 }
 
+/// The author of a hashicorp/raft JSON log is the one member that the log never mentions as a peer.
 #[test]
 fn the_writer_of_hashicorps_json_is_the_member_that_it_never_calls_a_peer() {
     let files = fault("nomad-json-killed");
@@ -129,7 +130,7 @@ fn traces_and_histories_are_no_logs() {
 #[test]
 fn a_journal_in_another_zone_than_etcd_is_no_jump_of_the_clock() {
     let files = fault("etcd-3.4-text-slow-disk");
-    // Under systemd, only the Raft library's lines have a time of their own.
+    // Under systemd, only the Raft library's lines have their own timestamp.
     let journal = edit(&files, |_, line| {
         let minutes = &line.trim_start_matches("raft")[13..19];
         let text = if line.starts_with("raft") { line } else { line.split_once(": ").map_or(line, |(_, text)| text) };

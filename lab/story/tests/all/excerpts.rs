@@ -1,4 +1,5 @@
-//! Takes windows of every real log, damages them as pasting does, and compares their story with the whole one.
+//! Takes excerpts of every real log, applies typical copy-and-paste damage, and compares their analysis with that of
+//! the full logs.
 
 use std::path::{Path, PathBuf};
 
@@ -9,17 +10,18 @@ use quorumscope_story::{Lane, Leadership, Story, report};
 
 use crate::{Files, etcd, hashicorp, read, rows, sweep};
 
-/// An excerpt may show a leader this long after its end: RabbitMQ's leader notices a cut after 45 s.
+/// How long an excerpt may show a leader after its leadership ended, in microseconds. A RabbitMQ leader takes 45 s to
+/// notice a partition.
 const LINGERS: i64 = 60_000_000;
-/// A line with these words states that a leadership has ended.
+/// Phrases that mark the end of a leadership.
 const ENDS: [&str; 4] = ["quorum is not active", "quorum of nodes, stepping down", " lost leader ", "has newer term"];
-/// A line with these words states that one has begun.
+/// Phrases that mark the start of a leadership.
 const BEGINS: [&str; 4] = ["became leader at", " elected leader ", "election won", "entering leader state"];
 
-/// Changes the lines of a window.
+/// A transformation of the lines of an excerpt.
 type Damage = fn(Vec<String>) -> Vec<String>;
 
-/// The damages that lose nothing, so that the story must stay the same.
+/// Lossless transformations, which must not change the analysis.
 const HARMLESS: [(&str, Damage); 8] = [
     ("nothing", |lines| lines),
     ("quoted", |lines| lines.iter().map(|line| format!("> {line}")).collect()),
@@ -32,12 +34,12 @@ const HARMLESS: [(&str, Damage); 8] = [
         ["level,message".to_owned()].into_iter().chain(rows).collect()
     }),
     ("two on a line", |lines| {
-        // The lines of a stack trace are no records.
+        // Stack trace lines are not log records.
         let is_record = |line: &String| !line.starts_with(['\t', 'j']);
         lines.chunks(2).map(|two| two.join(if two.iter().all(is_record) { " " } else { "\n" })).collect()
     }),
 ];
-/// The damages that lose the order of lines with equal times.
+/// Transformations that lose the order of lines with equal timestamps.
 const LOSSY: [(&str, Damage); 3] = [
     ("newest first", |lines| lines.into_iter().rev().collect()),
     ("halves swapped", |lines| [&lines[lines.len() / 2..], &lines[..lines.len() / 2]].concat()),
@@ -49,7 +51,7 @@ struct Sample {
     whole: Story,
 }
 
-/// Each folder of logs, wherever it is among the samples.
+/// Recursively collects the log files of each sample directory.
 fn folders(folder: &Path, all: &mut Vec<Files>) {
     let mut paths: Vec<PathBuf> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.sort();
@@ -71,21 +73,21 @@ fn names(lane: &Lane) -> impl Iterator<Item = &String> {
     lane.id.iter().chain(&lane.address).chain([&lane.name])
 }
 
-/// Each leadership of each group, with its story.
+/// Returns the leaderships of all groups, each with its group's analysis.
 fn leaders(story: &Story) -> Vec<(&Story, &Leadership)> {
     let groups = story.other_groups.iter().chain([story]);
     groups.flat_map(|story| story.leaders.iter().map(move |led| (story, led))).collect()
 }
 
 impl Sample {
-    /// The member whose marks quote this file.
+    /// Returns the member that wrote `file`: the one whose marks quote it.
     fn writer(&self, file: usize) -> &Lane {
         let Story { marks, lines, lanes, .. } = &self.whole;
         let mark = marks.iter().find(|mark| mark.lines.iter().any(|id| lines[id.0 as usize].file as usize == file));
         &lanes[mark.unwrap().lane.unwrap().0 as usize]
     }
 
-    /// Whether a leadership of an excerpt of `file` is this one of the whole story.
+    /// Returns whether `led`, found in an excerpt of `file`, is the same leadership as `real` in the full analysis.
     fn is(&self, file: usize, (story, led): (&Story, &Leadership), (whole, real): (&Story, &Leadership)) -> bool {
         let (lane, other) = (&story.lanes[led.leader.0 as usize], &whole.lanes[real.leader.0 as usize]);
         let same = match lane.id.is_none() && lane.address.is_none() && lane.name == "the writer" {
@@ -108,7 +110,7 @@ impl Sample {
             Err(format!("{why}: {name}, lines {} to {last}, {kind}\n{}", start + 1, report::text(&story)))
         };
         for &led in &told {
-            // A new RabbitMQ node leads a store of its own, which the whole story leaves out.
+            // A new RabbitMQ node first leads its own metadata store, which the full analysis omits.
             if led.0.group.contains("metadata store") && led.1.term <= Some(2) {
                 continue;
             }
@@ -142,6 +144,7 @@ impl Sample {
     }
 }
 
+/// A damaged excerpt invents no leader, contradicts no cause, and reports the leader changes that it contains.
 #[test]
 fn a_damaged_excerpt_invents_no_leader_contradicts_no_cause_and_tells_its_changes() {
     let samples = samples();

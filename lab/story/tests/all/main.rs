@@ -1,4 +1,4 @@
-//! Real logs, and what changes to them must and must not change in their story.
+//! Integration tests of the analyzer on real logs and on modified copies of them.
 
 mod bad_input;
 mod collectors;
@@ -21,7 +21,7 @@ use quorumscope_story::{Cause, Logs, Story};
 /// The name and the text of each file.
 type Files = Vec<(String, String)>;
 
-/// A leadership: its term, its leader, and its cause with whether that is sure.
+/// A leadership: its term, its leader, the cause of its end, and whether that cause is certain.
 type Row = (Option<u64>, String, Option<(Cause, bool)>);
 
 fn load(names: [String; 3]) -> Files {
@@ -51,7 +51,7 @@ fn read(files: &[(String, impl AsRef<[u8]>)]) -> Story {
     logs.finish()
 }
 
-/// Replaces each line by what `change` makes of the file's index and the line.
+/// Replaces each line with `change(file_index, line)`.
 fn edit(files: &Files, change: impl Fn(usize, &str) -> String) -> Files {
     let lines = |n: usize, text: &str| text.lines().map(|line| change(n, line)).collect();
     files.iter().enumerate().map(|(n, (name, text))| (name.clone(), lines(n, text))).collect()

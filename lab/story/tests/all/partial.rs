@@ -1,13 +1,13 @@
-//! Logs that cover different times, or lack lines, must not give a cause that is sure and wrong.
+//! Tests that logs with missing lines or different time ranges never yield a wrong cause that is marked as certain.
 
 use quorumscope_story::{Cause, report};
 
 use crate::{Files, Row, edit, fault, hashicorp, keep, read, row, rows};
 
-/// The hashicorp sample at INFO. The chosen files begin at a time of day.
+/// Returns the hashicorp sample without DEBUG lines. The files in `chosen` start at the time of day `time`.
 fn hashicorp_from(time: &str, chosen: &[usize]) -> Files {
     let info = keep(&hashicorp(), |line| !line.contains("[DEBUG]"));
-    // The third member writes its times in +0100, which is after midnight.
+    // Compare only minutes and seconds: the third member logs in +0100, where it is already past midnight.
     let kept = |n: usize, line: &str| !chosen.contains(&n) || line[14..19] >= time[3..];
     edit(&info, |n, line| if kept(n, line) { format!("{line}\n") } else { String::new() })
 }
@@ -42,7 +42,7 @@ fn no_cause_is_sure_when_members_alternate_in_one_file() {
     assert!(matches!(rows(&read(&[("all".to_owned(), lines.concat())]))[0].2, Some((_, false))));
 }
 
-/// Ends one file before the first line that holds `text`.
+/// Truncates the log of `member` before the first line that contains `text`.
 fn end_before(mut files: Files, member: usize, text: &str) -> Files {
     let log = &mut files[member].1;
     log.truncate(log[..log.find(text).unwrap()].rfind('\n').unwrap() + 1);
@@ -57,6 +57,7 @@ fn a_log_that_was_collected_before_the_stop_is_no_sure_kill() {
     assert!(ending.next.starts_with("The log of n1 ends at 23:29:4") && ending.next.contains("add the rest"));
 }
 
+/// A reconnection in the other logs shows that the killed member's log is incomplete.
 #[test]
 fn a_killed_etcd_is_sure_until_the_others_show_that_its_log_lacks_lines() {
     let files = end_before(fault("etcd-3.4-killed"), 0, "restarting local member");
@@ -76,7 +77,7 @@ fn a_stop_whose_signal_was_filtered_out_is_no_sure_transfer() {
     assert_eq!(rows(&read(&files))[0].2, Some((Cause::Shutdown, false)));
 }
 
-/// All lines in one file, in the order of the time that follows `key`.
+/// Merges all lines into one file, sorted by the timestamp that follows `key`.
 fn mix(files: &Files, key: &str) -> Files {
     let mut lines: Vec<&str> = files.iter().flat_map(|(_, text)| text.split_inclusive('\n')).collect();
     lines.sort_by_key(|line| line.split_once(key).and_then(|(_, rest)| rest.get(..26)));
@@ -104,7 +105,7 @@ fn hashicorps_mixed_json_says_so_and_claims_nothing() {
 fn a_file_of_slow_syncs_belongs_to_the_member_without_another_log() {
     let mut files = fault("etcd-3.4-slow-disk");
     let syncs = keep(&files, |line| line.contains("slow fdatasync")).remove(0).1;
-    // The others' logs must cover that time.
+    // Shift the timestamps into the period that the other members' logs cover.
     files[0] = ("syncs".to_owned(), syncs.replace("T22:13:1", "T22:13:0"));
     assert_eq!(read(&files).lanes.len(), 3);
 }
@@ -122,7 +123,7 @@ fn logs_of_warnings_only_ask_for_the_level_info() {
     assert!(text.contains("No line tells of a new role"), "{text}");
 }
 
-/// The whole logs tell the truth. Each file is then cut at each line, from either end.
+/// Uses the full logs as the reference, then truncates each file at each line, from either end.
 #[test]
 fn no_cut_of_one_log_gives_another_sure_cause_or_another_leader() {
     for run in ["consul-paused", "etcd-3.5-cut-from-leader", "etcd-3.4-cut-both-ways"] {

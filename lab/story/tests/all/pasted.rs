@@ -1,4 +1,5 @@
-//! What people paste: a few lines, of one member, in some wrapper. `tests/samples/pasted/` has one file of each kind.
+//! Tests pasted excerpts: a few lines from one member, often in a wrapper format. `tests/samples/pasted/` has one file
+//! of each kind.
 
 use quorumscope_story::{Cause, Logs, Story, is_log, report};
 
@@ -12,7 +13,7 @@ fn open(text: &str) -> Story {
     read(&[("incident.log".to_owned(), text)])
 }
 
-/// The report in one line, since it wraps.
+/// Returns the text report on a single line, so that assertions do not depend on line wrapping.
 fn told(story: &Story) -> String {
     report::text(story).split_whitespace().collect::<Vec<_>>().join(" ")
 }
@@ -29,7 +30,7 @@ fn each_line(text: &str, change: impl Fn(&str) -> String) -> String {
     text.lines().map(|line| change(line) + "\n").collect()
 }
 
-/// Lines of hashicorp/raft that begin with their second.
+/// Builds a hashicorp/raft log. Each of `lines` starts with the seconds of its timestamp.
 fn hclog(module: &str, lines: &[&str]) -> String {
     let line =
         |line: &&str| line.split_once(' ').map(|(s, text)| format!("2031-05-06T07:08:{s}Z [INFO]  {module}: {text}\n"));

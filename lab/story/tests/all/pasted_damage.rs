@@ -1,4 +1,4 @@
-//! Pastes that a mail program, a pager, a collector or a careful operator has changed.
+//! Tests pasted logs that were altered by a mail client, a pager, a log collector or redaction.
 
 use quorumscope_story::{Story, report};
 
@@ -19,7 +19,7 @@ fn leaders(text: &str) -> Vec<String> {
     rows(&open(text)).into_iter().map(|(_, name, _)| name).collect()
 }
 
-/// Puts each message into `form`, one second after the other.
+/// Formats each message with the template `form`, at one-second intervals.
 fn written(form: &str, messages: &[&str]) -> String {
     let line = |(n, message): (usize, &&str)| form.replace("SS", &format!("{n:02}")).replace("TEXT", message) + "\n";
     messages.iter().enumerate().map(line).collect::<String>().replace("$A", A).replace("$B", B)

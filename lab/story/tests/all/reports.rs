@@ -1,4 +1,4 @@
-//! Tests the beginning of a report, and the text that it keeps from the terminal.
+//! Tests the report's summary and the escaping of untrusted text.
 
 use quorumscope_story::{Axis, Check, Mark, MarkKind, Story, report};
 

@@ -1,11 +1,11 @@
-//! Each sample gives what `tests/samples/README.md` says.
+//! Tests that each sample yields the result documented in `tests/samples/README.md`.
 
 use quorumscope_story::time::{self, of_day};
 use quorumscope_story::{Axis, Cause, LaneId, MarkKind, SpanKind, Story};
 
 use crate::{edit, etcd, fault, hashicorp, keep, read, row, rows};
 
-/// Each run: the leader's file, its term, and what was done to it.
+/// For each run: its name, the index of the leader's file, the leader's term, and the injected fault.
 const FAULTS: [(&str, usize, u64, Cause); 12] = [
     ("etcd-3.4-killed", 0, 2, Cause::ProcessEnded),
     ("etcd-3.4-paused", 0, 3, Cause::Paused),
@@ -138,7 +138,7 @@ fn every_finding_quotes_lines_that_stand_in_the_files() {
 
 #[test]
 fn a_clock_that_is_minutes_off_is_measured_and_changes_no_cause() {
-    // A wrong zone moves all times of one file.
+    // A wrong time zone shifts all timestamps of one file.
     let wrong = |files, member| {
         edit(&files, |n, line| if n == member { line.replacen('Z', "-0007", 1) + "\n" } else { format!("{line}\n") })
     };

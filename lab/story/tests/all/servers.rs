@@ -1,4 +1,4 @@
-//! Tests the logs of single servers: Vault 2.0.1, an embedded etcd, and the prober of etcd 3.4.23 and 3.5.1.
+//! Tests server-specific log lines: Vault 2.0.1, an embedded etcd, and the prober of etcd 3.4.23 and 3.5.1.
 //!
 //! The lines have the servers' wording, and made-up names and times.
 
@@ -6,7 +6,7 @@ use quorumscope_story::{Cause, Story};
 
 use crate::{fault, read, row, rows};
 
-/// Reads files whose lines begin with minutes and seconds.
+/// Analyzes files whose lines start with minutes and seconds. `write` formats each line from its time and text.
 fn story(files: &[&[&str]], write: fn(&str, &str) -> String) -> Story {
     let line = |line: &&str| line.split_once(' ').map(|(time, text)| write(time, text) + "\n").unwrap();
     let text = |lines: &[&str]| lines.iter().map(line).collect::<String>();

@@ -1,11 +1,11 @@
-//! Tests MongoDB, ovsdb-server, ZooKeeper, Ceph, NATS and RabbitMQ against the records of real runs.
+//! Tests MongoDB, ovsdb-server, ZooKeeper, Ceph, NATS and RabbitMQ logs against the ground truth of real runs.
 
 use quorumscope_story::import::Reader;
 use quorumscope_story::{Cause, Leadership, Story, report, time};
 
 use crate::{Files, edit, keep, load, read};
 
-/// Each system with the names of its logs, and the share of its causes that must be named, in percent.
+/// For each system: the names of its logs, and the minimum percentage of causes that must be identified.
 const SYSTEMS: [(&str, [&str; 3], usize); 6] = [
     ("mongodb", ["m1", "m2", "m3"], 100),
     ("ovsdb", ["db1", "db2", "db3"], 100),
@@ -15,7 +15,7 @@ const SYSTEMS: [(&str, [&str; 3], usize); 6] = [
     ("rabbitmq", ["m1", "m2", "m3"], 50),
 ];
 
-/// A row of a record: a leadership, and why the one before it ended.
+/// A row of `record.txt`: a leadership, and why the previous one ended.
 struct Truth {
     term: u64,
     leader: String,
@@ -40,7 +40,7 @@ impl Truth {
         }
     }
 
-    /// Whether a lane has the name of this leader's file, host or id.
+    /// Returns whether the lane name `name` matches this leader's file, host or ID.
     fn is_called(&self, name: &str) -> bool {
         let names = [name.replace('.', "-"), name.replace("rabbit@", "")];
         names.contains(&self.leader)
@@ -52,7 +52,7 @@ fn logs(system: &str) -> Files {
     load(members.map(|member| format!("systems/{system}/{member}.log")))
 }
 
-/// The rows of each group, with a word of the group's name.
+/// Parses `record.txt`. Returns each group's rows, with a word that identifies the group's name.
 fn record(system: &str) -> Vec<(String, Vec<Truth>)> {
     let path = format!("{}/../../tests/samples/systems/{system}/record.txt", env!("CARGO_MANIFEST_DIR"));
     let (mut groups, mut name) = (Vec::<(String, Vec<Truth>)>::new(), String::new());
@@ -117,7 +117,7 @@ fn whole_logs_of_mongodb_ovsdb_and_zookeeper_leave_no_doubt() {
 fn a_second_run_of_ovsdb_tells_one_way_cuts_and_a_kick() {
     use Cause::{ConfigurationChange, Disrupted, NetworkCut, OneWayCut, Paused, ProcessEnded, Shutdown, Transfer};
     let story = read(&load([1, 2, 3].map(|n| format!("systems/ovsdb-idle/m{n}.log"))));
-    // Each member that comes back from a cut ends a term. The last cut stalled TCP in both directions.
+    // Each member that rejoins after a partition ends a term. The last partition stalled TCP in both directions.
     let faults: [&[Cause]; 5] = [
         &[ProcessEnded, Paused],
         &[OneWayCut, Disrupted, NetworkCut, Disrupted, NetworkCut, Disrupted, OneWayCut, Disrupted],
@@ -128,14 +128,14 @@ fn a_second_run_of_ovsdb_tells_one_way_cuts_and_a_kick() {
     assert_eq!(causes(&story), Vec::from_iter(faults.concat().into_iter().map(|cause| (cause, true))));
 }
 
-/// Checks that a part of the logs shows no false leader, and no false cause as sure.
+/// Asserts that a subset of the logs yields no wrong leader, and no wrong cause that is marked as certain.
 fn agrees(system: &str, files: &[(String, String)], whole: &Story) {
     let part = read(files);
     let context = || format!("{system} {}\n{}", files[0].0, report::text(&part));
     for (word, rows) in record(system) {
         let (Some(story), Some(whole)) = (group(&part, &word), group(whole, &word)) else { continue };
         assert!(story.checks.iter().all(|check| check.holds == Some(true)), "{}", context());
-        // A new RabbitMQ node first leads a metadata store of its own.
+        // A new RabbitMQ node first leads its own metadata store.
         for led in story.leaders.iter().filter(|led| word != "metadata" || time::of_day(led.from).as_str() > "13:36") {
             let lane = &story.lanes[led.leader.0 as usize];
             let texts = [Some(&lane.name), lane.id.as_ref(), lane.address.as_ref()];

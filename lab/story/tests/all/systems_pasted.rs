@@ -4,7 +4,7 @@ use quorumscope_story::{Cause, Story, report};
 
 use crate::{read, rows};
 
-/// Reads one file whose lines begin with seconds.
+/// Analyzes one file whose lines start with seconds. `write` formats each such line from its time and text.
 fn story(lines: &[&str], write: fn(&str, &str) -> String) -> Story {
     let line = |line: &&str| match line.split_once(' ').filter(|_| line.starts_with(char::is_numeric)) {
         Some((time, text)) => write(time, text) + "\n",
@@ -135,6 +135,7 @@ fn a_queue_that_lost_its_leader_has_none() {
     assert_eq!(rows(&story), [(None, "rabbit@b".to_owned(), Some((Cause::ProcessEnded, false)))]);
 }
 
+/// A monitor that keeps probing has no leader, whereas a silent peon may have one.
 #[test]
 fn a_monitor_that_keeps_probing_has_no_leader_and_a_quiet_peon_may_have_one() {
     let call = "01.000 log_channel(cluster) log [INF] : mon.c calling monitor election";

@@ -1,4 +1,4 @@
-//! Votes and pre-votes are told as they were given, in their order, and by those who had a vote.
+//! Tests how votes and pre-votes are reported and ordered, and which voters a what-if scenario includes.
 
 use quorumscope_lab::scenario::{Run, Scenario};
 use quorumscope_story::import::what_if;
@@ -6,7 +6,7 @@ use quorumscope_story::{Cause, Story};
 
 use crate::{etcd, fault, hashicorp, read};
 
-/// Lines of etcd at one instant.
+/// Builds an etcd log whose lines all have the same timestamp.
 fn log(name: &str, messages: &[&str]) -> (String, String) {
     let line = |message| format!("{{\"level\":\"info\",\"ts\":\"2026-01-05T10:00:00.000Z\",\"msg\":\"{message}\"}}\n");
     (name.to_owned(), messages.iter().map(line).collect())

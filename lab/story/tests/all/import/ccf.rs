@@ -1,4 +1,4 @@
-//! Traces and scenarios of CCF. The input is our own, written after CCF's source.
+//! Tests the import of CCF traces and scenarios. The inputs are hand-written, based on CCF's source code.
 
 use quorumscope_lab::scenario::{Run, Scenario};
 use quorumscope_story::Axis;
@@ -54,6 +54,7 @@ pub fn trace(winner_term: u64) -> String {
         + &(1..).zip(events).map(line).collect::<String>()
 }
 
+/// A vote gets an arrow even though the trace has no send event for it.
 #[test]
 fn a_trace_has_leaders_and_an_arrow_for_a_vote_whose_sending_is_not_traced() {
     let story = open(&trace(3));
@@ -92,6 +93,7 @@ fn a_command_without_a_counterpart_is_said_with_its_line() {
     assert!(refusal.to_string().starts_with("Line 2 of file1"));
 }
 
+/// Assertions after a point at which CCF and our Raft legitimately differ are dropped, with a note.
 #[test]
 fn assertions_after_a_point_where_the_cores_rightly_differ_are_left_out_and_said() {
     for (commands, why) in [

@@ -1,4 +1,4 @@
-//! The reader itself: gzip, saved stories, bounds, and input that is damaged on purpose.
+//! Tests `Reader`: gzip, saved analyses, size limits and deliberately corrupted input.
 
 use std::io::Write as _;
 
@@ -52,6 +52,7 @@ fn gzip_that_is_cut_off_shows_its_first_part() {
     assert_eq!(reader(&[b"\x1f\x8bnot gzip at all"]).finish().problems.len(), 1);
 }
 
+/// Each is reported as one problem, and the next file is still read.
 #[test]
 fn a_gzip_bomb_and_a_document_beyond_the_bound_get_one_sentence_and_the_next_file_is_read() {
     let (head, spaces) = (b"{\"quorumscope_trace\":2}", vec![b' '; 1 << 20]);
@@ -162,7 +163,7 @@ fn mutated_input_never_panics_and_gives_a_valid_story() {
             let (mut rng, mut text) = (Rng::new(seed, kind), text.clone());
             for _ in 0..=rng.below(4) {
                 let from = text.floor_char_boundary(rng.below(text.len() as u64) as usize);
-                // Half of the changes replace a whole number, so that the syntax survives.
+                // Half of the mutations replace an entire number, which keeps the syntax valid.
                 let number = text[from..].find(|sign: char| sign.is_ascii_digit()).filter(|_| seed % 2 == 0);
                 let from = from + number.unwrap_or(0);
                 let length = number

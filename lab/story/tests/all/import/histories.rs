@@ -1,4 +1,4 @@
-//! Histories of Jepsen and Porcupine, and their check.
+//! Tests the import of Jepsen and Porcupine histories, and the linearizability checker.
 
 use quorumscope_core::rng::Rng;
 use quorumscope_story::import::Target;
@@ -8,7 +8,7 @@ use super::{JEPSEN, alarms, check, converted, lanes, numbers, open, reader, samp
 
 const PORCUPINE: &str = "porcupine-data.json";
 
-/// A history from entries such as `0 invoke write 1`, separated by semicolons.
+/// Builds an EDN history from semicolon-separated entries such as `0 invoke write 1`.
 fn edn(entries: &str) -> String {
     let line = |entry: &str| match entry.trim().splitn(4, ' ').collect::<Vec<_>>()[..] {
         [process, kind, f, value] => format!("{{:process {process}, :type :{kind}, :f :{f}, :value {value}}}\n"),
@@ -104,7 +104,8 @@ fn a_write_that_is_cut_off_raises_no_false_alarm() {
     assert_eq!(story.problems, ["Line 2 of file1 is cut off or damaged and is left out."]);
 }
 
-/// An operation for the brute-force search: what it must find, what it leaves, its call, and its answer if it has one.
+/// An operation for the brute-force search: the expected value, the written value, the index of its invocation, and the
+/// index of its response, if any.
 type Plain = (Option<u64>, Option<u64>, usize, Option<usize>);
 
 fn has_order(left: &[Plain], value: u64) -> bool {
@@ -115,6 +116,7 @@ fn has_order(left: &[Plain], value: u64) -> bool {
         })
 }
 
+/// Both must agree on the verdict and on the first point of failure.
 #[test]
 fn the_check_agrees_with_brute_force_on_the_verdict_and_the_first_point() {
     let mut linearizable = 0;
@@ -180,6 +182,7 @@ fn jepsen_and_porcupine_convert_into_each_other_and_keep_their_verdicts() {
     assert_eq!((story.checks[0].holds, story.checks[0].at), (Some(false), Some(55_000)));
 }
 
+/// The start time comes from the option, else from Jepsen's log, else from the servers' files.
 #[test]
 fn a_history_takes_its_start_from_the_option_or_else_from_jepsens_log_or_else_from_the_servers() {
     let history = "{:process 0, :type :invoke, :f :write, :value 1, :time 2000000}";
@@ -199,7 +202,8 @@ fn a_history_takes_its_start_from_the_option_or_else_from_jepsens_log_or_else_fr
     assert_eq!(call(&[&servers, history], None), (open(&servers).begin + 2_000, true));
 }
 
-/// Five clients overlap all the time on five values. Each operation takes effect between its call and its answer.
+/// Generates a linearizable history of five concurrent clients and five values. Each operation takes effect between its
+/// invocation and its response.
 fn long_history(operations: usize) -> Vec<String> {
     let (mut rng, mut value, mut entries) = (Rng::new(7, 1), 0, vec!["0 invoke write 0".into(), "0 ok write 0".into()]);
     let mut clients = [const { None::<(u64, u64, u64, Option<String>)> }; 5];

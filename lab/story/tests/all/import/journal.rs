@@ -1,4 +1,4 @@
-//! Does each check of a journal see its violation, and only that? The journals are made by hand.
+//! Tests that each journal check detects its own violation and nothing else. The journals are hand-written.
 
 use quorumscope_core::types::Time;
 use quorumscope_lab::guest::journal::{Answer, Client, Event, Fate, Header, Journal, Message, Node, Operation};
@@ -11,7 +11,7 @@ fn message(from: u32, to: u32, body: &Value) -> Event {
     Event::Message(Message { from: Node(from), to: Node(to), body: body.to_string(), fate: Fate::Lost, is_copy: false })
 }
 
-/// An append of the whole log. Each entry is a term and a key.
+/// Builds an `AppendEntries` message that carries the whole log. Each entry is a term and a key.
 fn append(from: u32, term: u64, log: &[(u64, u64)], commit: u64) -> Event {
     let entries: Vec<_> = log.iter().map(|(term, key)| json!({ "term": term, "key": key })).collect();
     let body = json!({
@@ -41,7 +41,7 @@ fn error(code: u64) -> Answer {
     Answer::Error { code, text: String::new() }
 }
 
-/// One event each millisecond, and the end.
+/// Builds a journal with one event per millisecond, followed by `Event::End`.
 fn journal(events: Vec<Event>) -> Journal {
     let mut journal = Journal::new(Header { nodes: 3, ..Header::default() });
     for (at, event) in (1..).zip(events.into_iter().chain([Event::End])) {
@@ -50,7 +50,7 @@ fn journal(events: Vec<Event>) -> Journal {
     journal
 }
 
-/// The check that fails, which must be the same for the journal and for its file.
+/// Returns the name of the failing check, and asserts that it is the same for the journal and its serialized form.
 #[track_caller]
 fn failed(events: Vec<Event>) -> Option<String> {
     let journal = journal(events);
@@ -94,11 +94,11 @@ fn unusual_but_correct_messages_accuse_nobody() {
         vec![first(), refusal("append_entries", json!(7)), refusal("append_entries_back", json!([]))],
         vec![vote("vote_res", 0, 1), message(2, 1, &pre_vote)],
         vec![message(1, 2, &json!({ "type": "pre_vote", "term": 1 })), vote("vote_res", 0, 1), vote("vote_res", 1, 1)],
-        // Pairs of an index and an entry.
+        // Entries encoded as (index, entry) pairs.
         [(0, 1, 5), (1, 2, 6)]
             .map(|(from, term, key)| append(from, term, (json!(0), 0), json!([[1, { "term": term, "key": key }]]), 0))
             .into(),
-        // A log that begins at 0, and a commit index that counts entries.
+        // A zero-based log, whose commit index is a count of entries.
         vec![
             append(0, 1, (Value::Null, 0), json!([{ "term": 1 }]), 0),
             append(0, 1, (json!(0), 1), json!([]), 0),

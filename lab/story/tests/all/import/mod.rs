@@ -1,4 +1,4 @@
-//! Tests of every format through the public door. `tests/samples/README.md` says what each sample must give.
+//! Tests every import format through the public API. `tests/samples/README.md` lists each sample's expected result.
 
 mod ccf;
 mod door;
@@ -67,7 +67,7 @@ fn arrows(story: &Story) -> Vec<(&str, &str)> {
     story.arrows.iter().map(|arrow| (name(story, arrow.from), name(story, arrow.to))).collect()
 }
 
-/// The last value of a variable; the lane "" is the whole system.
+/// Returns the last value of `variable`. An empty `lane` selects the global variables.
 fn last<'a>(story: &'a Story, lane: &str, variable: &str) -> &'a str {
     let mut values = story.values.iter().filter(|value| value.lane.map_or("", |id| name(story, id)) == lane);
     &values.rfind(|value| value.name == variable).expect("it has a value").value

@@ -1,4 +1,4 @@
-//! Counterexamples of TLC and traces in ITF.
+//! Tests the import of TLC counterexamples and ITF traces.
 
 use quorumscope_story::import::Target;
 use quorumscope_story::{Axis, Story};
@@ -38,6 +38,7 @@ fn the_quint_sample_has_two_leaders_in_nine_states() {
     assert!(story.values.iter().all(|value| !value.name.contains("mbt") && !value.value.contains('#')));
 }
 
+/// TLC writes a function over 1..n as an array.
 #[test]
 fn a_function_over_one_to_n_is_an_array_and_still_gives_lanes() {
     let story = open(
@@ -49,6 +50,7 @@ fn a_function_over_one_to_n_is_an_array_and_still_gives_lanes() {
     assert_eq!((numbers(&story, &story.leaders[1].lines), last(&story, "", "queue")), (vec![3], "[7, 8]"));
 }
 
+/// The older encoding has no `#meta`, plain numbers and a different form of variants.
 #[test]
 fn itf_without_meta_with_plain_numbers_and_older_variants_is_read() {
     let story = open(

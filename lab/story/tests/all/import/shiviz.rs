@@ -1,4 +1,4 @@
-//! ShiViz logs, read and written.
+//! Tests the import and export of ShiViz logs.
 
 use quorumscope_lab::scenario::{ProtocolName, Run, Scenario};
 use quorumscope_lab::trace::file;

@@ -1,10 +1,10 @@
-//! State traces of etcd-io/raft, and OTLP spans.
+//! Tests the import of etcd-io/raft state traces and OTLP spans.
 
 use quorumscope_story::{Axis, MarkKind, SpanKind};
 
 use super::{ETCD_TRACE, alarms, arrows, check, lanes, last, leaders, name, numbers, open, reader, sample};
 
-/// The state trace with one replacement on one line.
+/// Returns the sample state trace with `old` replaced by `new` on line `number` (starting at 1).
 fn doctored(number: usize, old: &str, new: &str) -> String {
     let mut lines: Vec<_> = sample(ETCD_TRACE).lines().map(str::to_owned).collect();
     assert!(lines[number - 1].contains(old));
@@ -93,6 +93,7 @@ fn the_otlp_sample_has_a_child_and_its_parent_on_the_lines_where_they_begin() {
     assert!(after_its_brace.is_some_and(|line| line.contains("9844b33c1bf2407d")));
 }
 
+/// The arrow is drawn even if the child precedes its parent in the file.
 #[test]
 fn a_child_on_another_instance_gets_an_arrow_even_before_its_parent() {
     let request = |instance: &str, id: &str, parent: &str, start: u64| {

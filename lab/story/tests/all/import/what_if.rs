@@ -1,4 +1,4 @@
-//! The laboratory continues from a moment of a story.
+//! Tests what-if scenarios, which start a simulation from a point in time of an analysis.
 
 use quorumscope_lab::scenario::{Run, Scenario};
 use quorumscope_story::import::{WhatIfError, what_if};
@@ -16,6 +16,7 @@ fn states(run: &Run) -> Vec<(u64, usize)> {
     run.simulation().view().nodes.iter().map(|(_, node)| (node.status.term.0, node.log.len())).collect()
 }
 
+/// The scenario has the terms, the log lengths and the crashed member of that time.
 #[test]
 fn the_laboratory_starts_with_the_terms_and_lengths_of_the_moment_and_its_down_member() {
     let story = open(&sample(ETCD_TRACE));
@@ -27,6 +28,7 @@ fn the_laboratory_starts_with_the_terms_and_lengths_of_the_moment_and_its_down_m
     assert_eq!(states(&run).iter().map(|state| state.1).collect::<Vec<_>>(), [9, 12, 12, 12]);
 }
 
+/// A member that joins later is absent from earlier scenarios.
 #[test]
 fn every_moment_of_the_trace_is_a_valid_start_and_a_later_member_is_absent() {
     let story = open(&sample(ETCD_TRACE));
